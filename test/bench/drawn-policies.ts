@@ -24,7 +24,7 @@ import {
 
 /** etcd takes 1.5 MiB, and the API server adds `managedFields` and the status. */
 const MAX_SPEC_BYTES = 1_200_000;
-const MAX_HOLES = 16;
+const MAX_PLACEHOLDERS = 16;
 const LETTERS = Array.from('abcdefghijklmnopqrstuvwxyz0123456789');
 const PATH_LISTS = ['allowed', 'denied'];
 
@@ -62,19 +62,19 @@ class Draw {
     return { command: ['sh', `${index}`, ...words] };
   }
 
-  shellEntry(index: number, holes: number): string {
-    const withHole = (): string => this.random.pick(['{}', '{}{}', '/in/{}{}', '{}.txt', '"{}"']);
-    const words = times(holes, () => `-${this.word()} ${withHole()}`);
+  shellEntry(index: number, placeholders: number): string {
+    const withPlaceholder = (): string => this.random.pick(['{}', '{}{}', '/in/{}{}', '{}.txt', '"{}"']);
+    const words = times(placeholders, () => `-${this.word()} ${withPlaceholder()}`);
     return [`/opt/${this.word()}/tool${index}`, ...words, this.word()].join(' ');
   }
 
-  shellEntries(count: number, mostHoles: number) {
-    return listing(times(count, (index) => this.shellEntry(index, this.between(0, mostHoles))));
+  shellEntries(count: number, mostPlaceholders: number) {
+    return listing(times(count, (index) => this.shellEntry(index, this.between(0, mostPlaceholders))));
   }
 
-  /** A word with a wide hole takes many transitions for each of its bytes. */
+  /** A word with a wide placeholder takes many transitions for each of its bytes. */
   wideEntries(count: number) {
-    const words = () => times(this.between(3, MAX_HOLES / 2), () => `{}{}.${this.word()}`).join(' ');
+    const words = () => times(this.between(3, MAX_PLACEHOLDERS / 2), () => `{}{}.${this.word()}`).join(' ');
     return listing(times(count, (index) => `tool${index}${this.word()} ${words()}`));
   }
 
@@ -128,7 +128,7 @@ const DIRECTIONS: readonly Direction[] = [
   {
     name: 'entries',
     most: MAX_COMMANDS_PER_CONTAINER,
-    create: (draw, size) => ({ spec: { defaultRules: draw.shellEntries(size, MAX_HOLES / 2) } }),
+    create: (draw, size) => ({ spec: { defaultRules: draw.shellEntries(size, MAX_PLACEHOLDERS / 2) } }),
   },
   {
     name: 'containers',

@@ -139,7 +139,7 @@ async function measureConditions(
   }
 }
 
-/** PostgreSQL's usual `archive_command`. `.strict` adds a learned condition, which asks about the text too, and `.wide` has wide holes. */
+/** PostgreSQL's usual `archive_command`. `.strict` adds a learned condition, which asks about the text too, and `.wide` has wide placeholders. */
 async function measureShellText(
   kernel: OpenKernelHandles,
   programs: readonly KernelProgram[],

@@ -53,7 +53,7 @@ function withLongPaths(list: string, middle: string): HeavyRules {
   return { spec: { defaultRules: { executables: { [list]: paths } } } };
 }
 
-/** The capacity that the manual states: three entries of two wide holes. */
+/** The capacity that the manual states: three entries of two wide placeholders. */
 function threeEntries(index: number, salt: number) {
   return listing([
     `/opt/app${index}/bin/convert${salt} {}{} -resize 64x64 /thumbs/{}{}.png`,

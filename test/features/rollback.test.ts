@@ -70,7 +70,7 @@ it.each([
     await cluster.untilQuiet();
     const pruning = await cluster.run(`${prune} --yes`);
     expect(pruning).not.toMatch(OFFER);
-    // A plain hole fits fewer values.
+    // A plain placeholder fits fewer values.
     expect(pruning.includes('WILL BE DENIED')).toBe(version === '0.4.0');
     await cluster.untilQuiet();
     expect(runShell(web, 'echo Hello you')).toBe('allowed');

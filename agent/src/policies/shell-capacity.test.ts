@@ -44,13 +44,13 @@ async function fits(maps: KernelMaps, policyId: number, text: string): Promise<b
 }
 
 it.each(['{}{}', `'{}'`])(
-  'holds 100 workloads of one namespace with three entries of two holes %s, at the default capacity',
-  async (hole) => {
+  'holds 100 workloads of one namespace with three entries of two placeholders %s, at the default capacity',
+  async (placeholder) => {
     const maps = createMemoryMaps({ capacity: DEFAULT_CAPACITY });
     const table = await openTable(maps);
     const entriesOf = (at: number) =>
       ['convert', 'resize', 'report'].map(
-        (name) => `${name}${at} /srv/uploads/${hole} -o /srv/out/${hole}.png`,
+        (name) => `${name}${at} /srv/uploads/${placeholder} -o /srv/out/${placeholder}.png`,
       );
     const ids: number[] = [];
     for (let at = 0; at < 100; at++) ids.push(await bind(table, policyOf(`web-${at}`, entriesOf(at))));

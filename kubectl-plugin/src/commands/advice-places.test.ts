@@ -199,7 +199,7 @@ it.each<[string, Situation, string]>([
     '',
   ],
   [
-    'texts that only wide holes fit',
+    'texts that only wide placeholders fit',
     { rules: NO_SHELLS, records: [start("git -C '/repos/ann' log -1"), start("git -C '/repos/bob' log -1")] },
     WIDE,
   ],

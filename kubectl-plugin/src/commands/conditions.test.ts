@@ -193,7 +193,7 @@ describe('allowedShellCommands', () => {
   const set = async (cluster: FakeCluster, setting: string) =>
     await cluster.run(['policy', 'set', 'db', 'app', setting]);
 
-  it('is edited with policy set, which refuses a hole with its reason', async () => {
+  it('is edited with policy set, which refuses a placeholder with its reason', async () => {
     const cluster = clusterWith();
     expect((await set(cluster, `allowedShellCommands+=${PING}`)).stdout).toContain('Successfully updated');
     for (const line of ['policy show db', 'export db'])

@@ -24,7 +24,7 @@ const STATUS_IS_FULL =
 /** The options that get a command of their own, below their entry. `COST` stands for their costs. */
 const SINGLE_OPTIONS: readonly (readonly [OptionKind, string])[] = [
   ['textBesideInjection', 'To allow this text, if intended:'],
-  ['wideText', 'To allow these texts with wide holes, at the cost that COST:'],
+  ['wideText', 'To allow these texts with wide placeholders, at the cost that COST:'],
   ['lastResort', 'As the last resort, at the cost that COST:'],
 ];
 const ALL_THE_SAME = 'To allow it all the same, at the cost that COST:';

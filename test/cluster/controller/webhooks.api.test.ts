@@ -235,13 +235,13 @@ describe('the allow-lists of a policy', () => {
     expect([updated.status, messageOf(updated)]).toEqual(refusal);
   });
 
-  it('are refused with the reason for a hole that could start a program', async () => {
-    const refused = await submit('holes', { allowedShellCommands: ['ping -c1 {}', 'eval {}'] });
+  it('are refused with the reason for a placeholder that could start a program', async () => {
+    const refused = await submit('placeholders', { allowedShellCommands: ['ping -c1 {}', 'eval {}'] });
     expect([refused.status, messageOf(refused)]).toEqual([
       422,
       expect.stringMatching(/allowedShellCommands\[1\].*the builtin eval/),
     ]);
-    expect((await submit('holes', { allowedShellCommands: ['ping -c1 {}'] })).status).toBe(201);
+    expect((await submit('placeholders', { allowedShellCommands: ['ping -c1 {}'] })).status).toBe(201);
   });
 
   it.each(

@@ -350,7 +350,7 @@ describe.each(UNTAGGED_RELEASES.slice(5))('what 0.5.0 added, as $name stored it'
     ['ping -c1 "$a"', 'violation'],
     ['ping -c1 a;id', 'violation'],
     ['sleep -f', 'violation'],
-  ])('wide holes: the text %j keeps its outcome, %s', async (text, outcome) => {
+  ])('wide placeholders: the text %j keeps its outcome, %s', async (text, outcome) => {
     const parsed = parseWorkloadPolicy(await readJson('wide-holes.json'));
     const { spec } = parsed.ok ? parsed.value : expect.fail(JSON.stringify(parsed.errors));
     const rules = resolveRules(spec, { container: 'main' }, 0);

@@ -33,8 +33,8 @@ export async function writeStoredData(sources, version, directory) {
   const hasConditions = version !== '0.1.0';
   const hasExceptions = !['0.1.0', '0.2.0'].includes(version);
   const hasShellCommands = hasExceptions && version !== '0.3.0';
-  const hasWideHoles = hasShellCommands && version !== '0.4.0';
-  const hasInitFiles = hasWideHoles && version !== '0.5.0';
+  const hasWidePlaceholders = hasShellCommands && version !== '0.4.0';
+  const hasInitFiles = hasWidePlaceholders && version !== '0.5.0';
   const { fakeContainer, fakeEvent, fakeKey, fakeReporting } = await load('fake-kernel');
   const { log, counters } = fakeReporting();
   const failures = (place) => {
@@ -268,7 +268,7 @@ export async function writeStoredData(sources, version, directory) {
     await (await load('identity-file')).writeIdentityFile(directory, [pod]);
   }
 
-  if (hasWideHoles) {
+  if (hasWidePlaceholders) {
     const executables = { allowed: ['/bin/sh'], shells: 'Deny', allowedShellCommands: WIDE_SHELL_COMMANDS };
     const parsed = valueOf(
       parseWorkloadPolicy({

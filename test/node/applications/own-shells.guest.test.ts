@@ -113,7 +113,7 @@ enforcedSuite(
       const label = needs.kind === 'shell' ? 'As the last resort' : 'To allow';
       const { printed, trial } = await callOperator('follow', application.name, lines, label);
       if (needs.kind === 'shell') assert.match(printed, /WILL BE DENIED: .*no entry can list/);
-      else if (isByHand) assert.match(printed, /WILL BE DENIED: .*only wide holes fit/);
+      else if (isByHand) assert.match(printed, /WILL BE DENIED: .*only wide placeholders fit/);
       else assert.doesNotMatch(printed, /shellCallers|WILL BE DENIED/);
       const leftOut = printed.match(/(?<=^ +text: ).*(?=\n.*\n +LEFT OUT)/gm) ?? [];
       assert.deepEqual(leftOut, needs.kind === 'texts' ? (needs.leftOut ?? []) : []);

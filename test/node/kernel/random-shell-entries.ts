@@ -1,8 +1,8 @@
-// Draws entries of allowedShellCommands, and values for their holes. A character of a value stands for one byte.
+// Draws entries of allowedShellCommands, and values for their placeholders. A character of a value stands for one byte.
 import { pick, type Draw } from './draw.ts';
 
-/** Each spelling of a hole. */
-export const ANY_HOLE = /(?:-\?(?=\{\}\{\}))?\{\}(?:\{\}\??)?/g;
+/** Each spelling of a placeholder. */
+export const ANY_PLACEHOLDER = /(?:-\?(?=\{\}\{\}))?\{\}(?:\{\}\??)?/g;
 
 /** Unsafe forms are among the words and the starts of commands, for the check to refuse. */
 export const WORDS =

@@ -2,7 +2,7 @@
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { policyDigest } from '@runtime-enforcer/api/policy/policy-digest';
-import { WIDE_HOLE } from '@runtime-enforcer/api/shell/holes';
+import { WIDE_PLACEHOLDER } from '@runtime-enforcer/api/shell/placeholders';
 import { findNewerSyntax } from '@runtime-enforcer/api/shell/released-entries';
 import {
   fromPairTransitions,
@@ -75,8 +75,8 @@ it('computes the digest of 0.4.0', () => {
   expect(policyDigest(spec)).toBe(released.policyDigest(spec));
 });
 
-it('has a wide hole only in entries with which 0.4.0 fits no text', () => {
-  const wide = entries.filter((entry) => entry.includes(WIDE_HOLE));
+it('has a wide placeholder only in entries with which 0.4.0 fits no text', () => {
+  const wide = entries.filter((entry) => entry.includes(WIDE_PLACEHOLDER));
   expect(wide.length).toBeGreaterThan(ENTRIES / 20);
   expect(
     wide.flatMap((entry) => released.toTransitionEntries(released.compileShellCommands([entry]))),

@@ -17,7 +17,7 @@ import { createPlace, type Place } from './bound-place.ts';
 import { drawFrom, pick } from './draw.ts';
 import { logLines, openKernel, type Kernel } from './kernel.ts';
 import { COREUTILS_SINGLE } from './payload-files.ts';
-import { ANY_HOLE } from './random-shell-entries.ts';
+import { ANY_PLACEHOLDER } from './random-shell-entries.ts';
 import { ALPINE, HARD_LINKED, UBI, UBUNTU, WOLFI, writeLayouts } from './shell-layouts.ts';
 
 const RELAY = `${PROGRAMS}/relay`;
@@ -188,17 +188,17 @@ describe('shells', () => {
     deepStrictEqual(await place.askAll(commands.map((command) => [SERVER, ...command])), expected);
   });
 
-  it('agrees with the matcher for wide holes, in a table of many blocks', async () => {
+  it('agrees with the matcher for wide placeholders, in a table of many blocks', async () => {
     const words = ['{}{}', '{}{}?', '-?{}{}', '/up/{}{}.png'];
     const entries = Array.from({ length: 100 }, (_, at) => `tool${at} ${words[at % words.length]} -`);
     const rules = rulesIn((await enforce({ ...SHELLS_DENIED, allowedShellCommands: entries })).spec);
-    const draw = drawFrom('wide holes');
+    const draw = drawFrom('wide placeholders');
     const parts = ['a', '9', '-9', `''`, `'a b'`, `'\t'`, '"ü;"', String.raw`\'`, String.raw`"\$"`, '报'];
     const syntax = [' ', ';', '"$a"', "'", '\\', '*', '-a'];
     const commands = Array.from({ length: 120 }, (_, at) => {
       const value = pick(draw, parts) + pick(draw, [pick(draw, parts), pick(draw, syntax), '']);
       const entry = entries[at % entries.length] ?? '';
-      return [DASH, '-c', entry.replace(ANY_HOLE, () => value)];
+      return [DASH, '-c', entry.replace(ANY_PLACEHOLDER, () => value)];
     });
     const expected = commands.map((command) =>
       decidePath(rules, DASH as ExecutablePath, { caller: SERVER, command }).outcome === 'allowed'

@@ -17,7 +17,7 @@ import {
 } from '@runtime-enforcer/api/resources/rule-settings';
 import { isTemporary } from '@runtime-enforcer/api/resources/temporary-exceptions';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
-import { HOLE } from '@runtime-enforcer/api/shell/holes';
+import { PLACEHOLDER } from '@runtime-enforcer/api/shell/placeholders';
 import { toReleasedEntry } from '@runtime-enforcer/api/shell/released-entries';
 import { describeCosts, formatSettings } from '@runtime-enforcer/api/policy/setting-texts';
 import type { Line } from '../../base/line.ts';
@@ -154,7 +154,7 @@ function findShellSubstitute(
   const plain = entries.flatMap((entry) => toReleasedEntry(entry) ?? []);
   if (hasField(version, 'allowedShellCommands') && plain.length === entries.length)
     return { settings: { allowedShellCommands: plain }, cost: 'a value that needs quotes stays denied' };
-  if (entries.every((entry) => !entry.includes(HOLE))) return { settings: toCommands(entries) };
+  if (entries.every((entry) => !entry.includes(PLACEHOLDER))) return { settings: toCommands(entries) };
   const { executables } = withExecutables(after.executables && { executables: after.executables }, {
     shells: 'Allow',
   });

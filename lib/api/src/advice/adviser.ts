@@ -164,7 +164,9 @@ function answerForText(each: Case, entry: OfferedEntry): Answer {
   if (entry.kind === 'unlistable' && entry.wider !== undefined) {
     const { settings, costs } = entry.wider;
     const why =
-      entry.cause === 'varies' ? 'only wide holes fit, so ' : `${entry.why}; to allow it all the same, `;
+      entry.cause === 'varies'
+        ? 'only wide placeholders fit, so '
+        : `${entry.why}; to allow it all the same, `;
     if (passes(restricted, settings, exec)) return toAnswer('wideText', settings, costs, why);
   }
   if (entry.kind === 'unlistable' && entry.cause === 'credential')

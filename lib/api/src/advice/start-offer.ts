@@ -7,7 +7,7 @@ import { type Answer, listedTexts, offerCommands, showCommand } from '../policy/
 import { programsOf, structureOf, toShellCommand } from '../policy/shell-offer/text-structure.ts';
 import { isEnabled, type Settings, toMarked } from '../resources/rule-settings.ts';
 import { earlier, later } from '../schema/timestamp.ts';
-import { HOLE } from '../shell/holes.ts';
+import { PLACEHOLDER } from '../shell/placeholders.ts';
 import { hasShellName, isLauncher } from '../shell/known-programs.ts';
 
 /**
@@ -87,7 +87,7 @@ export function findShellOffer(
 
 /** Without `shells: Deny`, only `allowedInScripts` guards the shell, and its programs may start each other. */
 function withReceiverCaveat({ executables }: EffectiveRules, answer: Answer): Answer {
-  if (answer.kind !== 'listed' || !answer.text.includes(HOLE) || isEnabled(executables, 'shells'))
+  if (answer.kind !== 'listed' || !answer.text.includes(PLACEHOLDER) || isEnabled(executables, 'shells'))
     return answer;
   const caveat =
     'a program of allowedInScripts that gets a value may start a shell itself, unless you set shells=Deny';

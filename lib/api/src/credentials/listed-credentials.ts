@@ -1,6 +1,6 @@
 // Finds the entries of a policy that hold a credential, as the offers of earlier releases wrote them.
 import { isObject } from '../schema/validators.ts';
-import { WIDE_HOLE } from '../shell/holes.ts';
+import { WIDE_PLACEHOLDER } from '../shell/placeholders.ts';
 import { hasMark } from '../shell/redaction-mark.ts';
 import { redactCommand, redactShellEntry } from './redaction.ts';
 
@@ -20,7 +20,7 @@ export function* describeListedCredentials(value: unknown, field = 'spec'): Gene
         typeof item === 'string' &&
         hasMark(redactShellEntry(item))
       )
-        yield `${itemField} ${ROTATE}, and write ${WIDE_HOLE} in its place`;
+        yield `${itemField} ${ROTATE}, and write ${WIDE_PLACEHOLDER} in its place`;
       else if (field.endsWith('.allowedCommands') && isObject(item) && holdsCredential(item['command']))
         yield `${itemField} ${ROTATE}, and pass it by the environment or a file`;
       else if (isObject(item)) yield* describeListedCredentials(item, itemField);

@@ -3,7 +3,7 @@
 //
 // Shells differ in a few constructs, and this reader does not follow all of them. From such a construct on, quotes protect
 // nothing here, so a command that a shell would run cannot pass for a quoted value.
-import type { Quoting } from '../shell/holes.ts';
+import type { Quoting } from '../shell/placeholders.ts';
 
 /** In the text of a word, this stands for an expansion. */
 export const EXPANSION = '\0';

@@ -5,7 +5,7 @@
 // text to words, and each level returns a mask of its text: which characters are hidden, and why. Quotes, operators,
 // expansions and the names of programs belong to no literal value, so they stay.
 import { displayExecutable } from '../paths/executable-path.ts';
-import { HOLE, type Quoting } from '../shell/holes.ts';
+import { PLACEHOLDER, type Quoting } from '../shell/placeholders.ts';
 import { findProgramWords, isMultiCall, isShell, namesShell } from '../shell/known-programs.ts';
 import { operandUseOf } from '../shell/operand-use.ts';
 import { hasMark, toMark, toRecordedArgument } from '../shell/redaction-mark.ts';
@@ -94,7 +94,7 @@ export function redactCommand(
 export function redactShellEntry(entry: string): string {
   const exec = { executablePath: '/bin/sh', isCut: false };
   const [, , shown = ''] = replaceCredentials(['sh', '-c', entry], exec, (written, quoting, foundBy) =>
-    written.includes(HOLE) ? written : toMark(written, quoting, foundBy),
+    written.includes(PLACEHOLDER) ? written : toMark(written, quoting, foundBy),
   );
   return shown;
 }

@@ -2,7 +2,7 @@
 import { formatCommand } from '../resources/allowed-command.ts';
 import { entriesOf } from '../resources/rule-settings.ts';
 import { escapeUnprintable } from '../schema/printable-text.ts';
-import { HOLE } from '../shell/holes.ts';
+import { PLACEHOLDER } from '../shell/placeholders.ts';
 import { dangerOf } from '../policy/dangerous-executables.ts';
 import type { ProgramTree } from './program-tree.ts';
 import type { ConditionFinding, ContainerConditions, Obstacle } from './proposed-conditions.ts';
@@ -37,7 +37,7 @@ export function describeConditions(container: ContainerConditions): string[] {
   for (const command of allowedCommands)
     lines.push(`  This command stays allowed: ${formatCommand(command)}`);
   for (const entry of allowedShellCommands) {
-    const values = entry.includes(HOLE) ? ', with a value for each hole' : '';
+    const values = entry.includes(PLACEHOLDER) ? ', with a value for each placeholder' : '';
     lines.push(escapeUnprintable(`  This shell command stays allowed${values}: ${entry}`));
   }
   lines.push(...describeInterpreters(container));

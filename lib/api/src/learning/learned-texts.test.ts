@@ -44,7 +44,7 @@ describe('learned conditions', () => {
     expect([executables?.allowedCommands, findings, denials]).toEqual([undefined, [], []]);
   });
 
-  it('warn of a hole whose value reaches an unknown program', () => {
+  it('warn of a placeholder whose value reaches an unknown program', () => {
     const chain = chainOf(['wal-g wal-push 1', 'wal-g wal-push 2']);
     const restriction = restrictProposal(learnChain(chain), podSpecOf(chain));
     expect(restriction.ok && restriction.conditionWarnings).toEqual([
@@ -52,7 +52,7 @@ describe('learned conditions', () => {
     ]);
   });
 
-  it('list a varying text with a hole and a late task, and leave out an injection', () => {
+  it('list a varying text with a placeholder and a late task, and leave out an injection', () => {
     expect(propose(chainOf([...PINGS, 'ping -c1 a;id'], ['logrotate -v']))).toMatchObject({
       executables: { allowed: ['/app'], allowedShellCommands: ['ping -c1 {}{}?', 'logrotate -v'] },
       findings: [{ kind: 'leftOutText', text: 'ping -c1 a;id' }],

@@ -118,7 +118,7 @@ describe('allowedShellCommands', () => {
 
   it('names the entry and the reason in an error', () => {
     expect(errorsOf({ exceptions: [listing(['id', 'eval {}'])] })).toContain(
-      'spec.exceptions[0].executables.allowedShellCommands[1]: "eval {}" cannot have holes: the builtin eval',
+      'spec.exceptions[0].executables.allowedShellCommands[1]: "eval {}" cannot have placeholders: the builtin eval',
     );
     expect(errorsOf({ defaultRules: listing([{ ping: null }]) })).toContain('the command is not text');
   });
@@ -145,7 +145,7 @@ describe('allowedShellCommands', () => {
     ['workload', (at: number) => ({ workload: { kind: 'Deployment', name: `web-${at}` } })],
     ['image', (at: number) => ({ image: `registry.example/web-${at}` })],
     ['container', (at: number) => ({ container: `web-${at}` })],
-  ])('holds three entries of two wide holes for each of 100 exceptions by %s', (_, scopeOf) => {
+  ])('holds three entries of two wide placeholders for each of 100 exceptions by %s', (_, scopeOf) => {
     const entriesOf = (at: number) =>
       ['convert', 'resize', 'report'].map((name) => `${name}${at} /srv/uploads/{}{} -o /srv/out/{}{}.png`);
     const exceptions = Array.from({ length: 100 }, (__, at) => ({
@@ -185,7 +185,7 @@ describe('allowedShellCommands', () => {
     expect(warningsFor({ allowedShellCommands: ['exec bash'] })).toContain('runs anything');
   });
 
-  it('has no wide hole without a warning for a program that the table of dangerous executables knows to run code', () => {
+  it('has no wide placeholder without a warning for a program that the table of dangerous executables knows to run code', () => {
     const classes = new Set(['shell', 'interpreter', 'packageManager', 'runsOthers']);
     const names = dangerous.executables.filter((each) => classes.has(each.class)).map(({ name }) => name);
     const isHarmless = (entry: string) => {

@@ -5,7 +5,7 @@ import { setNewest } from '../base/bounded-map.ts';
 import { isWorldWritable } from '../paths/world-writable.ts';
 import type { Settings } from '../resources/rule-settings.ts';
 import { quote } from '../schema/field-error.ts';
-import { HOLE } from '../shell/holes.ts';
+import { PLACEHOLDER } from '../shell/placeholders.ts';
 import { findProgramWords, namesShell } from '../shell/known-programs.ts';
 import { toSet } from '../shell/operand-use.ts';
 import { readShellOperand, simpleCommandsOf } from './shell-command.ts';
@@ -20,7 +20,7 @@ class WrittenFiles {
   readonly directories = new Set<string>();
 
   addDirectory(path: string): void {
-    this.directories.add(path.includes(HOLE) ? dirname(path) : path.replace(/(?<=.)\/$/, ''));
+    this.directories.add(path.includes(PLACEHOLDER) ? dirname(path) : path.replace(/(?<=.)\/$/, ''));
   }
 
   has(script: string): boolean {
@@ -140,7 +140,7 @@ function readText(text: string, uses: FileUses, { directory, depth }: Surroundin
   }
   for (const [, file = ''] of text.matchAll(OUTPUT)) {
     uses.written.names.add(basename(file));
-    if (file.includes(HOLE)) uses.written.addDirectory(file);
+    if (file.includes(PLACEHOLDER)) uses.written.addDirectory(file);
   }
   const around = { text, directory, depth: depth + 1 };
   for (const { words } of simpleCommandsOf(text)) readCommand(words, uses, around);

@@ -116,7 +116,7 @@ export function* findExcessiveList(
         message: 'the allowedShellCommands of one container are too large or overlap too much',
         expected: `a table of at most ${MAX_TRANSITIONS} transitions`,
         remedy:
-          'remove entries, shorten the words with wide holes, or merge entries that differ only between holes',
+          'remove entries, shorten the words with wide placeholders, or merge entries that differ only between placeholders',
       };
       return { at, problem };
     }

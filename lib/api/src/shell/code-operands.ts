@@ -1,22 +1,22 @@
 // Where interpreters take their code: from a script file, from an operand, or from their input.
 import { quote } from '../schema/field-error.ts';
-import { Refusal } from './hole-findings.ts';
+import { Refusal } from './placeholder-findings.ts';
 import { namesShell } from './known-programs.ts';
 
 /** A word of a simple command. */
 export interface Operand {
-  /** What the shell passes on. Undefined if the word has a hole, an expansion or a pattern. */
+  /** What the shell passes on. Undefined if the word has a placeholder, an expansion or a pattern. */
   readonly constant: string | undefined;
-  /** The text before its first hole. Undefined without a hole. */
-  readonly beforeHole: string | undefined;
-  /** It has a substitution, or a hole and a pattern. So it can become several words, which a value chooses. */
+  /** The text before its first placeholder. Undefined without a placeholder. */
+  readonly beforePlaceholder: string | undefined;
+  /** It has a substitution, or a placeholder and a pattern. So it can become several words, which a value chooses. */
   readonly isExpanded?: boolean;
 }
 
 /** The options that may precede a script. After any other, it is not known which operand is the script. */
 interface InterpreterOptions {
   readonly flag: RegExp;
-  /** A flag whose value may have a hole after this start. */
+  /** A flag whose value may have a placeholder after this start. */
   readonly setting?: RegExp;
   /** The next operand belongs to the option. */
   readonly valued?: RegExp;
@@ -61,8 +61,9 @@ export function findInterpretedCode(name: string, operands: readonly Operand[]):
   const constantAt = (index: number): string => operands[index]?.constant ?? '-';
   let at = 0;
   for (;;) {
-    const { beforeHole = '', isExpanded = false } = operands[at] ?? {};
-    if (options?.flag.test(constantAt(at)) || (!isExpanded && options?.setting?.test(beforeHole))) at += 1;
+    const { beforePlaceholder = '', isExpanded = false } = operands[at] ?? {};
+    if (options?.flag.test(constantAt(at)) || (!isExpanded && options?.setting?.test(beforePlaceholder)))
+      at += 1;
     else if (options?.valued?.test(constantAt(at)) && operands[at + 1]?.constant !== undefined) at += 2;
     else break;
   }
@@ -72,7 +73,7 @@ export function findInterpretedCode(name: string, operands: readonly Operand[]):
   // An interpreter reads further options after its code, and one of them could take more code.
   const hasLaterOption = operands
     .slice(at + 1)
-    .some(({ constant, beforeHole }) => (constant ?? beforeHole)?.startsWith('-'));
+    .some(({ constant, beforePlaceholder }) => (constant ?? beforePlaceholder)?.startsWith('-'));
   if (isInline && !/^[-+]/.test(code) && !hasLaterOption) return { kind: 'inline' };
   if (isInline) throw new Refusal(`a value could be the code of ${quote(name)}`);
   if (VERBS.test(code) || NO_SCRIPT_FILE.test(code))
@@ -91,23 +92,23 @@ const SED_PARTS = ['/', '|', '#', ',', ':'].map(
 const SED_EDIT = String.raw`(?:${SED_ADDRESS}(?:,${SED_ADDRESS})?!? ?)?(?:[dpq]|s(?:${SED_PARTS.join('|')})[gIip\d]*)`;
 const SED_ONLY_EDITS = new RegExp(String.raw`^${SED_EDIT}(?:; *${SED_EDIT})*;?$`);
 
-/** Whether a call of awk has a constant program that starts nothing. Throws a {@link Refusal} for a hole in the program. */
+/** Whether a call of awk has a constant program that starts nothing. Throws a {@link Refusal} for a placeholder in the program. */
 export function isPlainAwk(operands: readonly Operand[]): boolean {
   let at = 0;
   for (;;) {
-    const { constant, beforeHole } = operands[at] ?? {};
+    const { constant, beforePlaceholder } = operands[at] ?? {};
     if (constant === '-F' || constant === '-v') at += 2;
-    else if (/^-[Fv]/.test(constant ?? beforeHole ?? '')) at += 1;
+    else if (/^-[Fv]/.test(constant ?? beforePlaceholder ?? '')) at += 1;
     else break;
   }
   const isOption = operands[at]?.constant?.startsWith('-') === true;
-  const { constant, beforeHole } = operands[isOption ? at + 1 : at] ?? {};
-  if (beforeHole !== undefined) throw new Refusal('a value would be in the program of awk');
+  const { constant, beforePlaceholder } = operands[isOption ? at + 1 : at] ?? {};
+  if (beforePlaceholder !== undefined) throw new Refusal('a value would be in the program of awk');
   if (isOption || constant === undefined || AWK_STARTS_COMMAND.test(constant)) return false;
   // The awk of busybox also takes options after the program.
   return operands
     .slice(at + 1)
-    .every((each) => (each.constant ?? each.beforeHole)?.startsWith('-') === false);
+    .every((each) => (each.constant ?? each.beforePlaceholder)?.startsWith('-') === false);
 }
 
 /** The same for sed. */
@@ -117,14 +118,14 @@ export function isPlainSed(operands: readonly Operand[]): boolean {
   let isPlain = true;
   for (const [at, operand] of operands.entries()) {
     const previous = operands[at - 1]?.constant ?? '';
-    const start = operand.constant ?? operand.beforeHole ?? '-';
+    const start = operand.constant ?? operand.beforePlaceholder ?? '-';
     if (/^(?:-[Enrsuz]*[ef]|--expression|--file)$/.test(previous)) scripts.push(operand);
     else if (!start.startsWith('-')) files.push(operand);
-    else if (operand.beforeHole !== undefined) scripts.push(operand);
+    else if (operand.beforePlaceholder !== undefined) scripts.push(operand);
     else if (!/^-(?:[Enrsuz]+e?|e|i)$/.test(start)) isPlain = false;
   }
   if (scripts.length === 0) scripts.push(...files.slice(0, 1));
-  if (scripts.some(({ beforeHole }) => beforeHole !== undefined))
+  if (scripts.some(({ beforePlaceholder }) => beforePlaceholder !== undefined))
     throw new Refusal('a value would be in the script of sed');
   return isPlain && scripts.every(({ constant = '' }) => SED_ONLY_EDITS.test(constant));
 }

@@ -1,20 +1,20 @@
 // Entries that fit another text than their author means: copied from a web page, a template or a pod's spec.
-import { HOLE, WIDE_HOLE } from './holes.ts';
+import { PLACEHOLDER, WIDE_PLACEHOLDER } from './placeholders.ts';
 
 const TYPOGRAPHIC = /[\u00a0\u2010-\u2015\u2018\u2019\u201c-\u201e\u2212]/;
 /** As in PostgreSQL's `archive_command` and in format strings. */
-const PERCENT_PLACEHOLDER = /(?<=[\s/='"])%[dfprs](?!\w)/;
+const PERCENT_FIELD = /(?<=[\s/='"])%[dfprs](?!\w)/;
 /** These programs have such formats among their own operands. */
 const TAKES_FORMAT = /\b(?:g?awk|date|find|git|identify|printf|ps|seq|stat|time)\b|\bformat\b/;
 /** As in Python's and JavaScript's templates. `${NAME}`, curl's `%{NAME}` and awk's `{print}` are none. */
-const NAMED_PLACEHOLDER = /(?<![$%@^{])\{(?!(?:exit|next|print)\})\w+\}|\{\{\s*[\w.]+\s*\}\}(?!\})/;
+const NAMED_FIELD = /(?<![$%@^{])\{(?!(?:exit|next|print)\})\w+\}|\{\{\s*[\w.]+\s*\}\}(?!\})/;
 const BRACES_OF_FIND_OR_XARGS = / -(?:(?:exec|ok)(?:dir)? .*|I ?['"]?)\{\}/;
 const TAKES_BRACES = /\b(?:g?awk|docker|e?grep|jq|kubectl|sed)\b/;
 
 /** Why an entry probably fits no text of its application, and what to write instead. As a clause about the entry. */
 export function findEntryMistake(entry: string): string | undefined {
   if (entry.includes('\\{redacted'))
-    return `has the mark of a redacted value, which fits only these very characters; write ${WIDE_HOLE} for the value`;
+    return `has the mark of a redacted value, which fits only these very characters; write ${WIDE_PLACEHOLDER} for the value`;
   // An application takes a text of several lines from a block of YAML or Python, with the white space around it.
   const isBlock = entry.trim().includes('\n');
   if (!isBlock && entry.endsWith('\n'))
@@ -33,15 +33,15 @@ export function findEntryMistake(entry: string): string | undefined {
     const code = typographic.charCodeAt(0).toString(16).toUpperCase().padStart(4, '0');
     return `has the typographic character U+${code}; write an ASCII quotation mark, hyphen or space`;
   }
-  const placeholder = findPlaceholder(entry);
-  if (placeholder !== undefined)
-    return `has ${placeholder}, which fits only these very characters; write ${HOLE} for a value`;
+  const field = findTemplateField(entry);
+  if (field !== undefined)
+    return `has ${field}, which fits only these very characters; write ${PLACEHOLDER} for a value`;
   if (BRACES_OF_FIND_OR_XARGS.test(entry) && /\b(?:find|xargs) /.test(entry))
-    return `has the ${HOLE} of find or xargs, which is a hole here; a text with a literal ${HOLE} belongs in allowedCommands`;
+    return `has the ${PLACEHOLDER} of find or xargs, which is a placeholder here; a text with a literal ${PLACEHOLDER} belongs in allowedCommands`;
   return undefined;
 }
 
-function findPlaceholder(entry: string): string | undefined {
-  const percent = TAKES_FORMAT.test(entry) ? undefined : PERCENT_PLACEHOLDER.exec(entry)?.[0];
-  return percent ?? (TAKES_BRACES.test(entry) ? undefined : NAMED_PLACEHOLDER.exec(entry)?.[0]);
+function findTemplateField(entry: string): string | undefined {
+  const percent = TAKES_FORMAT.test(entry) ? undefined : PERCENT_FIELD.exec(entry)?.[0];
+  return percent ?? (TAKES_BRACES.test(entry) ? undefined : NAMED_FIELD.exec(entry)?.[0]);
 }

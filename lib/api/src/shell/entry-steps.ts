@@ -1,14 +1,14 @@
 /**
- * An entry as a list of steps, each a byte, a hole or a word with wide holes. A text is compared with them symbol by
+ * An entry as a list of steps, each a byte, a placeholder or a word with wide placeholders. A text is compared with them symbol by
  * symbol, from a set of positions to the next. The kernel walks the same steps as a table.
  */
-import type { Hole, Quoting } from './holes.ts';
+import type { Placeholder, Quoting } from './placeholders.ts';
 import type { RedactionMark } from './redaction-mark.ts';
 import { BYTE_CLASS, CLASS_SYMBOL_BASE, classOf, DIGITS, NOT_AT_WORD_START } from './symbols.ts';
 import { advanceInWord, canEndWord, listSymbolsInWord, type WideWord } from './wide-word.ts';
 
-/** A byte follows each word, and a byte stands between a hole and a word. */
-export type EntryStep = number | Hole | WideWord;
+/** A byte follows each word, and a byte stands between a placeholder and a word. */
+export type EntryStep = number | Placeholder | WideWord;
 
 /** Outside of quotes, a locale can make a byte above 127 a blank, or the first half of a character with `|` or `;`. */
 const CLASSES_OF: Readonly<Record<Quoting, readonly number[]>> = {
@@ -21,14 +21,14 @@ const PLUS = 0x2b;
 const ZERO = 0x30;
 
 /**
- * How the value of a hole ends so far. Characters of four bytes begin in GB18030 with a byte above 127 and a digit, and in
+ * How the value of a placeholder ends so far. Characters of four bytes begin in GB18030 with a byte above 127 and a digit, and in
  * EUC-TW with 0x8e and a plane. bash takes whatever follows for the third byte, even a closing quote.
  */
 const TAIL = { ascii: 0, nonAscii: 1, beforePlane: 2, halfCharacter: 3 } as const;
 const BEFORE_PLANE = 0x8e;
 const PLANES = Array.from({ length: 16 }, (_, index) => 0xa1 + index);
 
-/** A position is a step and a place: the place within that word, or the tail of the hole before the step. */
+/** A position is a step and a place: the place within that word, or the tail of the placeholder before the step. */
 const PLACES = 2 ** 16;
 
 export function positionBefore(stepIndex: number): number {
@@ -49,8 +49,8 @@ export function advance(steps: readonly EntryStep[], positions: readonly number[
     }
     const previous = steps[index - 1];
     const nextTail = toNextTail(place, symbol);
-    if (isHole(previous) && takes(previous, symbol)) next.push(positionBefore(index) + nextTail);
-    if (isHole(step)) {
+    if (isPlaceholder(previous) && takes(previous, symbol)) next.push(positionBefore(index) + nextTail);
+    if (isPlaceholder(step)) {
       const isOption = step.startsWord && NOT_AT_WORD_START.includes(symbol);
       if (takes(step, symbol) && !isOption) next.push(positionBefore(index + 1) + nextTail);
     } else if (step === symbol) {
@@ -61,7 +61,7 @@ export function advance(steps: readonly EntryStep[], positions: readonly number[
   return next.length < 2 ? next : [...new Set(next)].sort((one, other) => one - other);
 }
 
-/** The positions that every value with this mark leads to. A class fits no constant byte, so only a hole takes a value. */
+/** The positions that every value with this mark leads to. A class fits no constant byte, so only a placeholder takes a value. */
 export function advanceOverMark(
   steps: readonly EntryStep[],
   positions: readonly number[],
@@ -92,7 +92,7 @@ export function advanceOverAny(steps: readonly EntryStep[], positions: readonly 
   return [...reached];
 }
 
-function takes({ quoting }: Hole, symbol: number): boolean {
+function takes({ quoting }: Placeholder, symbol: number): boolean {
   return CLASSES_OF[quoting].includes(classOf(symbol)) && !(quoting === 'single' && symbol === SINGLE_QUOTE);
 }
 
@@ -104,7 +104,7 @@ function toNextTail(tail: number, symbol: number): number {
 }
 
 /**
- * The symbols that can lead somewhere: the classes if a hole is near, and the bytes that can differ from their class. In
+ * The symbols that can lead somewhere: the classes if a placeholder is near, and the bytes that can differ from their class. In
  * descending order, which numbers the states of a table, and so is part of a policy's digest.
  */
 export function symbolsAt(steps: readonly EntryStep[], positions: readonly number[]): number[] {
@@ -123,18 +123,18 @@ export function symbolsAt(steps: readonly EntryStep[], positions: readonly numbe
     else if (step?.startsWord) for (const byte of NOT_AT_WORD_START) symbols.add(byte);
     if (place !== TAIL.ascii) for (const byte of DIGITS) symbols.add(byte);
     if (place === TAIL.beforePlane) for (const byte of PLANES) symbols.add(byte);
-    for (const hole of [steps[index - 1], step]) {
-      if (!isHole(hole)) continue;
-      for (const byteClass of CLASSES_OF[hole.quoting]) symbols.add(CLASS_SYMBOL_BASE + byteClass);
-      if (hole.quoting !== 'none') symbols.add(BEFORE_PLANE);
-      if (hole.quoting === 'single') symbols.add(SINGLE_QUOTE);
+    for (const placeholder of [steps[index - 1], step]) {
+      if (!isPlaceholder(placeholder)) continue;
+      for (const byteClass of CLASSES_OF[placeholder.quoting]) symbols.add(CLASS_SYMBOL_BASE + byteClass);
+      if (placeholder.quoting !== 'none') symbols.add(BEFORE_PLANE);
+      if (placeholder.quoting === 'single') symbols.add(SINGLE_QUOTE);
     }
   }
   return [...symbols].sort((one, other) => other - one);
 }
 
-function isHole(step: EntryStep | undefined): step is Hole {
-  return typeof step === 'object' && step.kind === 'hole';
+function isPlaceholder(step: EntryStep | undefined): step is Placeholder {
+  return typeof step === 'object' && step.kind === 'placeholder';
 }
 
 function isWord(step: EntryStep | undefined): step is WideWord {

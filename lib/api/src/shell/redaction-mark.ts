@@ -2,7 +2,7 @@
 // have. In a record it begins with a backslash, and is an escape that `escapeArgument` never writes. So a tenant can forge
 // neither form, and a release that does not know the mark takes the argument for unknown.
 import { escapeArgument, unescapeArgument } from '../paths/executable-path.ts';
-import type { Quoting } from './holes.ts';
+import type { Quoting } from './placeholders.ts';
 import { BYTE_CLASS, classOf, NOT_AT_WORD_START } from './symbols.ts';
 
 export interface RedactionMark {

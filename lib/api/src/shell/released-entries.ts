@@ -1,5 +1,5 @@
 // What release 0.4.0 makes of the shell commands of this version, for a rollback.
-import { HOLE, MAY_BE_EMPTY, MAY_BE_NEGATIVE, WIDE_HOLE } from './holes.ts';
+import { PLACEHOLDER, MAY_BE_EMPTY, MAY_BE_NEGATIVE, WIDE_PLACEHOLDER } from './placeholders.ts';
 import { reviewEntry } from './shell-entry.ts';
 import { BYTE_VALUES, REJECTED, toStateRows, type ShellTable } from './shell-table.ts';
 import { BYTE_CLASS, BYTES_BY_CLASS, END_OF_TEXT } from './symbols.ts';
@@ -31,17 +31,17 @@ interface ListingSpec {
 export function findNewerSyntax(entry: string): string | undefined {
   const review = reviewEntry(entry);
   if (!review.ok || !review.isNewer) return undefined;
-  return entry.includes(WIDE_HOLE)
-    ? `it has the wide hole ${WIDE_HOLE}`
-    : 'it has a hole in a command in which 0.4.0 accepts none';
+  return entry.includes(WIDE_PLACEHOLDER)
+    ? `it has the wide placeholder ${WIDE_PLACEHOLDER}`
+    : 'it has a placeholder in a command in which 0.4.0 accepts none';
 }
 
-/** The entry with plain holes in place of its wide ones, if release 0.4.0 accepts that. It fits fewer texts. */
+/** The entry with plain placeholders in place of its wide ones, if release 0.4.0 accepts that. It fits fewer texts. */
 export function toReleasedEntry(entry: string): string | undefined {
   const plain = entry
-    .replaceAll(MAY_BE_NEGATIVE + WIDE_HOLE, WIDE_HOLE)
-    .replaceAll(WIDE_HOLE + MAY_BE_EMPTY, WIDE_HOLE)
-    .replaceAll(WIDE_HOLE, HOLE);
+    .replaceAll(MAY_BE_NEGATIVE + WIDE_PLACEHOLDER, WIDE_PLACEHOLDER)
+    .replaceAll(WIDE_PLACEHOLDER + MAY_BE_EMPTY, WIDE_PLACEHOLDER)
+    .replaceAll(WIDE_PLACEHOLDER, PLACEHOLDER);
   const review = reviewEntry(plain);
   return review.ok && !review.isNewer ? plain : undefined;
 }
@@ -101,7 +101,7 @@ function measureAsReleased(table: ShellTable): { edges: number; pairs: number } 
     for (const [byteClass, bytes] of BYTES_BY_CLASS.entries()) {
       const byNext = Map.groupBy(bytes, (byte) => nextByByte[byte]);
       const rejected = byNext.get(REJECTED)?.length ?? 0;
-      // The state of a class is the one that most of its bytes lead to. No hole takes a control character.
+      // The state of a class is the one that most of its bytes lead to. No placeholder takes a control character.
       const usual =
         byteClass === BYTE_CLASS.control
           ? rejected

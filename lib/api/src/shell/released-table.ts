@@ -19,7 +19,7 @@ import {
 const MAX_PAIRS = 16_384;
 const MARK = 'T';
 const STATE_VALUES = 2 ** 16;
-/** Two control characters lead to the same state only in a wide hole. */
+/** Two control characters lead to the same state only in a wide placeholder. */
 const CONTROL_BYTES = { first: 0x02, last: 0x03 };
 
 export interface PairTransition {
@@ -35,7 +35,7 @@ export function toPairTransitions(table: ShellTable): PairTransition[] | undefin
   const transitions: PairTransition[] = [];
   let state = 0;
   for (const row of toStateRows(table)) {
-    if (row.some(isOfWideHole)) return undefined;
+    if (row.some(isOfWidePlaceholder)) return undefined;
     const byPair = new Map<number, number>();
     for (const { first, last, next } of row) {
       for (let byte = first; byte <= last; byte++)
@@ -48,7 +48,7 @@ export function toPairTransitions(table: ShellTable): PairTransition[] | undefin
   return transitions;
 }
 
-function isOfWideHole({ first, last }: Transition): boolean {
+function isOfWidePlaceholder({ first, last }: Transition): boolean {
   return first <= CONTROL_BYTES.first && last >= CONTROL_BYTES.last;
 }
 

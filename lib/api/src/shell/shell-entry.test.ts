@@ -43,7 +43,7 @@ describe('an entry', () => {
     '(date; ls) > /log/{}{}',
     'sleep 1 & ping {}',
     `convert {}{} -rotate -?{}{} -label {}{}? 'it'\\''s {}{}'".png"`,
-    // Without a hole, nothing needs to be known of a text.
+    // Without a placeholder, nothing needs to be known of a text.
     'for each in $(ls); do eval "$each"; done',
   ])('may be %s', (entry) => {
     expect(findEntryProblem(entry)).toBeUndefined();
@@ -84,7 +84,7 @@ describe('an entry', () => {
     ['echo $(({}))', 'the shell evaluates'],
     ['echo $(cat {})', 'the shell evaluates'],
     ['echo {} > a; $(cat a)', 'not constant'],
-    ['echo {} > a; test -v "$(cat a)"', 'a hole in test'],
+    ['echo {} > a; test -v "$(cat a)"', 'a placeholder in test'],
     ['echo {} | cat $(sh)', 'not a script file'],
     ['cat $(date){}', 'no "/" follows'],
     [`echo $'{}'`, 'the shell evaluates'],
@@ -95,11 +95,11 @@ describe('an entry', () => {
     ['cat "$DIR"{}', 'no "/" follows'],
     ['echo \\{}', 'a pattern or an escape'],
     ['echo "{}\\""', 'could hide the backslash'],
-    ['rm {}?', 'only a wide hole can be empty'],
+    ['rm {}?', 'only a wide placeholder can be empty'],
     ['rm {}{}/*', 'an expansion or an unquoted *'],
     ['rm "$DIR"/{}{}', 'an expansion or an unquoted $'],
     ['rm {}/{}{}', 'has both {} and {}{}'],
-    ['rm \\{}{}', 'a backslash before a hole'],
+    ['rm \\{}{}', 'a backslash before a placeholder'],
     ['ls ~{}', 'a pattern or an escape'],
     ['ls {a,{}}', 'brackets or braces'],
 
@@ -112,7 +112,7 @@ describe('an entry', () => {
     ['(sh) < /in/{}', 'not a script file'],
     ['ping a # {}', 'neither in an argument'],
     ['ping {}{}{}', 'adjacent'],
-    [`ping${' {}'.repeat(17)}`, 'more than 16 holes'],
+    [`ping${' {}'.repeat(17)}`, 'more than 16 placeholders'],
     ['echo $\\\n{}', 'continued line'],
     ['echo "{}', 'not valid shell syntax'],
     ['f() { "$1"; }; f {}', 'not a simple command'],
@@ -128,8 +128,8 @@ describe('an entry', () => {
     ['hash -p /bin/sh ping; ping {}', 'the builtin hash'],
     ['set -k; ping {}', 'set has other options'],
     ['cd {} && ./run', 'the builtin cd'],
-    ['test -v "{}"', 'a hole in test'],
-    ['[ {} -eq 1 ]', 'a hole in test'],
+    ['test -v "{}"', 'a placeholder in test'],
+    ['[ {} -eq 1 ]', 'a placeholder in test'],
     ['printf -v "{}" a', 'format of printf'],
     ['printf %n "{}"', 'format of printf'],
     [`sh -c '{}'`, 'could be the code'],
@@ -207,11 +207,11 @@ describe('the program that gets a value', () => {
     ['sudo -u {} id', 'how "sudo" starts its command'],
     ['sort --{}', 'an option of "sort"'],
     [String.raw`printf '\u0025d' {}`, 'zsh reads'],
-  ])('is a risk in %s, and gives a shell away with a wider hole', (entry, risk) => {
+  ])('is a risk in %s, and gives a shell away with a wider placeholder', (entry, risk) => {
     const risks: unknown = expect.arrayContaining([expect.stringContaining(risk)]);
     expect(reviewEntry(entry)).toMatchObject({ risks, opensShell: false });
-    for (const hole of ['{}{}', `'{}'`, '"{}"'])
-      expect(reviewEntry(entry.replace('{}', hole))).toMatchObject({ risks, opensShell: true });
+    for (const placeholder of ['{}{}', `'{}'`, '"{}"'])
+      expect(reviewEntry(entry.replace('{}', placeholder))).toMatchObject({ risks, opensShell: true });
   });
 
   it.each([
@@ -343,7 +343,7 @@ describe('a text', () => {
     expect(denied.filter(fits)).toEqual([]);
   });
 
-  it('known gap: a value in a hole can name any file', () => {
+  it('known gap: a value in a placeholder can name any file', () => {
     expect(fitsShellEntry('cat /reports/{}', 'cat /reports/../etc/passwd')).toBe(true);
   });
 
@@ -365,7 +365,7 @@ describe('a text', () => {
   });
 });
 
-describe('the quoting of a wide hole', () => {
+describe('the quoting of a wide placeholder', () => {
   it.each(['!', '^', ']', '{', '}', '#', '~'])('takes %s only in quotes or after a backslash', (special) => {
     expect(fitsShellEntry('echo {}{}', `echo a${special}b`)).toBe(false);
     for (const word of [`'a${special}b'`, `"a${special}b"`, `a\\${special}b`])

@@ -1,10 +1,10 @@
-// An entry of `allowedShellCommands`: a shell text in which holes stand for values. Whether it is valid, and what fits it.
+// An entry of `allowedShellCommands`: a shell text in which placeholders stand for values. Whether it is valid, and what fits it.
 import { setNewest } from '../base/bounded-map.ts';
 import { quote } from '../schema/field-error.ts';
 import { findEntryMistake } from './entry-mistakes.ts';
 import { advance, advanceOverAny, advanceOverMark, positionBefore, type EntryStep } from './entry-steps.ts';
-import { placeHoles, type HolePlaces } from './hole-places.ts';
-import { HOLE } from './holes.ts';
+import { locatePlaceholders, type PlaceholderPositions } from './placeholder-positions.ts';
+import { PLACEHOLDER } from './placeholders.ts';
 import { hasMark, marksOf, splitAtMarks } from './redaction-mark.ts';
 import { END_OF_TEXT, toBytes } from './symbols.ts';
 
@@ -13,7 +13,7 @@ export const MAX_SHELL_ENTRY_BYTES = 1000;
 
 const MAX_SEARCHED_MARKS = 8;
 const CACHED_ENTRIES = 1024;
-const placesByEntry = new Map<string, HolePlaces>();
+const placesByEntry = new Map<string, PlaceholderPositions>();
 const encoder = new TextEncoder();
 
 export type EntryReview =
@@ -22,7 +22,7 @@ export type EntryReview =
       readonly ok: true;
       /** What a value can do, as clauses. Every write of the entry warns of them. */
       readonly risks: readonly string[];
-      /** A hole that is wider than the plain one reaches a program that runs it. So the entry allows any command. */
+      /** A placeholder that is wider than the plain one reaches a program that runs it. So the entry allows any command. */
       readonly opensShell: boolean;
       /** The programs and scripts that can get a value, and of which nothing is known. */
       readonly unknownPrograms: readonly string[];
@@ -30,7 +30,7 @@ export type EntryReview =
       readonly isNewer: boolean;
     };
 
-/** Whether the holes of an entry may stand where they do, and with which risks. */
+/** Whether the placeholders of an entry may stand where they do, and with which risks. */
 export function reviewEntry(entry: string): EntryReview {
   const problem = findTextProblem(entry);
   if (problem !== undefined) return { ok: false, reason: problem.message };
@@ -54,11 +54,11 @@ export function findEntryProblem(entry: string): EntryProblem | undefined {
   if (places.ok) return undefined;
   const mistake = findEntryMistake(entry);
   return {
-    message: `${quote(entry)} cannot have holes: ${places.reason}`,
-    expected: `${HOLE} only where no value can change which programs start`,
+    message: `${quote(entry)} cannot have placeholders: ${places.reason}`,
+    expected: `${PLACEHOLDER} only where no value can change which programs start`,
     remedy:
       mistake === undefined
-        ? `move the command into a script that takes the values as arguments; a text with a literal ${HOLE} belongs in allowedCommands`
+        ? `move the command into a script that takes the values as arguments; a text with a literal ${PLACEHOLDER} belongs in allowedCommands`
         : `the entry ${mistake}`,
   };
 }
@@ -87,8 +87,8 @@ export function describeUnknownPrograms(entry: string): string | undefined {
   return `a value can reach ${programs}, and nothing is known about ${subject}; check that no argument or input is run as a command`;
 }
 
-function findPlaces(entry: string): HolePlaces {
-  const places = placesByEntry.get(entry) ?? placeHoles(entry);
+function findPlaces(entry: string): PlaceholderPositions {
+  const places = placesByEntry.get(entry) ?? locatePlaceholders(entry);
   setNewest(placesByEntry, entry, places, CACHED_ENTRIES);
   return places;
 }
@@ -99,7 +99,7 @@ export function toSteps(entry: string): EntryStep[] {
   if (places?.ok !== true) return [];
   const steps: EntryStep[] = [];
   let at = 0;
-  for (const { pos, end, step } of places.holes) {
+  for (const { pos, end, step } of places.placeholders) {
     steps.push(...toBytes(entry.slice(at, pos)), step);
     at = end;
   }
@@ -142,7 +142,7 @@ export function dependsOnRedacted(entry: string, text: string): boolean {
   if (!hasMark(text) || fitsShellEntry(entry, text)) return false;
   // Each mark costs a search of the whole entry.
   if (marksOf(text).length > MAX_SEARCHED_MARKS) return follow(entry, text).length >= text.indexOf('\0');
-  // If the entry has holes for the values, then the marks show that one of them does not fit.
+  // If the entry has placeholders for the values, then the marks show that one of them does not fit.
   const isMisfit = follow(entry, text, (steps, positions, mark) =>
     advanceOverMark(steps, positions, {
       ...mark,

@@ -57,10 +57,10 @@ it('does not depend on the order of the entries, or on one that is refused', () 
   expect(tableOf(['b {}', 'eval {}', 'a {}'])).toEqual(tableOf(['a {}', 'b {}']));
 });
 
-it.each(['{}', `'{}'`, '{}{}'])('holds a hundred entries with two holes %s', (hole) => {
+it.each(['{}', `'{}'`, '{}{}'])('holds a hundred entries with two placeholders %s', (placeholder) => {
   const list = Array.from(
     { length: 100 },
-    (_, at) => `tool${at} /up/${hole} -resize 64x64 /thumbs/${hole}.png`,
+    (_, at) => `tool${at} /up/${placeholder} -resize 64x64 /thumbs/${placeholder}.png`,
   );
   const table = tableOf(list);
   expect(countBlocks(table)).toBeGreaterThan(1);

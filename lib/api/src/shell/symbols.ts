@@ -18,7 +18,7 @@ export const BYTES_BY_CLASS = Object.values(BYTE_CLASS).map((byteClass) =>
 export const NOT_AT_WORD_START = toBytes('-+@=');
 export const DIGITS = toBytes('0123456789');
 
-/** A `'` counts as double-quoted, and a hole in single quotes excludes it. */
+/** A `'` counts as double-quoted, and a placeholder in single quotes excludes it. */
 function classify(byte: number): number {
   if (byte > 0x7f) return BYTE_CLASS.nonAscii;
   if (byte < 0x20 || byte === 0x7f) return BYTE_CLASS.control;

@@ -1,8 +1,14 @@
 /**
- * A word with a wide hole is compared after quote removal. This module reads such a word of an entry, and follows a text
+ * A word with a wide placeholder is compared after quote removal. This module reads such a word of an entry, and follows a text
  * through it. The text may use quotes and backslashes, and nothing that the shell expands or splits.
  */
-import { HOLE, MAY_BE_EMPTY, MAY_BE_NEGATIVE, WIDE_HOLE, type WideHole } from './holes.ts';
+import {
+  PLACEHOLDER,
+  MAY_BE_EMPTY,
+  MAY_BE_NEGATIVE,
+  WIDE_PLACEHOLDER,
+  type WidePlaceholder,
+} from './placeholders.ts';
 import {
   BYTE_CLASS,
   CLASS_SYMBOL_BASE,
@@ -15,8 +21,8 @@ import {
 
 export interface WideWord {
   readonly kind: 'word';
-  /** What the program receives: bytes and holes. */
-  readonly items: readonly (number | WideHole)[];
+  /** What the program receives: bytes and placeholders. */
+  readonly items: readonly (number | WidePlaceholder)[];
 }
 
 const QUOTING = { none: 0, escaped: 1, single: 2, double: 3, doubleEscaped: 4 } as const;
@@ -55,8 +61,8 @@ const QUOTING_BYTES: Readonly<Record<Quoting, readonly number[]>> = {
 };
 const ALL_CLASSES = Object.values(BYTE_CLASS).map((byteClass) => CLASS_SYMBOL_BASE + byteClass);
 const UNQUOTED_CLASSES = [CLASS_SYMBOL_BASE + BYTE_CLASS.plain, CLASS_SYMBOL_BASE + BYTE_CLASS.nonAscii];
-/** The classes that a hole takes in each quoting, and the bytes that differ from their class. */
-const SYMBOLS_OF_HOLE: Readonly<Record<Quoting, readonly number[]>> = {
+/** The classes that a placeholder takes in each quoting, and the bytes that differ from their class. */
+const SYMBOLS_OF_PLACEHOLDER: Readonly<Record<Quoting, readonly number[]>> = {
   [QUOTING.none]: UNQUOTED_CLASSES,
   [QUOTING.escaped]: [...ALL_CLASSES, NEWLINE, ...MARKS_OF_BASH],
   [QUOTING.single]: ALL_CLASSES,
@@ -98,9 +104,9 @@ function unquote(quoting: Quoting, symbol: number): Unquoted | undefined {
   }
 }
 
-/** Reads one word of an entry. Returns a clause that says why, if it cannot have a wide hole. */
+/** Reads one word of an entry. Returns a clause that says why, if it cannot have a wide placeholder. */
 export function parseWideWord(written: string): WideWord | string {
-  const items: (number | WideHole)[] = [];
+  const items: (number | WidePlaceholder)[] = [];
   let quoting: Quoting = QUOTING.none;
   let rest = written;
   const take = (start: string): boolean => {
@@ -109,19 +115,19 @@ export function parseWideWord(written: string): WideWord | string {
     return isThere;
   };
   while (rest !== '') {
-    const mayBeNegative = quoting === QUOTING.none && take(MAY_BE_NEGATIVE + WIDE_HOLE);
-    if (mayBeNegative || take(WIDE_HOLE)) {
+    const mayBeNegative = quoting === QUOTING.none && take(MAY_BE_NEGATIVE + WIDE_PLACEHOLDER);
+    if (mayBeNegative || take(WIDE_PLACEHOLDER)) {
       if (quoting === QUOTING.escaped || quoting === QUOTING.doubleEscaped)
-        return 'has a backslash before a hole';
+        return 'has a backslash before a placeholder';
       items.push({ kind: 'wide', mayBeNegative, mayBeEmpty: quoting === QUOTING.none && take(MAY_BE_EMPTY) });
       continue;
     }
-    if (take(HOLE)) return `has both ${HOLE} and ${WIDE_HOLE}`;
+    if (take(PLACEHOLDER)) return `has both ${PLACEHOLDER} and ${WIDE_PLACEHOLDER}`;
     const [character = ''] = rest;
     take(character);
     for (const byte of toBytes(character)) {
       const step = unquote(quoting, byte);
-      if (step === undefined) return `has ${WIDE_HOLE} and an expansion or an unquoted ${character}`;
+      if (step === undefined) return `has ${WIDE_PLACEHOLDER} and an expansion or an unquoted ${character}`;
       ({ quoting } = step);
       items.push(...step.gained);
     }
@@ -129,7 +135,7 @@ export function parseWideWord(written: string): WideWord | string {
   return quoting === QUOTING.none ? { kind: 'word', items } : 'ends with a backslash';
 }
 
-/** The constant text before the first hole. */
+/** The constant text before the first placeholder. */
 export function startOf({ items }: WideWord): string {
   const start: number[] = [];
   for (const item of items) {
@@ -185,7 +191,7 @@ function gain({ items }: WideWord, from: Progress, symbol: number): Progress[] {
   return reached;
 }
 
-/** The items that can take the next symbol, past holes that may be empty. The number of items stands for the end. */
+/** The items that can take the next symbol, past placeholders that may be empty. The number of items stands for the end. */
 function listNextItems(items: WideWord['items'], { item, phase }: Progress): number[] {
   if (phase === PHASE.sign || phase === PHASE.point) return [];
   const next = [item];
@@ -193,7 +199,7 @@ function listNextItems(items: WideWord['items'], { item, phase }: Progress): num
   return next;
 }
 
-function mayBeEmpty(item: number | WideHole | undefined): boolean {
+function mayBeEmpty(item: number | WidePlaceholder | undefined): boolean {
   return typeof item === 'object' && item.mayBeEmpty;
 }
 
@@ -218,7 +224,7 @@ export function listSymbolsInWord(word: WideWord, place: number): number[] {
   }
   for (const each of near.map((index) => items[index])) {
     if (typeof each === 'number') symbols.push(each);
-    else if (each !== undefined) symbols.push(...SYMBOLS_OF_HOLE[quoting]);
+    else if (each !== undefined) symbols.push(...SYMBOLS_OF_PLACEHOLDER[quoting]);
   }
   if (phase <= PHASE.onlyQuotes && typeof items[0] === 'object') symbols.push(...NOT_AT_WORD_START);
   if (phase >= PHASE.sign) symbols.push(...DIGITS, POINT);

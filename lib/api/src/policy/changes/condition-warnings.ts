@@ -4,7 +4,7 @@ import { commandBytes, formatCommand, type AllowedCommand } from '../../resource
 import { entriesOf, hasConditions, isEnabled, type Settings } from '../../resources/rule-settings.ts';
 import { quote } from '../../schema/field-error.ts';
 import { findEntryMistake } from '../../shell/entry-mistakes.ts';
-import { HOLE } from '../../shell/holes.ts';
+import { PLACEHOLDER } from '../../shell/placeholders.ts';
 import { showMarks } from '../../shell/redaction-mark.ts';
 import { reviewEntry } from '../../shell/shell-entry.ts';
 import { isOpenShell } from '../shell-command.ts';
@@ -84,7 +84,7 @@ export function* shellCommandWarnings(settings: Settings): Generator<string> {
     if (!review.ok || review.risks.length === 0) continue;
     const risks = review.risks.join(', and ');
     yield review.opensShell
-      ? `${subject()} can run any command: ${risks}; only ${HOLE} outside of quotes keeps shell syntax from it`
+      ? `${subject()} can run any command: ${risks}; only ${PLACEHOLDER} outside of quotes keeps shell syntax from it`
       : `in ${subject()}, ${risks}; check what an attacker's value can do`;
   }
 }

@@ -91,7 +91,7 @@ describe('a text without a varying argument stays constant', () => {
   );
 });
 
-describe('an argument that varies, or that holds a date or a generated name, becomes one hole', () => {
+describe('an argument that varies, or that holds a date or a generated name, becomes one placeholder', () => {
   it.each([
     [PING, PINGS],
     ['gzip /data/{}{}', ['gzip /data/a.csv', "gzip '/data/b c.csv'"]],

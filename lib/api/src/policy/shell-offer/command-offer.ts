@@ -4,7 +4,7 @@ import { redactShellEntry } from '../../credentials/redaction.ts';
 import { findCommandProblem, uniqueCommands, type AllowedCommand } from '../../resources/allowed-command.ts';
 import type { Settings } from '../../resources/rule-settings.ts';
 import { escapeUnprintable } from '../../schema/printable-text.ts';
-import { HOLE } from '../../shell/holes.ts';
+import { PLACEHOLDER } from '../../shell/placeholders.ts';
 import { toUsualName } from '../../shell/operand-use.ts';
 import { hasMark, marksOf, replaceMarks, showMarks } from '../../shell/redaction-mark.ts';
 import { findEntryProblem, fitsShellEntry, shellTextOf } from '../../shell/shell-entry.ts';
@@ -61,7 +61,7 @@ export type CommandOffer<Seen extends SeenCommand> = Answer & { readonly seen: r
 
 /** With so many different numbers of arguments, the application passes a list. */
 const LIST_LENGTHS = 3;
-const ANY_HOLE = /(?:-\?)?(?:\{\})+\??/g;
+const ANY_PLACEHOLDER = /(?:-\?)?(?:\{\})+\??/g;
 const PASS_OTHERWISE = 'pass the credential by the environment or a file';
 const RUNS_ANYTHING = 'the application can run any command, so SHELL says allowed';
 const MAY_BE_ANYTHING = 'its placeholder takes any value, which the program may use as a host or a file';
@@ -123,7 +123,7 @@ function collectEvidence(seen: readonly SeenCommand[], rules: Settings | undefin
   const listed = listedTexts(rules)
     .map(redactShellEntry)
     .map((entry) => {
-      const command = ['sh', '-c', replaceMarks(entry, 'x').replaceAll(ANY_HOLE, 'x')];
+      const command = ['sh', '-c', replaceMarks(entry, 'x').replaceAll(ANY_PLACEHOLDER, 'x')];
       return {
         shown: showMarks(entry),
         structure: structureOf({ executablePath: '/bin/sh', command, isCut: false }),
@@ -161,11 +161,15 @@ function offerShape<Seen extends SeenCommand>(
   const examples = listed.map((each) => each.structure).filter(({ shape }) => shape === structure.shape);
   const structures = [...similar.map(structureOf), ...examples];
   const patterns = findPatterns(structures);
-  const holes = patterns.filter((pattern) => pattern !== undefined);
+  const placeholders = patterns.filter((pattern) => pattern !== undefined);
   const isFew =
-    byCommand.length + examples.length < SAMPLE_OF_SHAPE && !holes.some(({ isGenerated }) => isGenerated);
-  if (holes.length === 0 || (isFew && deletesAnywhere(structure, holes))) return forEach(toConstant);
-  return text === undefined ? offerPrefix(similar, structure) : offerHoles(similar, structures, patterns);
+    byCommand.length + examples.length < SAMPLE_OF_SHAPE &&
+    !placeholders.some(({ isGenerated }) => isGenerated);
+  if (placeholders.length === 0 || (isFew && deletesAnywhere(structure, placeholders)))
+    return forEach(toConstant);
+  return text === undefined
+    ? offerPrefix(similar, structure)
+    : offerPlaceholders(similar, structures, patterns);
 }
 
 /** Judges each entry by what it permits, together with the others and with those that the rules have. */
@@ -193,7 +197,7 @@ function withCosts<Seen extends SeenCommand>(
   });
 }
 
-/** Only its place shows that a program takes a value for a credential, so any other hole needs a decision of its own. */
+/** Only its place shows that a program takes a value for a credential, so any other placeholder needs a decision of its own. */
 function withCostOfRedaction<Seen extends SeenCommand>(offer: CommandOffer<Seen>): CommandOffer<Seen> {
   const { seen } = offer;
   const isByValue = seen.some(({ command }) => command.flatMap(marksOf).some((mark) => mark.isByValue));
@@ -203,7 +207,7 @@ function withCostOfRedaction<Seen extends SeenCommand>(offer: CommandOffer<Seen>
   return { kind: 'unlistable', cause: 'credential', why, wider, seen };
 }
 
-function offerHoles<Seen extends SeenCommand>(
+function offerPlaceholders<Seen extends SeenCommand>(
   similar: readonly Seen[],
   structures: readonly CommandStructure[],
   patterns: readonly (ValuePattern | undefined)[],
@@ -226,7 +230,7 @@ function offerHoles<Seen extends SeenCommand>(
   if (others === undefined) return offers;
   if (widerEntry === undefined || others.some(isRedacted) || !others.every((each) => fits(widerEntry, each)))
     return [...offers, toUnlistable(others, `a value does not fit \`${entry}\``)];
-  const why = 'these texts vary, and only wide holes fit their quoted values';
+  const why = 'these texts vary, and only wide placeholders fit their quoted values';
   const costs = [
     'the program can run a value as a command, so SHELL says allowed; a command that is added to the text stays denied',
   ];
@@ -288,7 +292,7 @@ function toConstantSettings(equal: readonly SeenCommand[]): Settings {
   const commands: AllowedCommand[] = [];
   for (const { executablePath, command } of equal) {
     const text = findShellText(executablePath, command);
-    const isEntry = text !== undefined && !text.includes(HOLE) && escapeUnprintable(text) === text;
+    const isEntry = text !== undefined && !text.includes(PLACEHOLDER) && escapeUnprintable(text) === text;
     if (isEntry && findEntryProblem(text) === undefined) return { allowedShellCommands: [text] };
     const [name = ''] = command;
     const forms =
@@ -317,10 +321,10 @@ function isLongestList(structure: CommandStructure, all: readonly KnownCommand[]
 }
 
 /** A few fixed directories are no reason to let `rm` have any path. */
-function deletesAnywhere(structure: CommandStructure, holes: readonly ValuePattern[]): boolean {
+function deletesAnywhere(structure: CommandStructure, placeholders: readonly ValuePattern[]): boolean {
   return (
     programsOf(structure).some((program) => toUsualName(program) === 'rm') &&
-    holes.some(({ prefix }) => prefix === '')
+    placeholders.some(({ prefix }) => prefix === '')
   );
 }
 

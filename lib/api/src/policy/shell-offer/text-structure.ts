@@ -59,7 +59,7 @@ const TOKEN = new RegExp(
 );
 const QUOTATION = new RegExp(QUOTED, 'gs');
 const EXPANSION = /\$\{?\w*|[`*?[]|^~/g;
-/** `--name=`, a letter with its value attached, or a character that no hole takes at the start of a word. */
+/** `--name=`, a letter with its value attached, or a character that no placeholder takes at the start of a word. */
 const OPTION_WITH_VALUE = /^(?:--?[\w.-]+=|-[a-zA-Z](?![a-zA-Z-]*$)|[+@=])/;
 /** Their first word chooses what they do, as a program's name does. */
 const WITH_SUBCOMMANDS = toSet(
@@ -163,7 +163,7 @@ function readWord(raw: string): Piece {
   return { kind: 'operand', raw, name: '', value: word };
 }
 
-/** A program with a generated name has a value, for which no hole may stand. */
+/** A program with a generated name has a value, for which no placeholder may stand. */
 function toProgram(raw: string): Piece {
   const word = removeQuotes(raw);
   const isGenerated = withoutGeneratedNames(word, '') !== word.replace('*', '');

@@ -1,11 +1,11 @@
 // What an entry keeps of the values in one place of a text. A trial cannot show that a month, a process ID or a customer
-// stays, so an argument that varies, or that holds a date or a generated name, becomes one hole.
+// stays, so an argument that varies, or that holds a date or a generated name, becomes one placeholder.
 import { withoutGeneratedNames } from '../../paths/generated-name.ts';
 import { toSet, toUsualName } from '../../shell/operand-use.ts';
 import { hasMark, marksOf, mayStandFor, replaceMarks } from '../../shell/redaction-mark.ts';
 import { type CommandStructure, NUMBER, type Piece, PLAIN_WORD, programsOf } from './text-structure.ts';
 
-/** The place of a hole. */
+/** The place of a placeholder. */
 export interface ValuePattern {
   /** The start of the word that all texts share, and that is worth keeping. It needs no quotes. */
   readonly prefix: string;
@@ -15,7 +15,7 @@ export interface ValuePattern {
   readonly isGenerated: boolean;
   readonly mayBeEmpty: boolean;
   readonly mayBeNegative: boolean;
-  /** What the values have that not every hole takes. A sample keeps a text that adds to it. */
+  /** What the values have that not every placeholder takes. A sample keeps a text that adds to it. */
   readonly seen: {
     readonly empty: boolean;
     readonly negative: boolean;
@@ -45,7 +45,7 @@ const PREFIXES = [
 /** A sample asks about its kept texts again for each new one. */
 const generatedPieces = new WeakMap<Piece, boolean>();
 
-/** @param similar commands of one shape. Returns a pattern for each piece that needs a hole. */
+/** @param similar commands of one shape. Returns a pattern for each piece that needs a placeholder. */
 export function findPatterns(similar: readonly CommandStructure[]): (ValuePattern | undefined)[] {
   const [first] = similar;
   if (first === undefined) return [];

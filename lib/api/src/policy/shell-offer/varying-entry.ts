@@ -2,7 +2,7 @@
 import { type AllowedCommand } from '../../resources/allowed-command.ts';
 import { MAX_PREFIX_ARGUMENTS } from '../../resources/limits.ts';
 import { escapeUnprintable } from '../../schema/printable-text.ts';
-import { HOLE, WIDE_HOLE } from '../../shell/holes.ts';
+import { PLACEHOLDER, WIDE_PLACEHOLDER } from '../../shell/placeholders.ts';
 import { hasMark, replaceMarks } from '../../shell/redaction-mark.ts';
 import { describeUnknownPrograms, findEntryProblem, reviewEntry } from '../../shell/shell-entry.ts';
 import { kindOfCommand } from '../shell-command.ts';
@@ -15,14 +15,15 @@ export type VaryingEntry<Entry> =
       readonly ok: true;
       readonly entry: Entry;
       readonly caveats: readonly string[];
-      /** With wide holes also where a program can run the value. No command applies it. */
+      /** With wide placeholders also where a program can run the value. No command applies it. */
       readonly widerEntry?: string;
     }
   | { readonly ok: false; readonly why: string };
 
 const PLAIN_ONLY =
   'only letters, digits and _./:,=+@%- fit {}, and a value with quotes or any other character will be denied';
-const UNCONFINED = 'a value can contain ../, so a hole after a directory or a redirection can name any file';
+const UNCONFINED =
+  'a value can contain ../, so a placeholder after a directory or a redirection can name any file';
 const UNQUOTED_CREDENTIAL =
   'the credential has no quotes, so a new one with a space or one of !"#$&\'()*;<>?[\\]^`{|}~ will be denied';
 const SIGNED_CREDENTIAL = 'a new credential that begins with one of -+@= will be denied';
@@ -33,7 +34,7 @@ const BELOW_VARIABLE = /^("?\$\{?\w+\}?"?\/)[\w./:,=+@%-]+("?)$/;
 const COMMAND_LINE = /^(?:'[\w./-]+' '|\/\S*bin\/\S+ \S)/;
 const POSITIONAL_PARAMETER = /\$(?:[\d@*]|\{\d\})/g;
 
-/** An entry of `allowedShellCommands`. Each hole is the wide one, unless its program can run the value. */
+/** An entry of `allowedShellCommands`. Each placeholder is the wide one, unless its program can run the value. */
 export function toShellEntry(
   similar: readonly CommandStructure[],
   patterns: readonly (ValuePattern | undefined)[],
@@ -44,14 +45,15 @@ export function toShellEntry(
       patterns[index] === undefined ? raw : (patterns[index].aroundCredentials?.join(' ') ?? ''),
     )
     .join('');
-  if (constant.includes(HOLE)) return refuse(`they have a literal ${HOLE}, which an entry reads as a hole`);
+  if (constant.includes(PLACEHOLDER))
+    return refuse(`they have a literal ${PLACEHOLDER}, which an entry reads as a placeholder`);
   const oneLine = constant.replaceAll(/[\n\t]/g, ' ');
   if (escapeUnprintable(oneLine) !== oneLine) return refuse('they have an unprintable character');
 
   const neutral = pieces.map(({ raw }, index) => (patterns[index] === undefined ? raw : 'x'));
   const words = pieces.map(({ raw }) => raw);
   const widerWords = [...words];
-  let hasPlainHole = false;
+  let hasPlainPlaceholder = false;
   let namesFile = false;
   const ofCredentials = new Set<string>();
   for (const [index, piece] of pieces.entries()) {
@@ -66,7 +68,7 @@ export function toShellEntry(
     if (word === undefined) return refuse('a value shares its word with a variable or a pattern');
     words[index] = word;
     widerWords[index] = wide ?? word;
-    hasPlainHole ||= !isWide;
+    hasPlainPlaceholder ||= !isWide;
     for (const caveat of describeCredential(piece, pattern)) ofCredentials.add(caveat);
     if (pattern.aroundCredentials !== undefined) continue;
     const previous = pieces.slice(0, index).findLast(({ kind }) => kind !== 'blank');
@@ -81,7 +83,7 @@ export function toShellEntry(
   if (review.opensShell) return refuse(review.risks.join('; '));
   const caveats = [...review.risks, describeUnknownPrograms(entry) ?? [], namesFile ? UNCONFINED : []].flat();
   caveats.push(...ofCredentials);
-  if (!hasPlainHole) return { ok: true, entry, caveats };
+  if (!hasPlainPlaceholder) return { ok: true, entry, caveats };
   const plain = { ok: true, entry, caveats: [...caveats, PLAIN_ONLY] } as const;
   const widerEntry = widerWords.join('');
   return widerEntry !== entry && reviewEntry(widerEntry).ok ? { ...plain, widerEntry } : plain;
@@ -98,18 +100,18 @@ function* describeCredential({ raw }: Piece, { prefix, aroundCredentials }: Valu
 
 function toWideWord({ prefix, aroundCredentials, mayBeEmpty, mayBeNegative }: ValuePattern): string {
   if (aroundCredentials !== undefined) {
-    const word = aroundCredentials.join(WIDE_HOLE);
+    const word = aroundCredentials.join(WIDE_PLACEHOLDER);
     // With quotes around its name, a word is no assignment.
     const [name = ''] = /^[\w-]+=/.exec(word) ?? [];
     return PLAIN_WORD.test(aroundCredentials.join('x')) ? word : name + quoteWord(word.slice(name.length));
   }
-  return `${prefix}${mayBeNegative ? '-?' : ''}${WIDE_HOLE}${mayBeEmpty ? '?' : ''}`;
+  return `${prefix}${mayBeNegative ? '-?' : ''}${WIDE_PLACEHOLDER}${mayBeEmpty ? '?' : ''}`;
 }
 
 function toPlainWord({ kind, raw }: Piece, { prefix, aroundCredentials }: ValuePattern): string | undefined {
-  if (aroundCredentials !== undefined && hasMark(raw)) return replaceMarks(raw, HOLE);
-  if (kind !== 'expansion') return prefix + HOLE;
-  return BELOW_VARIABLE.test(raw) ? raw.replace(BELOW_VARIABLE, `$1${HOLE}$2`) : undefined;
+  if (aroundCredentials !== undefined && hasMark(raw)) return replaceMarks(raw, PLACEHOLDER);
+  if (kind !== 'expansion') return prefix + PLACEHOLDER;
+  return BELOW_VARIABLE.test(raw) ? raw.replace(BELOW_VARIABLE, `$1${PLACEHOLDER}$2`) : undefined;
 }
 
 function keepsShellClosed(entry: string): boolean {
@@ -119,7 +121,7 @@ function keepsShellClosed(entry: string): boolean {
 
 /**
  * For a call that is not `sh -c TEXT`: its first arguments with `moreArguments`, if no further argument can choose what
- * runs. That is judged like a hole in the same place.
+ * runs. That is judged like a placeholder in the same place.
  */
 export function toPrefixEntry(
   commands: readonly (readonly string[])[],
@@ -134,18 +136,18 @@ export function toPrefixEntry(
   const text = command[textIndex ?? -1];
   if (textIndex !== undefined && text === undefined)
     return refuse(
-      'only a text of `sh -c TEXT` can have holes, and the shell has other options or further arguments',
+      'only a text of `sh -c TEXT` can have placeholders, and the shell has other options or further arguments',
     );
-  const withHoles =
+  const withPlaceholders =
     text === undefined
-      ? `${command.map(quoteWord).join(' ')} ${HOLE}`
-      : `${text.replaceAll(POSITIONAL_PARAMETER, HOLE)}\necho ${HOLE}`;
-  const review = reviewEntry(withHoles);
+      ? `${command.map(quoteWord).join(' ')} ${PLACEHOLDER}`
+      : `${text.replaceAll(POSITIONAL_PARAMETER, PLACEHOLDER)}\necho ${PLACEHOLDER}`;
+  const review = reviewEntry(withPlaceholders);
   if (!review.ok || review.risks.length > 0 || kindOfCommand({ command }) !== 'fixed')
     return refuse(`any arguments could follow \`${command.join(' ')}\`, and they could choose what runs`);
   const caveats = [
     'any further arguments fit, also options',
-    describeUnknownPrograms(withHoles) ?? [],
+    describeUnknownPrograms(withPlaceholders) ?? [],
   ].flat();
   return { ok: true, entry: { command, startedBy: 'Anyone', moreArguments: true }, caveats };
 }

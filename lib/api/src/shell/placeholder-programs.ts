@@ -5,15 +5,15 @@
  */
 import { quote } from '../schema/field-error.ts';
 import { findInterpretedCode, isPlainAwk, isPlainSed, type Operand } from './code-operands.ts';
-import { Refusal, type HoleFindings } from './hole-findings.ts';
+import { Refusal, type PlaceholderFindings } from './placeholder-findings.ts';
 import { namesShell, parseWrapperCall } from './known-programs.ts';
 import { codeUseOf, operandUseOf, toSet, toUsualName } from './operand-use.ts';
 
 /** How values can get to a simple command. */
 export interface CommandPlace {
-  /** An earlier command, an assignment or a redirection has a hole. */
-  readonly followsHole: boolean;
-  /** The widest hole in the command, or before it on a way to its input or its files. One of `REACH`. */
+  /** An earlier command, an assignment or a redirection has a placeholder. */
+  readonly followsPlaceholder: boolean;
+  /** The widest placeholder in the command, or before it on a way to its input or its files. One of `REACH`. */
   readonly reach: number;
   /** Whether a variable only passes a credential to its program. */
   readonly isCredential: (name: string) => boolean;
@@ -29,7 +29,7 @@ const UNSAFE_BUILTINS = toSet(
 /** They change the shell, and are safe as long as no value exists. */
 const PREPARING_BUILTINS = toSet('. export source unset');
 /** zsh evaluates some of their operands as arithmetic. */
-const BUILTINS_WITHOUT_HOLES = toSet('exit pwd ulimit umask');
+const BUILTINS_WITHOUT_PLACEHOLDERS = toSet('exit pwd ulimit umask');
 /** The operators of `test` whose operand is a file name or a string. Others take a variable's name or an expression. */
 const TEST_OPERATORS = toSet('-b -c -d -e -f -h -L -n -p -r -s -S -w -x -z');
 /** An option whose name says that its value is run, such as `--to-command` or `--compress-program`. */
@@ -83,16 +83,16 @@ export class CommandReview {
   /** A program or script that is found from the working directory. */
   relativeFile: string | undefined;
   private readonly place: CommandPlace;
-  private readonly findings: HoleFindings;
+  private readonly findings: PlaceholderFindings;
 
-  constructor(place: CommandPlace, findings: HoleFindings) {
+  constructor(place: CommandPlace, findings: PlaceholderFindings) {
     this.place = place;
     this.findings = findings;
   }
 
   readCommand([first, ...operands]: readonly Operand[]): void {
     if (first === undefined) throw new Refusal('it has a command without a program');
-    if (first.beforeHole !== undefined) throw new Refusal('a hole would choose the program');
+    if (first.beforePlaceholder !== undefined) throw new Refusal('a placeholder would choose the program');
     const program = first.constant;
     if (program === undefined) throw new Refusal('the name of a program is not constant');
     if (program === 'exec') {
@@ -101,7 +101,7 @@ export class CommandReview {
     } else if (!this.readBuiltin(program, operands)) this.readProgram(program, operands);
   }
 
-  /** For a variable that has a hole in its value. */
+  /** For a variable that has a placeholder in its value. */
   readVariable(name: string): void {
     this.findings.isNewer = true;
     if (CODE_VARIABLE.test(name)) throw new Refusal(`a value in the variable ${name} could choose what runs`);
@@ -113,13 +113,14 @@ export class CommandReview {
   private readBuiltin(name: string, operands: readonly Operand[]): boolean {
     if (UNSAFE_BUILTINS.has(name)) throw new Refusal(`the builtin ${name} can change what a value means`);
     if (PREPARING_BUILTINS.has(name)) {
-      if (this.place.followsHole || operands.some(mayHoldValue))
+      if (this.place.followsPlaceholder || operands.some(mayHoldValue))
         throw new Refusal(`the builtin ${name} could run a value`);
       this.findings.isNewer = true;
-    } else if (BUILTINS_WITHOUT_HOLES.has(name)) {
-      if (operands.some(mayHoldValue)) throw new Refusal(`a hole is an operand of the builtin ${name}`);
+    } else if (BUILTINS_WITHOUT_PLACEHOLDERS.has(name)) {
+      if (operands.some(mayHoldValue))
+        throw new Refusal(`a placeholder is an operand of the builtin ${name}`);
     } else if (name === 'cd') {
-      if (operands.some(hasHole)) this.findings.isNewer = true;
+      if (operands.some(hasPlaceholder)) this.findings.isNewer = true;
     } else if (name === 'set') {
       const options = operands.map(({ constant }) => constant ?? '?').join(' ');
       if (!/^(?:-[eu]+|-[eu]*o pipefail)$/.test(options))
@@ -128,7 +129,7 @@ export class CommandReview {
       this.readFormat(operands[0]?.constant ?? '-');
     } else if (name === 'test' || name === '[') {
       if (operands.some((operand, at) => mayHoldValue(operand) && !isTestOperand(operands, at)))
-        throw new Refusal('a hole in test is not the operand of a file or string operator');
+        throw new Refusal('a placeholder in test is not the operand of a file or string operator');
     } else return false;
     return true;
   }
@@ -145,12 +146,16 @@ export class CommandReview {
   private readProgram(program: string, operands: readonly Operand[]): void {
     const use = operandUseOf(program);
     const name = toUsualName(program);
-    const getsValue = this.place.followsHole || operands.some(hasHole);
+    const getsValue = this.place.followsPlaceholder || operands.some(hasPlaceholder);
     const isPassedOn = use === 'applet' || use === 'wrapper';
     if (!getsValue || !isPassedOn) this.files.push(program);
     if (program.includes('/') && !program.startsWith('/')) this.relativeFile = program;
     if (!getsValue) return;
-    if (use !== 'data' && !isPassedOn && operands.some(({ beforeHole = '' }) => choosesOption(beforeHole)))
+    if (
+      use !== 'data' &&
+      !isPassedOn &&
+      operands.some(({ beforePlaceholder = '' }) => choosesOption(beforePlaceholder))
+    )
       this.addRisk(`an option of ${quote(name)} could name a command`);
     switch (use) {
       case 'data':
@@ -199,11 +204,11 @@ export class CommandReview {
     if (
       use === 'starter' &&
       firstWord !== undefined &&
-      hasHole(firstWord) &&
-      !firstWord.beforeHole?.startsWith('-')
+      hasPlaceholder(firstWord) &&
+      !firstWord.beforePlaceholder?.startsWith('-')
     )
-      throw new Refusal(`a hole could choose the program that ${quote(name)} starts`);
-    if (use === 'language' && listOptionsOfHoles(operands).some((option) => /^-[ce]$/.test(option)))
+      throw new Refusal(`a placeholder could choose the program that ${quote(name)} starts`);
+    if (use === 'language' && listOptionsOfPlaceholders(operands).some((option) => /^-[ce]$/.test(option)))
       throw new Refusal(`a value would be in the code of ${quote(name)}`);
     this.readOtherOperands(name, operands);
     this.addRisk(`${quote(name)} can run its operands or its input`);
@@ -211,17 +216,17 @@ export class CommandReview {
 
   /** Any program can be a wrapper, so its operands are searched for the signs of a command. */
   private readOtherOperands(name: string, operands: readonly Operand[]): void {
-    for (const option of listOptionsOfHoles(operands)) {
+    for (const option of listOptionsOfPlaceholders(operands)) {
       if (COMMAND_OPTION.test(option) || COMMAND_OPTION_OF.get(name)?.test(option))
-        throw new Refusal(`a hole is the value of ${quote(option)}, which names a command`);
+        throw new Refusal(`a placeholder is the value of ${quote(option)}, which names a command`);
     }
     for (const [at, { constant: word = '-' }] of operands.entries()) {
       if (word.startsWith('-')) continue;
       const following = operands.slice(at + 1);
       const takesCode = operandUseOf(word) === 'script' && CODE_OPTION.test(following[0]?.constant ?? '');
-      if (takesCode && following.slice(1, 2).some(hasHole))
+      if (takesCode && following.slice(1, 2).some(hasPlaceholder))
         throw new Refusal(`a value would be the code of ${quote(word)} among the operands`);
-      const isVerb = COMMAND_VERBS.has(word) && following.some(hasHole);
+      const isVerb = COMMAND_VERBS.has(word) && following.some(hasPlaceholder);
       if (!namesShell(word) && !isVerb && !takesCode) continue;
       this.findings.isNewer = true;
       this.addRisk(`${quote(word)} among the operands of ${quote(name)} can run a value`);
@@ -230,12 +235,12 @@ export class CommandReview {
 
   private readWrapper(name: string, operands: readonly Operand[]): void {
     const own = operands.slice(0, this.countOwnOperands(name, operands));
-    if (!RELEASED_WRAPPERS.has(name) || own.some(hasHole)) this.findings.isNewer = true;
-    for (const { constant, beforeHole, isExpanded } of own) {
+    if (!RELEASED_WRAPPERS.has(name) || own.some(hasPlaceholder)) this.findings.isNewer = true;
+    for (const { constant, beforePlaceholder, isExpanded } of own) {
       if (constant !== undefined) continue;
-      if (beforeHole === undefined || isExpanded === true)
+      if (beforePlaceholder === undefined || isExpanded === true)
         throw new Refusal(`an operand of ${name} before its command is not constant`);
-      const [, variable] = /^(\w+)=/.exec(beforeHole) ?? [];
+      const [, variable] = /^(\w+)=/.exec(beforePlaceholder) ?? [];
       if (variable !== undefined) this.readVariable(variable);
       else if (!WRAPPERS_WITH_DATA_OPERANDS.has(name))
         this.addRisk(`a value chooses how ${quote(name)} starts its command`);
@@ -246,7 +251,7 @@ export class CommandReview {
   /** How many operands precede the command of a wrapper. */
   private countOwnOperands(name: string, operands: readonly Operand[]): number {
     const words = operands.map(
-      ({ constant, beforeHole }) => constant ?? (beforeHole ? `${beforeHole}{}` : '{}'),
+      ({ constant, beforePlaceholder }) => constant ?? (beforePlaceholder ? `${beforePlaceholder}{}` : '{}'),
     );
     const unknown = new Refusal(`it is not known where the command of ${name} begins`);
     if (ONE_OPERAND_WRAPPERS.has(name)) {
@@ -271,8 +276,8 @@ export class CommandReview {
 }
 
 /** Whether a value that follows this start of an argument is part of the name of an option. */
-export function choosesOption(beforeHole: string): boolean {
-  return /^(?:-|--[^=/]*)$/.test(beforeHole);
+export function choosesOption(beforePlaceholder: string): boolean {
+  return /^(?:-|--[^=/]*)$/.test(beforePlaceholder);
 }
 
 /** As in `stdbuf -oL` and `timeout --signal=KILL`. */
@@ -283,13 +288,13 @@ function hasAttachedValue(wrapper: string, word: string): boolean {
   );
 }
 
-/** For each operand with a hole, the option that it could be the value of. */
-function listOptionsOfHoles(operands: readonly Operand[]): string[] {
+/** For each operand with a placeholder, the option that it could be the value of. */
+function listOptionsOfPlaceholders(operands: readonly Operand[]): string[] {
   const options: string[] = [];
-  for (const [at, { beforeHole }] of operands.entries()) {
-    if (beforeHole === undefined) continue;
+  for (const [at, { beforePlaceholder }] of operands.entries()) {
+    if (beforePlaceholder === undefined) continue;
     const previous = operands[at - 1]?.constant ?? '';
-    options.push(beforeHole.startsWith('-') || previous.includes('=') ? beforeHole : previous);
+    options.push(beforePlaceholder.startsWith('-') || previous.includes('=') ? beforePlaceholder : previous);
   }
   return options;
 }
@@ -302,10 +307,10 @@ function isTestOperand(operands: readonly Operand[], at: number): boolean {
   return (next === '=' || next === '!=') && !previous.startsWith('-');
 }
 
-function hasHole({ beforeHole }: Operand): boolean {
-  return beforeHole !== undefined;
+function hasPlaceholder({ beforePlaceholder }: Operand): boolean {
+  return beforePlaceholder !== undefined;
 }
 
 function mayHoldValue(operand: Operand): boolean {
-  return hasHole(operand) || operand.isExpanded === true;
+  return hasPlaceholder(operand) || operand.isExpanded === true;
 }

@@ -13,14 +13,14 @@ import {
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { HOLE, WIDE_HOLE } from '@runtime-enforcer/api/shell/holes';
+import { PLACEHOLDER, WIDE_PLACEHOLDER } from '@runtime-enforcer/api/shell/placeholders';
 import { reviewEntry } from '@runtime-enforcer/api/shell/shell-entry';
 import { fitsShellTable } from '@runtime-enforcer/api/shell/shell-table';
 import { compileShellCommands } from '@runtime-enforcer/api/shell/table-compiler';
 import { BUSYBOX } from '../../harness/images/busybox.ts';
 import { drawFrom, pick, type Draw } from './draw.ts';
 import {
-  ANY_HOLE,
+  ANY_PLACEHOLDER,
   drawEntry,
   drawQuotedValue,
   drawValue,
@@ -28,7 +28,7 @@ import {
   WORDS,
 } from './random-shell-entries.ts';
 
-const SEED = process.env['SEED'] ?? 'holes';
+const SEED = process.env['SEED'] ?? 'placeholders';
 const ENTRIES = 80;
 const FITTING_TEXTS_PER_ENTRY = 3;
 
@@ -43,8 +43,8 @@ const SHELLS = [
   ...Object.keys(ENCODINGS).map((encoding) => [BASH, `test.${encoding}`] as const),
 ] as const;
 
-/** The guarantee of a wide hole is for these locales. */
-const SHELLS_OF_WIDE_HOLES = [
+/** The guarantee of a wide placeholder is for these locales. */
+const SHELLS_OF_WIDE_PLACEHOLDERS = [
   [DASH, 'C.UTF-8'],
   [`${BUSYBOX} sh`, 'C.UTF-8'],
   [`${BASH} --posix`, 'C.UTF-8'],
@@ -73,7 +73,7 @@ const QUOTING_FUNCTIONS = {
   ],
 } as const;
 
-const root = mkdtempSync(join(tmpdir(), 'shell-holes-'));
+const root = mkdtempSync(join(tmpdir(), 'shell-placeholders-'));
 const log = join(root, 'log');
 
 beforeAll(() => {
@@ -126,16 +126,16 @@ function fits(entry: string, text: string): boolean {
   return table !== undefined && fitsShellTable(table, Buffer.from(text, 'latin1'));
 }
 
-/** Gives one hole after the other the first drawn value with which the text still fits. */
+/** Gives one placeholder after the other the first drawn value with which the text still fits. */
 function drawFittingText(draw: Draw, entry: string): string {
-  const holes = entry.match(ANY_HOLE) ?? [];
-  const values = holes.map(() => 'a');
+  const placeholders = entry.match(ANY_PLACEHOLDER) ?? [];
+  const values = placeholders.map(() => 'a');
   const toText = () => {
     const rest = values.values();
-    return entry.replaceAll(ANY_HOLE, () => rest.next().value ?? '');
+    return entry.replaceAll(ANY_PLACEHOLDER, () => rest.next().value ?? '');
   };
-  for (const [at, hole] of holes.entries()) {
-    do values[at] = hole === HOLE ? drawValue(draw) : drawQuotedValue(draw);
+  for (const [at, placeholder] of placeholders.entries()) {
+    do values[at] = placeholder === PLACEHOLDER ? drawValue(draw) : drawQuotedValue(draw);
     while (!fits(entry, toText()) || isNumber(values[at]));
   }
   return toText();
@@ -146,14 +146,15 @@ function isNumber(value: string): boolean {
   return /^-[\d.]+$/.test(value.replaceAll(/['"\\]/g, ''));
 }
 
-function drawCases(words: readonly string[], hole: string): { entry: string; texts: string[] }[] {
+function drawCases(words: readonly string[], placeholder: string): { entry: string; texts: string[] }[] {
   const draw = drawFrom(SEED);
   const cases = [];
   while (cases.length < ENTRIES) {
     const entry = drawEntry(draw, words);
     const review = reviewEntry(entry);
     // A pattern becomes as many arguments as there are files.
-    if (!entry.includes(hole) || entry.includes('*') || !review.ok || review.risks.length > 0) continue;
+    if (!entry.includes(placeholder) || entry.includes('*') || !review.ok || review.risks.length > 0)
+      continue;
     cases.push({
       entry,
       texts: Array.from({ length: FITTING_TEXTS_PER_ENTRY }, () => drawFittingText(draw, entry)),
@@ -163,10 +164,14 @@ function drawCases(words: readonly string[], hole: string): { entry: string; tex
 }
 
 describe.each([
-  { hole: HOLE, words: WORDS, shells: SHELLS },
-  { hole: WIDE_HOLE, words: [...WORDS, ...WIDE_WORDS, ...WIDE_WORDS], shells: SHELLS_OF_WIDE_HOLES },
-])(`with the seed ${SEED} and the hole $hole`, ({ hole, words, shells }) => {
-  const cases = drawCases(words, hole);
+  { placeholder: PLACEHOLDER, words: WORDS, shells: SHELLS },
+  {
+    placeholder: WIDE_PLACEHOLDER,
+    words: [...WORDS, ...WIDE_WORDS, ...WIDE_WORDS],
+    shells: SHELLS_OF_WIDE_PLACEHOLDERS,
+  },
+])(`with the seed ${SEED} and the placeholder $placeholder`, ({ placeholder, words, shells }) => {
+  const cases = drawCases(words, placeholder);
 
   it.each<readonly [string, string]>(shells)(
     'in %s and the locale %s, a text that fits starts what its entry starts',
@@ -174,7 +179,7 @@ describe.each([
       const plain = run(
         shell,
         locale,
-        cases.map(({ entry }) => entry.replaceAll(ANY_HOLE, 'a')),
+        cases.map(({ entry }) => entry.replaceAll(ANY_PLACEHOLDER, 'a')),
       );
       const all = cases.flatMap(({ entry, texts }, at) =>
         texts.map((text) => ({ entry, text, expected: plain[at] })),
@@ -210,11 +215,11 @@ describe.each(Object.entries(QUOTING_FUNCTIONS))('what %s writes', (_, [program,
     );
   });
 
-  it('fits a wide hole', () => {
+  it('fits a wide placeholder', () => {
     expect(texts.filter((text) => !fits(entry, Buffer.from(text).toString('latin1')))).toEqual([]);
   });
 
-  it.each(SHELLS_OF_WIDE_HOLES)('is one value in %s and the locale %s', (shell, locale) => {
+  it.each(SHELLS_OF_WIDE_PLACEHOLDERS)('is one value in %s and the locale %s', (shell, locale) => {
     const [file = '', ...options] = shell.split(' ');
     const printed = execFileSync(file, options, {
       input: texts.join('\n'),
@@ -225,7 +230,7 @@ describe.each(Object.entries(QUOTING_FUNCTIONS))('what %s writes', (_, [program,
   });
 });
 
-it('known gap: in GBK, a value in a wide hole can hide a backslash from bash', () => {
+it('known gap: in GBK, a value in a wide placeholder can hide a backslash from bash', () => {
   const text = 'alpha \x81\\;mark';
   expect(fits('alpha {}{}', text)).toBe(true);
   expect(run(BASH, 'C.UTF-8', [text])).toEqual(['alpha operand']);
@@ -247,7 +252,7 @@ it.each([
 ])(
   'under %s, denies %j, which starts something else in %s and the locale %s',
   (entry, text, shell, locale) => {
-    const [expected, started] = run(shell, locale, [entry.replaceAll(ANY_HOLE, 'a'), text]);
+    const [expected, started] = run(shell, locale, [entry.replaceAll(ANY_PLACEHOLDER, 'a'), text]);
     expect(started).not.toBe(expected);
     expect(fits(entry, text)).toBe(false);
   },

@@ -1,12 +1,12 @@
-// What the review of one entry with holes finds, while it reads the entry's commands.
+// What the review of one entry with placeholders finds, while it reads the entry's commands.
 
-/** Ends the review. The message is a clause that says why the entry cannot have its holes. */
+/** Ends the review. The message is a clause that says why the entry cannot have its placeholders. */
 export class Refusal extends Error {}
 
-/** The widest hole whose value can reach a command. Every hole in quotes counts as wide. */
+/** The widest placeholder whose value can reach a command. Every placeholder in quotes counts as wide. */
 export const REACH = { none: 0, plain: 1, wide: 2 } as const;
 
-export class HoleFindings {
+export class PlaceholderFindings {
   /** What a value can do although the entry is accepted, as clauses. */
   readonly risks = new Set<string>();
   /** The programs and scripts that can get a value, and of which nothing is known. */

@@ -1,5 +1,5 @@
 /**
- * Finds out how the shell reads each hole of an entry of `allowedShellCommands`. Only the syntax that is named here is
+ * Finds out how the shell reads each placeholder of an entry of `allowedShellCommands`. Only the syntax that is named here is
  * accepted, because dash, bash and busybox read it alike and cannot evaluate a value in it. Everything else is refused.
  */
 import { parse, type AndOr, type Command, type PipelineNode, type Redirection } from 'unbash';
@@ -7,28 +7,35 @@ import type { Assignment, Statement, Word, WordPart } from 'unbash';
 import { quote } from '../schema/field-error.ts';
 import type { Operand } from './code-operands.ts';
 import { isCredentialName } from './credential-names.ts';
-import { HoleFindings, REACH, Refusal } from './hole-findings.ts';
-import { choosesOption, CommandReview } from './hole-programs.ts';
-import { HOLE, MAY_BE_EMPTY, MAY_BE_NEGATIVE, WIDE_HOLE, type Hole, type Quoting } from './holes.ts';
+import { PlaceholderFindings, REACH, Refusal } from './placeholder-findings.ts';
+import { choosesOption, CommandReview } from './placeholder-programs.ts';
+import {
+  PLACEHOLDER,
+  MAY_BE_EMPTY,
+  MAY_BE_NEGATIVE,
+  WIDE_PLACEHOLDER,
+  type Placeholder,
+  type Quoting,
+} from './placeholders.ts';
 import { parseWideWord, startOf, type WideWord } from './wide-word.ts';
 
-/** A hole, or a whole word with wide holes, and the part of the entry that it stands for. */
-interface PlacedHole extends Range {
-  readonly step: Hole | WideWord;
+/** A placeholder, or a whole word with wide placeholders, and the part of the entry that it stands for. */
+interface LocatedPlaceholder extends Range {
+  readonly step: Placeholder | WideWord;
 }
 
 interface AcceptedEntry {
   readonly ok: true;
   /** In the order of the entry. */
-  readonly holes: readonly PlacedHole[];
-  readonly findings: HoleFindings;
+  readonly placeholders: readonly LocatedPlaceholder[];
+  readonly findings: PlaceholderFindings;
 }
 
-export type HolePlaces = AcceptedEntry | { readonly ok: false; readonly reason: string };
+export type PlaceholderPositions = AcceptedEntry | { readonly ok: false; readonly reason: string };
 
-/** The parser sees this plain text in place of each hole. It has the same length, so positions stay valid. */
+/** The parser sees this plain text in place of each placeholder. It has the same length, so positions stay valid. */
 const STAND_IN = 'xx';
-const MAX_HOLES = 16;
+const MAX_PLACEHOLDERS = 16;
 /** Bounds the nesting that the parser has to follow. */
 const MAX_BRACKETS = 32;
 /** `$_` and some variables of bash and zsh hold parts of the text itself. */
@@ -55,11 +62,12 @@ type Piece =
   | { readonly kind: 'variable' | 'substitution' }
   | { readonly kind: 'pattern'; readonly text: string };
 
-/** Returns the holes of an entry, or why one of them is not known to be safe. Needs no parser without a hole. */
-export function placeHoles(entry: string): HolePlaces {
-  if (!entry.includes(HOLE)) return { ok: true, holes: [], findings: new HoleFindings() };
+/** Returns the placeholders of an entry, or why one of them is not known to be safe. Needs no parser without a placeholder. */
+export function locatePlaceholders(entry: string): PlaceholderPositions {
+  if (!entry.includes(PLACEHOLDER))
+    return { ok: true, placeholders: [], findings: new PlaceholderFindings() };
   try {
-    return new HoleFinder(entry).find();
+    return new PlaceholderFinder(entry).find();
   } catch (error) {
     if (error instanceof Refusal) return { ok: false, reason: error.message };
     throw error;
@@ -67,13 +75,13 @@ export function placeHoles(entry: string): HolePlaces {
 }
 
 /** Visits the commands of one entry in the order of the text. Each method throws a {@link Refusal}. */
-class HoleFinder {
+class PlaceholderFinder {
   private readonly entry: string;
   private readonly source: string;
   private readonly spellings: readonly Range[];
-  private readonly holes: PlacedHole[] = [];
-  private readonly findings = new HoleFindings();
-  /** The constant operands and targets of the commands that have a hole or follow one. */
+  private readonly placeholders: LocatedPlaceholder[] = [];
+  private readonly findings = new PlaceholderFindings();
+  /** The constant operands and targets of the commands that have a placeholder or follow one. */
   private readonly touchedFiles = new Set<string>();
   /** The words that pass a credential, which no program runs or passes on. */
   private readonly credentials: Range[] = [];
@@ -86,7 +94,7 @@ class HoleFinder {
 
   constructor(entry: string) {
     this.entry = entry;
-    this.source = entry.replaceAll(HOLE, STAND_IN);
+    this.source = entry.replaceAll(PLACEHOLDER, STAND_IN);
     this.spellings = Array.from(entry.matchAll(/(?:\{\})+/g), (match) => ({
       pos: match.index,
       end: match.index + match[0].length,
@@ -95,17 +103,22 @@ class HoleFinder {
 
   find(): AcceptedEntry {
     const { entry, source } = this;
-    if (this.spellings.length > MAX_HOLES) throw new Refusal(`it has more than ${MAX_HOLES} holes`);
-    if (entry.includes(WIDE_HOLE + HOLE)) throw new Refusal('two holes are adjacent');
+    if (this.spellings.length > MAX_PLACEHOLDERS)
+      throw new Refusal(`it has more than ${MAX_PLACEHOLDERS} placeholders`);
+    if (entry.includes(WIDE_PLACEHOLDER + PLACEHOLDER)) throw new Refusal('two placeholders are adjacent');
     if (/[^\P{Cc}\t\n]|\\\n/u.test(entry))
       throw new Refusal('it has a control character or a continued line');
     if (source.split(/[({[`]/).length > MAX_BRACKETS + 1)
       throw new Refusal(`it has more than ${MAX_BRACKETS} opening brackets`);
     this.visitScript(source);
-    if (!this.spellings.every((spelling) => this.holes.some((hole) => overlaps(hole, spelling))))
-      throw new Refusal('a hole is neither in an argument nor in a file name');
-    const holes = this.holes.toSorted((one, other) => one.pos - other.pos);
-    return { ok: true, holes, findings: this.findings };
+    if (
+      !this.spellings.every((spelling) =>
+        this.placeholders.some((placeholder) => overlaps(placeholder, spelling)),
+      )
+    )
+      throw new Refusal('a placeholder is neither in an argument nor in a file name');
+    const placeholders = this.placeholders.toSorted((one, other) => one.pos - other.pos);
+    return { ok: true, placeholders, findings: this.findings };
   }
 
   private visitScript(source: string): void {
@@ -118,7 +131,7 @@ class HoleFinder {
   private visitList(statements: readonly Statement[]): void {
     const { precedesValues } = this;
     for (const { command, background } of statements) {
-      if (background === true && this.holes.length === 0 && !this.hasHole(command)) {
+      if (background === true && this.placeholders.length === 0 && !this.hasPlaceholder(command)) {
         this.precedesValues = true;
         this.findings.isNewer = true;
       }
@@ -156,7 +169,7 @@ class HoleFinder {
         this.visitList(node.else?.commands ?? []);
         break;
       case 'Redirected':
-        if (node.redirects.some((redirect) => this.hasHole(redirect))) this.findings.isNewer = true;
+        if (node.redirects.some((redirect) => this.hasPlaceholder(redirect))) this.findings.isNewer = true;
         for (const redirect of node.redirects) this.readRedirect(redirect);
         this.hasInput ||= node.redirects.some(isInput);
         this.visit(node.command);
@@ -168,9 +181,9 @@ class HoleFinder {
   }
 
   private visitCommand(command: Command): void {
-    const followsHole = this.holes.length > 0 || this.precedesValues;
+    const followsPlaceholder = this.placeholders.length > 0 || this.precedesValues;
     const variables = command.prefix.filter((item) => item.type === 'Assignment');
-    const assigned = variables.filter((item) => this.readAssignment(item).beforeHole !== undefined);
+    const assigned = variables.filter((item) => this.readAssignment(item).beforePlaceholder !== undefined);
     const words = (command.name === undefined ? [] : [command.name, ...command.args]).map((word) => {
       if (word.type === 'Word') return this.readArgument(word);
       if (command.name?.value !== 'export') throw new Refusal(`${this.show(command)} declares a variable`);
@@ -185,20 +198,25 @@ class HoleFinder {
     this.credentials.push(...this.findCredentials(command));
     const operands = [...words.slice(1), ...targets];
     const place = {
-      followsHole:
-        followsHole || assigned.length > 0 || targets.some(({ beforeHole }) => beforeHole !== undefined),
+      followsPlaceholder:
+        followsPlaceholder ||
+        assigned.length > 0 ||
+        targets.some(({ beforePlaceholder }) => beforePlaceholder !== undefined),
       reach: this.findReach(command, operands),
       isCredential: (name: string) => this.isCredential(name),
     };
     const review = new CommandReview(place, this.findings);
     if (assigned.length > 0 && KEEPS_VARIABLES.has(words[0]?.constant ?? ':'))
-      throw new Refusal('a hole is in an assignment that outlasts its command');
+      throw new Refusal('a placeholder is in an assignment that outlasts its command');
     for (const { name } of assigned) review.readVariable(name);
     review.readCommand(words);
     this.checkFiles(review);
-    if (words[0]?.constant === 'cd' && operands.some(({ beforeHole }) => beforeHole !== undefined))
+    if (
+      words[0]?.constant === 'cd' &&
+      operands.some(({ beforePlaceholder }) => beforePlaceholder !== undefined)
+    )
       this.isDirectoryChosen = true;
-    if (this.holes.length === 0) return;
+    if (this.placeholders.length === 0) return;
     for (const { constant } of operands) {
       if (constant !== undefined && !review.files.includes(constant))
         this.touchedFiles.add(toFileName(constant));
@@ -227,7 +245,7 @@ class HoleFinder {
     return this.entry.split(variable).length === this.entry.split(`${variable}=`).length;
   }
 
-  /** The widest hole whose value gets to a command: as an operand, as input, or in a file or directory. */
+  /** The widest placeholder whose value gets to a command: as an operand, as input, or in a file or directory. */
   private findReach(command: Command, operands: readonly Operand[]): number {
     if (this.precedesValues && command.redirects.some(isInput)) return REACH.wide;
     const sharesFile = operands.some(
@@ -241,11 +259,14 @@ class HoleFinder {
       operands.some(({ isExpanded }) => isExpanded);
     const outputs = command.redirects.filter((redirect) => !isInput(redirect));
     let reach: number = REACH.none;
-    for (const hole of this.holes) {
-      if (outputs.some((output) => overlaps(hole, output)) || !(readsEarlier || overlaps(hole, command)))
+    for (const placeholder of this.placeholders) {
+      if (
+        outputs.some((output) => overlaps(placeholder, output)) ||
+        !(readsEarlier || overlaps(placeholder, command))
+      )
         continue;
-      if (this.credentials.some((word) => overlaps(hole, word))) continue;
-      const isPlain = hole.step.kind === 'hole' && hole.step.quoting === 'none';
+      if (this.credentials.some((word) => overlaps(placeholder, word))) continue;
+      const isPlain = placeholder.step.kind === 'placeholder' && placeholder.step.quoting === 'none';
       reach = Math.max(reach, isPlain ? REACH.plain : REACH.wide);
     }
     return reach;
@@ -256,27 +277,27 @@ class HoleFinder {
     if (written !== undefined)
       throw new Refusal(`it runs ${quote(written)}, which an earlier command could write from a value`);
     if (this.isDirectoryChosen && relativeFile !== undefined)
-      throw new Refusal(`after the builtin cd, a hole would choose the file ${quote(relativeFile)}`);
+      throw new Refusal(`after the builtin cd, a placeholder would choose the file ${quote(relativeFile)}`);
   }
 
   private readAssignment(item: Assignment): Operand {
     if (item.value.type !== 'Word' || item.index !== undefined || item.append === true)
       throw new Refusal(`shells differ in how they read ${this.show(item)}`);
-    if (this.hasHole({ pos: item.pos, end: item.value.pos }))
-      throw new Refusal('a hole is in the name of a variable');
+    if (this.hasPlaceholder({ pos: item.pos, end: item.value.pos }))
+      throw new Refusal('a placeholder is in the name of a variable');
     const operand = this.readWord(item.value);
-    if (operand.isExpanded === true && this.holes.length > 0)
+    if (operand.isExpanded === true && this.placeholders.length > 0)
       throw new Refusal(`the shell expands ${this.show(item)}, which could hold a value`);
     return operand;
   }
 
   private readArgument(word: Word): Operand {
     const operand = this.readWord(word);
-    const { beforeHole = '' } = operand;
-    if (/^-[^=/]*$/.test(beforeHole)) this.findings.isNewer = true;
-    if (choosesOption(beforeHole)) {
+    const { beforePlaceholder = '' } = operand;
+    if (/^-[^=/]*$/.test(beforePlaceholder)) this.findings.isNewer = true;
+    if (choosesOption(beforePlaceholder)) {
       this.findings.risks.add(
-        `a value chooses the option ${this.show(word)} (a negative number is ${MAY_BE_NEGATIVE}${WIDE_HOLE})`,
+        `a value chooses the option ${this.show(word)} (a negative number is ${MAY_BE_NEGATIVE}${WIDE_PLACEHOLDER})`,
       );
     }
     return operand;
@@ -288,44 +309,47 @@ class HoleFinder {
     if (target === undefined || descriptor?.type === 'FileDescriptorVariable' || (descriptor?.value ?? 0) > 9)
       throw new Refusal(`shells differ in how they read ${this.show(redirect)}`);
     const operand = this.readWord(target);
-    const { beforeHole, isExpanded } = operand;
+    const { beforePlaceholder, isExpanded } = operand;
     // bash expands the word after `>&` twice.
-    if (!FILE_OPERATORS.has(operator) && (beforeHole !== undefined || isExpanded === true))
-      throw new Refusal(`a hole follows ${operator}`);
-    if (beforeHole !== undefined && (DEVICES.startsWith(beforeHole) || beforeHole.startsWith(DEVICES))) {
+    if (!FILE_OPERATORS.has(operator) && (beforePlaceholder !== undefined || isExpanded === true))
+      throw new Refusal(`a placeholder follows ${operator}`);
+    if (
+      beforePlaceholder !== undefined &&
+      (DEVICES.startsWith(beforePlaceholder) || beforePlaceholder.startsWith(DEVICES))
+    ) {
       this.findings.isNewer = true;
       this.findings.risks.add(`in bash, ${this.show(redirect)} can open a connection below /dev/tcp`);
     }
     return operand;
   }
 
-  /** Records the holes of a word. */
+  /** Records the placeholders of a word. */
   private readWord(word: Word): Operand {
-    if (this.hasHole(word) && /[<>]/.test(this.source.charAt(word.end)))
+    if (this.hasPlaceholder(word) && /[<>]/.test(this.source.charAt(word.end)))
       throw new Refusal(`${this.show(word)} could be taken for the file descriptor of a redirection`);
     const written = this.entry.slice(word.pos, word.end);
-    if (written.includes(WIDE_HOLE)) return this.readWideWord(word);
+    if (written.includes(WIDE_PLACEHOLDER)) return this.readWideWord(word);
     const pieces = this.toPieces(word);
     const isExpanded = pieces.some(
-      ({ kind }) => kind === 'substitution' || (kind === 'pattern' && this.hasHole(word)),
+      ({ kind }) => kind === 'substitution' || (kind === 'pattern' && this.hasPlaceholder(word)),
     );
-    if (this.hasHole(word))
-      return { constant: undefined, beforeHole: this.readHoles(word, pieces), isExpanded };
+    if (this.hasPlaceholder(word))
+      return { constant: undefined, beforePlaceholder: this.readPlaceholders(word, pieces), isExpanded };
     const isConstant = pieces.every(({ kind }) => kind === 'text');
-    return { constant: isConstant ? word.value : undefined, beforeHole: undefined, isExpanded };
+    return { constant: isConstant ? word.value : undefined, beforePlaceholder: undefined, isExpanded };
   }
 
   private readWideWord(word: Word): Operand {
     const step = parseWideWord(this.entry.slice(word.pos, word.end));
     if (typeof step === 'string') throw new Refusal(`${this.show(word)} ${step}`);
-    this.holes.push({ pos: word.pos, end: word.end, step });
+    this.placeholders.push({ pos: word.pos, end: word.end, step });
     this.findings.isNewer = true;
-    return { constant: undefined, beforeHole: startOf(step) };
+    return { constant: undefined, beforePlaceholder: startOf(step) };
   }
 
-  /** Records the holes of a word that is compared byte for byte. Returns the text before the first. */
-  private readHoles(word: Word, pieces: readonly Piece[]): string | undefined {
-    let beforeHole: string | undefined;
+  /** Records the placeholders of a word that is compared byte for byte. Returns the text before the first. */
+  private readPlaceholders(word: Word, pieces: readonly Piece[]): string | undefined {
+    let beforePlaceholder: string | undefined;
     let text = '';
     /** Where in `text` the last variable stands. */
     let variableAt: number | undefined;
@@ -337,24 +361,25 @@ class HoleFinder {
       for (const { pos, end } of this.spellings.filter((each) => overlaps(each, piece))) {
         const before = text + removeEscapes(this.source.slice(piece.pos, pos), piece.quoting);
         if (variableAt !== undefined && before[variableAt] !== '/')
-          throw new Refusal(`in ${this.show(word)}, no "/" follows the variable before the hole`);
-        this.holes.push({
+          throw new Refusal(`in ${this.show(word)}, no "/" follows the variable before the placeholder`);
+        this.placeholders.push({
           pos,
           end,
-          step: { kind: 'hole', quoting: piece.quoting, startsWord: before === '' },
+          step: { kind: 'placeholder', quoting: piece.quoting, startsWord: before === '' },
         });
-        beforeHole ??= before;
+        beforePlaceholder ??= before;
       }
       text += removeEscapes(this.textOf(piece), piece.quoting);
     }
-    return beforeHole;
+    return beforePlaceholder;
   }
 
   /** A value can add words to braces, and characters to brackets. */
   private checkPattern(word: Word, pattern: string): void {
-    if (this.entry.slice(word.pos, word.end).includes(HOLE + MAY_BE_EMPTY))
-      throw new Refusal(`only a wide hole can be empty, as ${WIDE_HOLE}${MAY_BE_EMPTY}`);
-    if (!/^[*?]+$/.test(pattern)) throw new Refusal(`${this.show(word)} has a hole and brackets or braces`);
+    if (this.entry.slice(word.pos, word.end).includes(PLACEHOLDER + MAY_BE_EMPTY))
+      throw new Refusal(`only a wide placeholder can be empty, as ${WIDE_PLACEHOLDER}${MAY_BE_EMPTY}`);
+    if (!/^[*?]+$/.test(pattern))
+      throw new Refusal(`${this.show(word)} has a placeholder and brackets or braces`);
     this.findings.isNewer = true;
   }
 
@@ -365,14 +390,15 @@ class HoleFinder {
     // In GBK, the last byte of a value can hide the backslash that follows it.
     if (piece.quoting === 'double' && /\{\}\\["$`\\]/.test(written))
       throw new Refusal(
-        `in ${this.show(word)}, a value could hide the backslash after it; write ${WIDE_HOLE}`,
+        `in ${this.show(word)}, a value could hide the backslash after it; write ${WIDE_PLACEHOLDER}`,
       );
     const start = piece.pos === word.pos ? written.replace(/^~\//, '/') : written;
-    // A backslash before a hole stays, because it would escape the value.
+    // A backslash before a placeholder stays, because it would escape the value.
     const unescaped = start.replaceAll(/\\\{\}|\\.|\{\}/gs, (match) =>
-      match.length > HOLE.length ? '\\' : '',
+      match.length > PLACEHOLDER.length ? '\\' : '',
     );
-    if (active.test(unescaped)) throw new Refusal(`${this.show(word)} has a hole and a pattern or an escape`);
+    if (active.test(unescaped))
+      throw new Refusal(`${this.show(word)} has a placeholder and a pattern or an escape`);
     this.findings.isNewer = true;
   }
 
@@ -391,7 +417,7 @@ class HoleFinder {
         return part.parts.flatMap((inner) => this.toPiecesOfPart(inner, 'double'));
       case 'SimpleExpansion':
       case 'ParameterExpansion':
-        if (this.hasHole(part)) throw new Refusal('a hole is in the expansion of a variable');
+        if (this.hasPlaceholder(part)) throw new Refusal('a placeholder is in the expansion of a variable');
         if (!PLAIN_VARIABLE.test(part.text)) throw new Refusal(`${this.show(part)} is not a plain variable`);
         return [{ kind: 'variable' }];
       case 'Glob':
@@ -409,7 +435,7 @@ class HoleFinder {
   /** The output of a substitution becomes words and options, so no value may be in it. */
   private readSubstitution(range: Range): void {
     const text = this.textOf(range);
-    if (this.hasHole(range) || !PLAIN_SUBSTITUTION.test(text))
+    if (this.hasPlaceholder(range) || !PLAIN_SUBSTITUTION.test(text))
       throw new Refusal(`the shell evaluates ${this.show(range)}`);
     const start = range.pos + (text.startsWith('$') ? 2 : 1);
     this.visitScript(this.source.slice(start, range.end - 1).padStart(range.end - 1));
@@ -423,7 +449,7 @@ class HoleFinder {
     return { kind: 'text', quoting, pos: range.pos, end: range.end };
   }
 
-  private hasHole(range: Range): boolean {
+  private hasPlaceholder(range: Range): boolean {
     return this.spellings.some((spelling) => overlaps(spelling, range));
   }
 
