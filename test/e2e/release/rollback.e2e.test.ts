@@ -1,3 +1,4 @@
+import { addWaiting } from '@runtime-enforcer/api/policy/exceptions/waiting';
 import { expect, it } from 'vitest';
 import { useCluster } from '../../harness/whole-cluster/file-cluster.ts';
 import type { ForbiddenLoop } from '../../harness/whole-cluster/forbidden-loop.ts';
@@ -66,8 +67,39 @@ it(`upgrades from ${RELEASE.name}, with no forbidden start, and keeps an opening
   expect(new Set(await expectApplicationsUnchanged())).toEqual(new Set(['ran denied']));
 });
 
+/** Starts two pods under a policy that records their credentials, and in which one of them waits in monitor mode. */
+async function startRound(): Promise<void> {
+  const { tenant } = started();
+  const executables = { ...RULES.defaultRules.executables, violationArguments: 'Record' };
+  const exceptions = addWaiting([], [{ workload: { kind: 'Pod', name: 'waiting' } }]);
+  await tenant.kubectl(
+    'apply -f -',
+    JSON.stringify(createPolicyObject('round', {}, { defaultRules: { executables }, exceptions })),
+  );
+  for (const name of ['ready', 'waiting'])
+    await tenant.kubectl(
+      'apply -f -',
+      createBoundPod(name, 'round', SCRIPT.replace('; true"', '; true --token=a"')),
+    );
+  await tenant.kubectl(`wait --for=condition=Ready pod/ready pod/waiting ${STARTS}`);
+  await expectRoundUnchanged();
+}
+
+async function expectRoundUnchanged(): Promise<void> {
+  for (const [pod, line] of Object.entries({ ready: 'ran denied', waiting: 'ran ran' })) {
+    const { length } = await linesOf(pod);
+    await expect.poll(async () => (await linesOf(pod)).length, WITHIN).toBeGreaterThan(length + 1);
+    expect(new Set(await linesOf(pod))).toEqual(new Set([line]));
+  }
+  await expect
+    .poll(() => started().tenant.kubectl('get workloadpolicy round -o json'), WITHIN)
+    .toContain('{redacted}');
+}
+
 it(`rolls back to ${RELEASE.name} as the manual says, and keeps both`, async () => {
   const { cluster, tenant } = started();
+  const hasRound = RELEASE.name === '0.6.0';
+  if (hasRound) await startRound();
   if (later !== undefined) {
     const exceptions = [{ container: 'main', executables: later }];
     await tenant.kubectl(
@@ -82,6 +114,7 @@ it(`rolls back to ${RELEASE.name} as the manual says, and keeps both`, async () 
 
   await expectRollbackTo(RELEASE, started(), loop);
   await expectApplicationsUnchanged();
+  if (hasRound) await expectRoundUnchanged();
   await tenant.plugin('unprotect pod/opened --for 0');
   await expect.poll(async () => (await linesOf('opened')).at(-1), WITHIN).toBe('ran denied');
 });
