@@ -167,14 +167,13 @@ describe('the files of a volume, by the second of their last change', () => {
     vi.mocked(readMounts).mockReset();
   });
 
-  /** Starts containers at these seconds. Each ends at once, unless it is `staying`. */
-  async function start(starts: Record<string, number>, staying?: string): Promise<void> {
+  /** Starts containers at these seconds. */
+  async function start(starts: Record<string, number>): Promise<void> {
     for (const [name, seconds] of Object.entries(starts)) {
       vi.setSystemTime(timeOf(seconds));
       agent.runs.onCreated(POD, container(name, 'a'));
       await agent.runs.awaitPods([{ podUid: 'uid' }], Infinity);
       agent.runs.onStarted(POD, container(name, 'a'));
-      if (name === staying) agent.runs.onStarted(POD, { ...container(name, 'a'), pid: process.pid });
     }
   }
 
@@ -230,44 +229,15 @@ describe('the files of a volume, by the second of their last change', () => {
     expect(await findPassing(10.5, 15)).toEqual([10.5]);
   });
 
-  describe('if kubelet repeats the init containers in one sandbox', () => {
-    beforeEach(() => agent.runs.onSandbox(POD));
-
-    it("pass from both runs and not from the application's time, also for the next agent", async () => {
-      await start({ copy: 10, app: 12 });
-      await start({ copy: 20, app: 22 });
-      await start({ app: 30 });
-      expect(await findPassing(11, 13, 19.9, 21, 23)).toEqual([11, 21]);
-      await agent.stop();
-      agent = await startAgent();
-      agent.runs.onConnected([POD], [container('app', 'a')]);
-      expect(await findPassing(11, 13, 19.9, 21, 23)).toEqual([11, 21]);
-    });
-
-    it.each<[string, () => unknown]>([
-      ['still runs', () => start({ debug: 13 }, 'debug')],
-      ['may have started without an event', () => agent.runs.onCreated(POD, container('debug', 'a'))],
-      [
-        'is reported without its process',
-        () => agent.runs.onConnected([POD], [{ ...container('debug', 'a'), pid: 0 }]),
-      ],
-    ])('do not pass from the second run while another container %s', async (_, addContainer) => {
-      await start({ copy: 10, app: 12 });
-      await addContainer();
-      await start({ copy: 20, app: 22 });
-      expect(await findPassing(11, 21)).toEqual([11]);
-    });
-
-    it.each([
-      ['only reads', true, [11, 21]],
-      ['can write', false, []],
-    ])('heed a leading sidecar that %s', async (_, readOnly, passing) => {
-      const proxy = { name: 'proxy', restartPolicy: 'Always', volumeMounts: [{ name: 'shared', readOnly }] };
-      const spec = { ...SPEC, initContainers: [proxy, ...SPEC.initContainers] };
-      request.mockResolvedValue({ metadata: { name: 'dex', uid: 'uid' }, spec, status });
-      await start({ proxy: 9, copy: 10, app: 12 }, 'proxy');
-      await start({ copy: 20, app: 22 });
-      expect(await findPassing(11, 21)).toEqual(passing);
-    });
+  it('do not pass from a second run in one sandbox, also for the next agent', async () => {
+    agent.runs.onSandbox(POD);
+    await start({ copy: 10, app: 12 });
+    showRun(20, 21);
+    await start({ copy: 20, app: 22 });
+    expect(await findPassing(11, 13, 19.9, 21, 23)).toEqual([11]);
+    await agent.stop();
+    agent = await startAgent();
+    agent.runs.onConnected([POD], [container('app', 'a')]);
+    expect(await findPassing(11, 13, 19.9, 21, 23)).toEqual([11]);
   });
 });

@@ -1,7 +1,6 @@
 // Follows the init containers of the node's pods, for `initFiles`. It does so for every pod, because a policy can come
 // later than the pod. What it knows is stored beside the violation log, which survives a reboot.
 
-import { existsSync } from 'node:fs';
 import { uptime } from 'node:os';
 import type { InitTimes } from '@runtime-enforcer/api/policy/init-runs';
 import { createWorkQueue, type WorkQueue } from '@runtime-enforcer/kube/work-queue';
@@ -26,8 +25,6 @@ const MAX_UNUSED_PODS = 512;
 
 interface FollowedPod {
   readonly history: InitHistory;
-  /** The first process of each container, by its name. It is 0 until the container has started. */
-  readonly pids: Map<string, number>;
   /** Undefined until the runtime has reported the pod. */
   names?: PodNames;
   /** The reads since its latest container appeared. */
@@ -80,7 +77,7 @@ export class InitRuns implements InitRunSource {
   async start(): Promise<void> {
     try {
       for (const { podUid, layout, runs } of await readInitRunFile(this.#parts.directory))
-        this.#pods.set(podUid, { history: new InitHistory(layout, runs), pids: new Map(), reads: 0 });
+        this.#pods.set(podUid, { history: new InitHistory(layout, runs), reads: 0 });
     } catch (err) {
       this.#fail(err, 'invalid file of the runs of init containers; only the latest runs are read again');
     }
@@ -104,9 +101,7 @@ export class InitRuns implements InitRunSource {
 
   onCreated(sandbox: NriPodSandbox, { name }: NriContainer): void {
     const pod = this.#use(toPodNames(sandbox));
-    pod.history.watchRepetition(name, sandbox.id, () => listRunning(pod));
     pod.history.addCreation(name, sandbox.id);
-    pod.pids.set(name, 0);
     pod.reads = 0;
     this.#readIfNeeded(sandbox.uid, pod);
   }
@@ -117,7 +112,6 @@ export class InitRuns implements InitRunSource {
 
   #addStart(sandbox: NriPodSandbox, { name, pid }: NriContainer, readTime: (pid: number) => number): void {
     const pod = this.#use(toPodNames(sandbox));
-    pod.pids.set(name, pid);
     const hasChanged = pod.history.addStart(name, sandbox.id, () => readTime(pid));
     if (hasChanged && pod.history.layout !== undefined) void this.#publish(sandbox.uid, pod);
     pod.reads = 0;
@@ -128,9 +122,8 @@ export class InitRuns implements InitRunSource {
     const byId = new Map(sandboxes.map((sandbox) => [sandbox.id, sandbox]));
     for (const container of containers) {
       const sandbox = byId.get(container.podSandboxId);
-      if (sandbox === undefined || container.state === 'stopped') continue;
-      if (container.pid === 0) this.#use(toPodNames(sandbox)).pids.set(container.name, 0);
-      else this.#addStart(sandbox, container, readPastStartTime);
+      if (sandbox !== undefined && container.state !== 'stopped' && container.pid !== 0)
+        this.#addStart(sandbox, container, readPastStartTime);
     }
   }
 
@@ -155,11 +148,7 @@ export class InitRuns implements InitRunSource {
   }
 
   #use({ namespace, podName, podUid }: PodNames): FollowedPod {
-    const pod: FollowedPod = this.#pods.get(podUid) ?? {
-      history: new InitHistory(),
-      pids: new Map(),
-      reads: 0,
-    };
+    const pod = this.#pods.get(podUid) ?? { history: new InitHistory(), reads: 0 };
     pod.names ??= { namespace, podName, podUid };
     pod.unusedSinceMs = undefined;
     this.#pods.set(podUid, pod);
@@ -239,11 +228,6 @@ export class InitRuns implements InitRunSource {
     this.#parts.failures('init_runs');
     this.#parts.log.warn({ err, ...names }, message);
   }
-}
-
-/** The containers that are not known to have ended. */
-function listRunning({ pids }: FollowedPod): string[] {
-  return [...pids].filter(([, pid]) => pid === 0 || existsSync(`/proc/${pid}`)).map(([name]) => name);
 }
 
 function endWait(pod: FollowedPod): void {

@@ -1,6 +1,7 @@
 // What the agent knows of the runs of one pod's init containers. The pod gets a new sandbox after a reboot, and its init
-// containers then run again. Kubelet can also repeat them in one sandbox.
-// The agent either watches a run from its start, or takes it from the pod's status.
+// containers then run again. The agent either watches a run from the start of its sandbox, or takes it from the pod's status.
+// A second run in one sandbox does not count: an attacker can cause it by ending the application, and its `chown -R`
+// would make a dropped file pass.
 
 import {
   findSpan,
@@ -17,7 +18,7 @@ import type { Pod } from './pod-reader.ts';
 
 /** Of one sandbox. Twice the init containers that a layout has. */
 const MAX_CONTAINERS = 128;
-/** The sandbox of a run from before the boot that the agent did not see, and of a run that kubelet has repeated. */
+/** The sandbox of a run from before the boot that the agent did not see. */
 const ENDED_SANDBOX = 'ended';
 /** The sandbox of a pod that the runtime has not reported. */
 const UNKNOWN_SANDBOX = '';
@@ -73,23 +74,6 @@ export class InitHistory {
   /** Call when an event may have been lost. */
   stopWatching(): void {
     this.#isWatched = false;
-  }
-
-  /**
-   * Begins a new run if the creation of this container repeats the init containers. Call it before `addCreation`.
-   *
-   * @param listRunning the containers that may still run. One of them could write during the new run, which then does not count.
-   */
-  watchRepetition(container: string, sandboxId: string, listRunning: () => readonly string[]): void {
-    this.#enter(sandboxId);
-    const starts = this.#currentRun();
-    if (this.layout === undefined || !isRunOver(this.layout, starts)) return;
-    const opening = listOpeningContainers(this.layout);
-    if (container !== opening.at(-1) || listRunning().some((name) => !opening.includes(name))) return;
-    this.#runs = [...this.#runs.slice(0, -1), { sandboxId: ENDED_SANDBOX, starts }];
-    this.#containers.clear();
-    this.#isWatched = true;
-    this.#isRounded = false;
   }
 
   addCreation(container: string, sandboxId: string): void {

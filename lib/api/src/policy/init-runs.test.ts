@@ -182,7 +182,8 @@ describe('readEarliestBegin, for an init container that started at 100', () => {
 
   it.each([
     ['has not started', 0, { name: 'app' }, 98_000],
-    ['has often restarted since the only run', 0, restarted('app', 150, 160, 9), 98_000],
+    ['has restarted once since the only run', 0, restarted('app', 150, 160), 98_000],
+    ['has restarts that the status no longer shows', 0, restarted('app', 150, 160, 9), undefined],
     ['ended long before a second run', 1, restarted('app', 10, 50), 98_000],
     ['ended shortly before', 1, restarted('app', 10, 98), 99_000],
     ['ended in the same second', 1, restarted('app', 10, 100), undefined],

@@ -155,11 +155,13 @@ export function readEarliestBegin(layout: InitLayout, status: InitStatus): numbe
       (times) => times !== undefined,
     );
     const previous = instances.find(({ startedAt }) => !(toMs(startedAt) >= startedMs));
+    // An init container's count can begin again at 0 once its container and its logs have been removed.
+    const mayHaveRunBefore = restartCount > 0 || first?.restartCount !== 0;
     if (previous !== undefined) {
       const endedMs = toMs(previous.finishedAt) + SECOND_MS;
       if (!(endedMs <= startedMs)) return undefined;
       beginMs = Math.max(beginMs, endedMs);
-    } else if (first?.restartCount !== 0 && instances.length <= restartCount) {
+    } else if (mayHaveRunBefore && instances.length <= restartCount) {
       // The status has only the last two instances of a container, and that of the previous run is not among them.
       return undefined;
     }

@@ -294,7 +294,7 @@ function describeLaterInitRun(
   if (volume?.initMedium !== 'disk' || stateRecord?.podName !== podName) return undefined;
   if ((volume.initStartedMs ?? 0) <= Date.parse(stateRecord.lastObservedTimestamp)) return undefined;
   if (severityOf({ ...file, initFile: 'Left' }, applied) === DENIED) return undefined;
-  return `init containers have run since violation ${stateRecord.id}. If they touched the file, as chown -R does, it runs now. Replace the pod to remove the file`;
+  return `init containers have run since violation ${stateRecord.id}. If they touched the file, as chown -R does, it may run now. Replace the pod to remove the file`;
 }
 
 function findCallerAssumption(file: RecordedExec, applied: readonly AppliedPolicy[]): string | undefined {
