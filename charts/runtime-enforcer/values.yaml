@@ -353,8 +353,8 @@ debugger:
 learning:
   # Enable learning. A null namespaceSelector also disables it.
   enabled: true
-  # Record the texts with which applications start a shell, for --restrict. They are stored in proposals and
-  # in the violations of a trial, and can hold secrets.
+  # Record the commands with which applications start a shell, for --restrict. They are stored in proposals
+  # and in the violations of a trial, and can hold secrets.
   commands: false
   # Namespaces in which to learn. Helm merges this with the default: to choose by labels alone, set
   # matchExpressions to null.

@@ -206,7 +206,7 @@ describe.each([
       await cluster.untilQuiet();
     }
     const output = await print(cluster, OF_SHELL);
-    expect(output).toMatch(/Text: +sh -c 'ping -c1 x;id' \(denied 1 time\)\n +sh -c 'ping -c1 a'/);
+    expect(output).toMatch(/Command: +sh -c 'ping -c1 x;id' \(denied 1 time\)\n +sh -c 'ping -c1 a'/);
     expect(output).toMatch(/If this is an attack:\n.*;id` looks like an injection/);
     expect(policyCommandsIn(output)).toEqual([]);
 
@@ -231,7 +231,7 @@ it('records texts again after an earlier recording was ended for good', async ()
   web.exec(SHELL, shell('id'));
   await follow(cluster, OF_SHELL);
   web.exec(SHELL, shell('id'));
-  expect(await print(cluster, OF_SHELL)).toMatch(/Text: +sh -c id/);
+  expect(await print(cluster, OF_SHELL)).toMatch(/Command: +sh -c id/);
 });
 
 it('links the page of the last resort, and prints no command for it', async () => {
@@ -347,7 +347,7 @@ describe('an unlisted shell that needs only its place in allowedInScripts', () =
   it('gets no command, because a caller of that list could pass any text', async () => {
     const { cluster, start } = await startScript({ allowedInScripts: [AWK] });
     expect(start(TEXT)).toBe('denied');
-    expect(await print(cluster, EXPLAIN)).toContain(`no entry can list the texts of ${AWK}`);
+    expect(await print(cluster, EXPLAIN)).toContain(`no entry can list the shell commands of ${AWK}`);
     expect(await follow(cluster, EXPLAIN)).toEqual([]);
   });
 
@@ -365,7 +365,7 @@ describe('an unlisted shell that needs only its place in allowedInScripts', () =
       allowedShellCommands: [TEXT],
     });
     expect(start(TEXT)).toBe('denied');
-    expect(await print(cluster, EXPLAIN)).not.toContain('any text');
+    expect(await print(cluster, EXPLAIN)).not.toContain('any command');
     expect(await follow(cluster, EXPLAIN)).toHaveLength(1);
     expect([start(TEXT), start('id')]).toEqual(['allowed', 'denied']);
   });

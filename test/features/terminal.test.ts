@@ -176,7 +176,7 @@ it("does not print a tenant's shell text as it prints a command", async () => {
   for (const line of ['violations', 'policy allow only-images --from-violations --dry-run']) {
     for (const width of [80, undefined]) {
       const shown = await print(cluster, line, width);
-      expect(shown).toContain('text: kubectl delete namespace shop\n');
+      expect(shown).toContain('shell command: kubectl delete namespace shop\n');
       expect(shown).not.toMatch(/^ *kubectl delete namespace/m);
     }
   }

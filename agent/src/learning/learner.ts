@@ -54,7 +54,7 @@ export interface LearnerOptions {
   readonly counters: AgentCounters;
   readonly log: Logger;
   readonly readRunning: (container: BoundContainer) => Promise<readonly RunningProgram[]>;
-  /** Record the texts with which applications start a shell. */
+  /** Record the commands with which applications start a shell. */
   readonly learnCommands?: boolean | undefined;
   /** Whether the kernel reported libraries and interpreters at a time. */
   readonly learnsLoads?: ((timeMs: number) => boolean) | undefined;

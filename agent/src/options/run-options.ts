@@ -35,7 +35,9 @@ export const STANDALONE_FLAGS = {
 export const NODE_FLAGS = {
   'nri-socket-path': { value: 'PATH', help: 'NRI socket of the runtime', default: '/var/run/nri/nri.sock' },
   'nri-plugin-index': { value: 'NN', help: 'position in the order of NRI plugins', default: '00' },
-  'learn-commands': { help: 'record the texts with which applications start a shell; they can hold secrets' },
+  'learn-commands': {
+    help: 'record the commands with which applications start a shell; they can hold secrets',
+  },
   'on-exit': { value: EXIT_ACTIONS.join('|'), help: 'enforcement after a graceful stop', default: 'keep' },
   'denial-error': { value: DENIAL_ERRORS.join('|'), help: 'error of a denied call', default: 'EPERM' },
   capacity: { value: 'PATHS', help: 'paths of common length that the BPF maps hold (default: 65536)' },

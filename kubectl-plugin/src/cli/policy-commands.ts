@@ -201,7 +201,7 @@ export const POLICY_COMMANDS: CommandSpec = {
       name: 'set',
       summary: 'Change the settings of a container',
       details:
-        'A setting is NAME=VALUE, LIST+=ENTRY or LIST-=ENTRY, for any field of executables and for extendsDefault. The container "*" stands for defaultRules. Write a shell text with line breaks as a string of JSON.',
+        'A setting is NAME=VALUE, LIST+=ENTRY or LIST-=ENTRY, for any field of executables and for extendsDefault. The container "*" stands for defaultRules. Write a shell command with line breaks as a string of JSON.',
       operands: [
         POLICY,
         { name: 'CONTAINER', completes: 'policyContainers' },

@@ -127,7 +127,7 @@ export const PROPOSAL_COMMANDS: CommandSpec = {
       options: [
         repeatable(
           '--command <arguments>',
-          'for --restrict: replace the recorded texts of a shell, as in "[sh, -c, date]"',
+          'for --restrict: replace the recorded commands of a shell, as in "[sh, -c, date]"',
         ),
         ...ENTRIES.options,
       ],

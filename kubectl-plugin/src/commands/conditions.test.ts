@@ -209,7 +209,7 @@ describe('allowedShellCommands', () => {
     const cluster = clusterWith([DENIED]);
     await set(cluster, `allowedShellCommands+=${PING}`);
     expect((await cluster.run(`explain db-0 ${SHELL} -o wide`)).stdout).toContain(
-      `allowedShellCommands? no: the text leaves the entry "${PING}" at "; id", after "ping -c1 a"\n`,
+      `allowedShellCommands? no: the command leaves the entry "${PING}" at "; id", after "ping -c1 a"\n`,
     );
     const fitting = await cluster.run([
       'explain',
@@ -232,7 +232,7 @@ describe('allowedShellCommands', () => {
     await set(cluster, `allowedShellCommands+=${PING}`);
     const policy = policyOf(cluster.get(POLICIES, 'db') ?? expect.fail('no policy'));
     expect(groupViolations([policy])).toMatchObject([
-      { shellMismatch: `the text leaves the entry "${PING}" at "; id", after "ping -c1 a"` },
+      { shellMismatch: `the command leaves the entry "${PING}" at "; id", after "ping -c1 a"` },
     ]);
   });
 });

@@ -26,7 +26,7 @@ const [STARTED, SOON, NEXT_DAY] = ['2026-01-31T12:00:00Z', '2026-01-31T12:00:05Z
 const PINGS = ['a', 'bb', 'c1', 'www.d'].map((host) => `ping -c1 ${host}.example`);
 const RECORD = /To record [^\n]*?:\s+(kubectl runtime-enforcer .*)/;
 const END_RECORDING = /To end the recording[^\n]*?:\s+(kubectl runtime-enforcer .*)/;
-const ALLOW = /To allow .*text.*?, if intended:\s+(.*)/;
+const ALLOW = /To allow .*shell command.*?, if intended:\s+(.*)/;
 const LAST_RESORT = /As the last resort, at the cost that .* also an injected one:\s+(.*)/;
 
 const INITDB = [
@@ -194,7 +194,7 @@ describe('by printed commands alone, an application keeps its texts and an injec
     expect(offer).not.toMatch(/shellCallers|To record|LEFT OUT/);
     await follow(ALLOW, offer);
     const adoption = await run('protect cluster --mode protect --no-wait');
-    expect(adoption).not.toMatch(/text was not recorded|protect mode would deny/);
+    expect(adoption).not.toMatch(/shell command was not recorded|protect mode would deny/);
     expect(adoption).toContain('0 need a change');
     expect(await passing([...seen, ...next, ...denied])).toEqual([...seen, ...next]);
     expect(await passing(seen, 'api-0')).toEqual([]);
@@ -234,7 +234,7 @@ describe('an attack during a trial', () => {
     report(...attacked());
     const offer = await run('violations');
     expect(offer).toContain(
-      `    text: ping -c1 {}{}?\n      seen 12 times, first at ${STARTED}, last at ${SOON}; it started ping\n`,
+      `    shell command: ping -c1 {}{}?\n      seen 12 times, first at ${STARTED}, last at ${SOON}; it started ping\n`,
     );
     expect(offer).toMatch(
       /a\.example; id\n.*started ping, id\n +LEFT OUT.*adds a command to `ping -c1 a\.example`/,
@@ -273,7 +273,7 @@ describe('an attack during a trial', () => {
     report(start('date'), ofApi);
     const offer = await run('violations');
     report(start('date'), start('whoami'), ofApi);
-    await follow(/To allow these texts, if intended:\s+(.*statefulset\/web.*)/, offer);
+    await follow(/To allow these shell commands, if intended:\s+(.*statefulset\/web.*)/, offer);
     expect(await passing(['date', 'whoami', 'id'])).toEqual(['date']);
     expect(await passing(['date', 'id'], 'api-0')).toEqual([]);
   });
@@ -387,13 +387,13 @@ describe('after a denial', () => {
 
 describe('texts that no entry can list', () => {
   const TEXTS = ['ann', 'bob'].map((name) => `perl -e 'print "${name}@shop.example"'`);
-  const VARY = /texts vary, and no entry can list them/;
+  const VARY = /shell commands vary, and no entry can list them/;
 
   it('are not stored, and each view names their workload until the last resort is taken', async () => {
     const { cluster, run, report, follow, spec } = await createTrial();
     report(...TEXTS.map((text) => start(text)));
     const refusal = await run('policy allow cluster-policy-trial --from-violations');
-    expect(refusal).toMatch(/WILL BE DENIED: these texts vary.*perl.*script of the image/);
+    expect(refusal).toMatch(/WILL BE DENIED: these shell commands vary.*perl.*script of the image/);
     await run('policy allow cluster-policy-trial --from-violations --id 0');
     expect(await run('protect cluster --restrict --allow-learned --no-wait')).toMatch(VARY);
     expect(JSON.stringify(spec())).not.toMatch(/shop\.example|shellCallers/);
@@ -401,9 +401,9 @@ describe('texts that no entry can list', () => {
     const explain = ['explain', 'web-0', SHELL, '--caller', SERVER, '--', 'sh', '-c', TEXTS[0] ?? ''];
     expect((await cluster.run(explain)).stderr.replaceAll(/\s+/g, ' ')).toMatch(VARY);
     expect(await run('protect cluster --mode protect --dry-run')).toMatch(
-      /StatefulSet shop\/web: .*\n +these texts vary/,
+      /StatefulSet shop\/web: .*\n +these shell commands vary/,
     );
-    expect(await run('workloads')).toMatch(/StatefulSet shop\/web: its shell texts vary/);
+    expect(await run('workloads')).toMatch(/StatefulSet shop\/web: its shell commands vary/);
     const trial = policyOf(cluster.get(POLICIES, 'cluster-policy-trial') ?? { metadata: { name: '' } });
     expect(groupViolations([trial]).map(({ branches }) => JSON.stringify(branches))).toEqual([
       expect.stringMatching(VARY),
@@ -420,11 +420,11 @@ it('violations prints equal offers once, with the command of each workload', asy
   const ofApi = start('date', { podName: 'api-0', workloadName: 'api' });
   report(start('date'), ofApi, start('id', { podName: 'db-0', workloadName: 'db' }));
   const offer = await run('violations');
-  expect(offer.match(/^ +text: date$/gm)).toHaveLength(1);
+  expect(offer.match(/^ +shell command: date$/gm)).toHaveLength(1);
   expect(offer).toMatch(
-    /The same holds for 1 more: [^;\n]*\n +To allow these texts.*(\n +kubectl .*=date .*){2}/,
+    /The same holds for 1 more: [^;\n]*\n +To allow these shell commands.*(\n +kubectl .*=date .*){2}/,
   );
-  expect(offer.match(/To allow these texts/g)).toHaveLength(2);
+  expect(offer.match(/To allow these shell commands/g)).toHaveLength(2);
   await follow(/(kubectl .*=date .*statefulset\/api.*)/, offer);
   expect([await passing(['date'], 'api-0'), await passing(['date'])]).toEqual([['date'], []]);
 });
@@ -433,9 +433,9 @@ it('the preview prints many equal offers once, names all, and has the command of
   const { run, report } = await createTrial();
   report(...['a', 'b', 'c', 'd'].map((name) => start('date', { podName: `${name}-0`, workloadName: name })));
   const preview = await run('protect cluster --restrict --no-wait');
-  expect(preview.match(/^ +text: date$/gm)).toHaveLength(1);
+  expect(preview.match(/^ +shell command: date$/gm)).toHaveLength(1);
   expect(preview).toMatch(/The same holds for 3 more: .*b.*; .*c.*; .*d/);
-  expect(preview.match(/To allow these texts/g)).toHaveLength(1);
+  expect(preview.match(/To allow these shell commands/g)).toHaveLength(1);
   expect(preview.match(/^ +kubectl .*=date /gm)).toHaveLength(4);
 });
 

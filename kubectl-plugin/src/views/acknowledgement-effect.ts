@@ -20,7 +20,7 @@ import { PLUGIN } from '../base/programs.ts';
 const UNSEEN: Readonly<Record<UnseenPart, string>> = {
   program: 'the programs are unknown',
   arguments: 'the arguments were cut',
-  shellText: "the shell's text is unknown",
+  shellText: "the shell's command is unknown",
   code: "the interpreter's arguments are unknown",
   command: 'the command that it starts is unknown',
 };

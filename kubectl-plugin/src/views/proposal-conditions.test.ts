@@ -55,7 +55,7 @@ describe('the conditions of a proposal', () => {
   it('name the program that needs a shell', async () => {
     const { stderr } = await clusterWith(CHAINS.web).run('proposal review deploy-web -o wide');
     expect(stderr).toContain(
-      '/bin/dash stays allowed, with all that it starts: /app/server runs it with texts',
+      '/bin/dash stays allowed, with all that it starts: /app/server runs it with commands',
     );
   });
 

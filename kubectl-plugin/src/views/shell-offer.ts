@@ -20,11 +20,11 @@ import { grantCommand, guide, remedyCommand } from './violation-remedies.ts';
 type OfferedEntry = NonNullable<Guidance['entry']>;
 
 const STATUS_IS_FULL =
-  'The status of the policy is full, so texts may be missing. Accept these, and let each task run again.';
+  'The status of the policy is full, so shell commands may be missing. Accept these, and let each task run again.';
 /** The options that get a command of their own, below their entry. `COST` stands for their costs. */
 const SINGLE_OPTIONS: readonly (readonly [OptionKind, string])[] = [
-  ['textBesideInjection', 'To allow this text, if intended:'],
-  ['wideText', 'To allow these texts with wide placeholders, at the cost that COST:'],
+  ['textBesideInjection', 'To allow this shell command, if intended:'],
+  ['wideText', 'To allow these shell commands with wide placeholders, at the cost that COST:'],
   ['lastResort', 'As the last resort, at the cost that COST:'],
 ];
 const ALL_THE_SAME = 'To allow it all the same, at the cost that COST:';
@@ -124,10 +124,10 @@ function describeEntry(entry: OfferedEntry): Line[] {
   const [first, last] = [firstSeen, lastSeen].map((time) => time.replace(/\.\d+/, ''));
   const times =
     count === 1 ? `once, at ${first}` : `${counted(count, 'time')}, first at ${first}, last at ${last}`;
-  const missing = entry.kind === 'unrecorded' ? 'the text was not recorded' : 'further starts';
+  const missing = entry.kind === 'unrecorded' ? 'the shell command was not recorded' : 'further starts';
   return [
     // Without the label, a tenant's text could pass for a command that this program advises.
-    { verbatim: text === undefined ? `  (${missing})` : `  text: ${toOperand(text)}` },
+    { verbatim: text === undefined ? `  (${missing})` : `  shell command: ${toOperand(text)}` },
     `    seen ${times}${programs.length > 0 ? `; it ${verb} ${shortList(programs)}` : ''}`,
     ...remarksOn(entry).map((remark) => `    ${remark}`),
   ];
@@ -147,10 +147,10 @@ function remarksOn(entry: OfferedEntry): readonly string[] {
       ];
     case 'notKept':
       return [
-        'their texts were too long or too many to keep, and each will be denied unless it fits an entry',
+        'their shell commands were too long or too many to keep, and each will be denied unless it fits an entry',
       ];
     case 'recordedSince':
-      return ['they were before the recording, or differ from a recorded text only in values'];
+      return ['they were before the recording, or differ from a recorded shell command only in values'];
     case 'unrecorded':
       return [];
   }
@@ -175,7 +175,7 @@ function adviseOnTexts(offer: ShellOffer, place: Place): Advice[] {
     offer,
     place,
     'text',
-    `To allow ${isPart ? 'the texts that can be listed' : 'these texts'}, if intended:`,
+    `To allow ${isPart ? 'the shell commands that can be listed' : 'these shell commands'}, if intended:`,
   );
 }
 

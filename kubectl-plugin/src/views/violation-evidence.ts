@@ -15,7 +15,7 @@ import { describeExecutable } from './violation-table.ts';
 
 /** Of texts and of nearby violations. `violations` lists all. */
 const SHOWN_LINES = 5;
-const WITH_ARGUMENTS = new Set(['Text', 'Also tried']);
+const WITH_ARGUMENTS = new Set(['Command', 'Also tried']);
 
 const FILE_STATES: ReadonlyMap<string, string> = new Map<FileState, string>([
   ['Image', 'an unchanged file of the image'],
@@ -44,7 +44,7 @@ export function formatEvidence({ records, nearby }: ViolationEvidence): Line[] {
     Count: [describeCounts(records)],
     'First seen': [toSeconds(first)],
     'Last seen': [toSeconds(latest.lastObservedTimestamp)],
-    Text: describeTexts(records),
+    Command: describeTexts(records),
     'Likely user': distinct(({ matchedUsers }) => matchedUsers),
     'Also tried': nearby.length === 0 ? ['no other violation at that time'] : describeNearby(nearby),
   };

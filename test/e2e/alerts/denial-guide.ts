@@ -96,7 +96,7 @@ export function describeDenialGuide(surroundings: () => Surroundings): void {
     it('lets an honest request run, while the injection stays denied and its alert stays', async () => {
       await play('If the workload needs it');
       await type('kubectl runtime-enforcer explain deploy/web /usr/bin/dash -n shop', [
-        'Text: …Paris;whoami…',
+        'Command: …Paris;whoami…',
       ]);
       const titles = surroundings().messages.map(({ title }) => title);
       expect(titles.filter((title) => title.includes('/usr/bin/dash')).at(-1)).toMatch(/^\[critical\]/);

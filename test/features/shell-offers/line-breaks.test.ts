@@ -14,7 +14,7 @@ it.each(['', '\n'])('a task of several lines that ends with %j takes one pasted 
   run('2026-12-24.csv');
   await cluster.untilQuiet();
   const printed = await cluster.run('violations');
-  const line = /To allow these texts.*\s+kubectl runtime-enforcer (.*)/.exec(printed)?.[1];
+  const line = /To allow these shell commands.*\s+kubectl runtime-enforcer (.*)/.exec(printed)?.[1];
   const answer = await cluster.run(`${line ?? expect.fail(printed)} --wait`);
   expect(answer).not.toMatch(/line break|\|-/);
   expect(['2027-01-01.csv', 'a; id', 'a\nid'].map(run)).toEqual(['allowed', 'denied', 'denied']);

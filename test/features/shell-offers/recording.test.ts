@@ -33,7 +33,7 @@ it('a rare task is listed beside the frequent text of many replicas, and the ado
   await cluster.advance('1m');
   for (const [index, pod] of web.pods.entries())
     for (let file = 0; file < 8; file++) pod.exec(SHELL, shell(`gzip /data/${index}-${file}`));
-  expect(await accept()).toContain('texts may be missing');
+  expect(await accept()).toContain('shell commands may be missing');
   expect(await cluster.run(ADOPT)).not.toMatch(/protect mode denies|not recorded/);
   const texts = ['python3 /app/report.py', "gzip '/data/a b'", 'gzip /data/a; id'];
   expect(texts.map((text) => web.exec(SHELL, shell(text)))).toEqual(['allowed', 'allowed', 'denied']);
@@ -45,7 +45,7 @@ it('texts for which the agent has no room are counted, and named before the adop
     web.exec(SHELL, shell(`job${job}`));
     await cluster.advance('1s');
   }
-  expect(await accept()).toMatch(/seen 6 times.*\n +their texts were too long or too many to keep/);
+  expect(await accept()).toMatch(/seen 6 times.*\n +their shell commands were too long or too many to keep/);
   expect(await cluster.run(ADOPT)).toMatch(
     /seen 6 times.*Deployment shop\/web: it started a shell whose command was not recorded/s,
   );

@@ -137,7 +137,7 @@ async function adoptTrial(starts: readonly Start[]): Promise<Adoption> {
   await run('protect cluster --restrict --no-wait');
   await run('policy set cluster-policy-trial app violationArguments=Record --workload sts/web');
   const offer = await run('violations');
-  for (const [, line = ''] of offer.matchAll(/To allow .*text.*?, if intended:\s+(.*)/g)) {
+  for (const [, line = ''] of offer.matchAll(/To allow .*shell command.*?, if intended:\s+(.*)/g)) {
     const words = execFileSync('sh', ['-c', String.raw`printf '%s\0' ${line}`], { encoding: 'utf8' });
     await run(words.split('\0').slice(2, -1));
   }

@@ -38,7 +38,7 @@ const SUFFIXES = 'bcdfghjklmnpqrstvwxz';
 const DASH = '/usr/bin/dash';
 
 type Volume = 'empty' | 'filled';
-/** Files that are not from the image, listed commands of a shell or a wrapper, or a shell with any text. */
+/** Files that are not from the image, listed commands of a shell or a wrapper, or a shell with any command. */
 type Need = 'files' | 'texts' | 'shellCallers';
 
 interface Scenario {

@@ -115,7 +115,7 @@ enforcedSuite(
       if (needs.kind === 'shell') assert.match(printed, /WILL BE DENIED: .*no entry can list/);
       else if (isByHand) assert.match(printed, /WILL BE DENIED: .*only wide placeholders fit/);
       else assert.doesNotMatch(printed, /shellCallers|WILL BE DENIED/);
-      const leftOut = printed.match(/(?<=^ +text: ).*(?=\n.*\n +LEFT OUT)/gm) ?? [];
+      const leftOut = printed.match(/(?<=^ +shell command: ).*(?=\n.*\n +LEFT OUT)/gm) ?? [];
       assert.deepEqual(leftOut, needs.kind === 'texts' ? (needs.leftOut ?? []) : []);
       await load(suite, trial);
     }

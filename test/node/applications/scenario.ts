@@ -28,7 +28,7 @@ export type Need =
       /** The offer says that a text will be denied, and names an entry that the user can add by hand. */
       readonly hasEntryByHand?: true;
     }
-  /** The offer says that no entry can list its texts, and `program` goes into `shellCallers`. */
+  /** The offer says that no entry can list its shell commands, and `program` goes into `shellCallers`. */
   | { readonly kind: 'shell' };
 
 /** How an application that starts shells is used before, during and after a trial. */

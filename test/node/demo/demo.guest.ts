@@ -131,7 +131,7 @@ async function showInjection(demo: Demo): Promise<void> {
   narrator.step('The application passes a name to the shell of its image, so an injection still runs');
   narrator.expect((await request(demo, INJECTION)).includes('uid=0'), 'the injected command ran');
 
-  narrator.step('The shell is limited to one text, with {}{} for a value, and the injection is denied');
+  narrator.step('The shell is limited to one command, with {}{} for a value, and the injection is denied');
   await protectReports(demo, ONE_SHELL_COMMAND);
   await expectOnlyValuesServed(demo);
   await expectDenialReported(demo, { executablePath: '/bin/sh', reason: 'Caller' });

@@ -109,9 +109,9 @@ properties:
   allowedShellCommands:
     type: array
     description: >-
-      Texts that the application may give to a POSIX shell with -c, although shells is Deny or the shell is in
+      Commands that the application may give to a POSIX shell with -c, although shells is Deny or the shell is in
       allowedInScripts. "{}" stands for a value that is no shell syntax, no further argument and no option. "{}{}" stands
-      for such a value with quotes or escapes. A text has at most 1,000 bytes. The controller's webhook checks where a placeholder stands.
+      for such a value with quotes or escapes. A shell command has at most 1,000 bytes. The controller's webhook checks where a placeholder stands.
     maxItems: 100
     x-kubernetes-list-type: set
     items:

@@ -122,7 +122,7 @@ spec:
                               description: The exec descends from a probe, a hook or kubectl exec.
                             commands:
                               type: array
-                              description: The arguments of all its execs, if each was PROGRAM -c TEXT or SHELL -s NAME, and the agents record commands.
+                              description: The arguments of all its execs, if each was PROGRAM -c COMMAND or SHELL -s NAME, and the agents record commands.
                               maxItems: 8
                               x-kubernetes-list-type: atomic
                               items:
@@ -134,7 +134,7 @@ spec:
                                   maxLength: 506
                             textVaries:
                               type: boolean
-                              description: Its texts differ or cannot be listed, and were dropped.
+                              description: Its shell commands differ or cannot be listed, and were dropped.
                             scripts:
                               type: array
                               description: The scripts that the caller ran at the time. Its own path stands for none.
@@ -145,7 +145,7 @@ spec:
                                 maxLength: 240
                       shellStarts:
                         type: array
-                        description: How the application started this shell or wrapper. Of texts that differ only in values, the first 6 are kept, and each further one that they do not cover.
+                        description: How the application started this shell or wrapper. Of shell commands that differ only in values, the first 6 are kept, and each further one that they do not cover.
                         maxItems: 64
                         x-kubernetes-list-type: atomic
                         items:

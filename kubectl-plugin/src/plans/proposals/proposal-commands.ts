@@ -75,5 +75,5 @@ export async function planChosenCommands(
     return { ...object, metadata: { ...object.metadata, annotations } };
   }
   const write = async () => await update(change);
-  return { steps: [{ write, ...reporting('Replaced', 'replace', `the texts of ${path} in ${title}`) }] };
+  return { steps: [{ write, ...reporting('Replaced', 'replace', `the commands of ${path} in ${title}`) }] };
 }

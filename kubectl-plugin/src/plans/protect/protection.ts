@@ -274,7 +274,9 @@ function adoptTrial(trial: Trial, untried: Settings | undefined, { additions }: 
   );
   const notes: string[] = [];
   if ([trial, ...(trial.exceptions ?? [])].some((each) => each.executables?.violationArguments === 'Record'))
-    notes.push('A text that only start-up uses is known only if a pod started during the recording.');
+    notes.push(
+      'A shell command that only start-up uses is known only if a pod started during the recording.',
+    );
   if (exceptions.length > 0)
     notes.push('These exceptions of the trial will apply to all rules:', ...exceptions);
   notes.push(

@@ -244,7 +244,9 @@ function adviseOnOffer(
   const isRecorded =
     first !== undefined && isEnabled(rulesFor(policy, first.exec).executables, 'violationArguments');
   if (isRecorded && textless.some(({ entry }) => entry?.kind === 'unrecorded'))
-    advice.push({ text: 'Its texts are being recorded. "violations" shows those of the next starts.' });
+    advice.push({
+      text: 'Its shell commands are being recorded. "violations" shows those of the next starts.',
+    });
   if (first !== undefined && !isRecorded && !isForCluster(first))
     advice.push(...adviseOnRecording([first], PLACE));
   const consent = isMonitoring ? '--allow-learned' : 'a yes or --allow-learned';

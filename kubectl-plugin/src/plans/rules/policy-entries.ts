@@ -171,7 +171,7 @@ async function resolveViolations(
 
   const changes = toChanges(policy, needs, container);
   const narrowing = [...new Set(opened.flatMap((step) => listAllowCommands([step], place)))];
-  const text = 'A listed shell runs any text. To limit it to what was seen, also run:';
+  const text = 'A listed shell runs any command. To limit it to what was seen, also run:';
   const advice = [
     ...adviseOnRecording(remaining, place),
     ...adviseOnDirectories(steps, place),
@@ -217,12 +217,12 @@ function findObstacle(
 }
 
 const UNRESOLVED_TEXTS: Readonly<Record<NonNullable<Guidance['entry']>['kind'], string>> = {
-  listed: 'one of its texts adds to another, so each entry takes a command of its own',
+  listed: 'one of its shell commands adds to another, so each entry takes a command of its own',
   leftOut: 'to allow what was left out, name it with --id',
-  unlistable: 'no entry that this command writes can list its text',
-  recordedSince: 'acknowledge the starts that were counted without a text',
-  unrecorded: 'only a recorded text can be listed',
-  notKept: 'only a recorded text can be listed',
+  unlistable: 'no entry that this command writes can list its shell command',
+  recordedSince: 'acknowledge the starts that were counted without a shell command',
+  unrecorded: 'only a recorded shell command can be listed',
+  notKept: 'only a recorded shell command can be listed',
 };
 
 function isOfWorkload(

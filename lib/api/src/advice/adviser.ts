@@ -52,7 +52,7 @@ export const LAST_RESORT_PAGE =
 /** What the user consents to by recording arguments, as a clause. */
 export const RECORDING_COST = 'they can hold secrets, and everybody who can read violations sees them';
 const ANY_CODE = 'a process that can write there can run any native code';
-const LISTS_ANY_TEXT = 'it is on no list, and listing a shell would allow every text';
+const LISTS_ANY_TEXT = 'it is on no list, and listing a shell would allow every command';
 
 type Answer = Pick<Guidance, 'cause' | 'options'>;
 
@@ -214,7 +214,7 @@ function answerForFile(each: Case, suspicion: Suspicion | undefined): Answer {
   // A program of `allowedInScripts` may start a shell of that list with any text.
   const isProgram = caller.startsWith('/') && !isLauncher(caller);
   if (remedy.kind === 'allowed' && isProgram && passes(restricted, {}, withoutText)) {
-    const why = `no entry can list the texts of ${caller}, because it is in allowedInScripts`;
+    const why = `no entry can list the shell commands of ${caller}, because it is in allowedInScripts`;
     return { cause: `${why}; ${LAST_RESORT_PAGE}`, options: [] };
   }
 

@@ -32,7 +32,7 @@ export interface Case<Exec extends AdvisedExec = AdvisedExec> extends Question {
   readonly exec: Exec;
   readonly scope: NarrowScope | undefined;
   readonly rules: EffectiveRules;
-  /** For a shell that the allow-list lacks. Listing its path would allow every text, so it is restricted. */
+  /** For a shell that the allow-list lacks. Listing its path would allow every command, so it is restricted. */
   readonly restriction: Settings | undefined;
   readonly restricted: EffectiveRules;
   /** That listing, if it is the plain remedy. */

@@ -14,7 +14,7 @@ import { hasShellName, isLauncher } from '../shell/known-programs.ts';
  * Starts without a command.
  * - `unrecorded`: no text of their caller was recorded.
  * - `recordedSince`: other texts are known. They began before the recording, or a kept text covers theirs.
- * - `notKept`: their texts were too long or too many, so they may fit no entry.
+ * - `notKept`: their shell commands were too long or too many, so they may fit no entry.
  */
 interface Textless {
   readonly kind: 'unrecorded' | 'recordedSince' | 'notKept';
@@ -38,7 +38,7 @@ export type OfferedEntry = (Answer | Textless) & {
 const TOO_MANY: Answer = {
   kind: 'unlistable',
   cause: 'tooLong',
-  why: 'with this entry, the texts of the container are too large for the kernel',
+  why: 'with this entry, the shell commands of the container are too large for the kernel',
 };
 
 /**

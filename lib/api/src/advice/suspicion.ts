@@ -49,13 +49,13 @@ export function findSuspicion(
     if (addition !== undefined)
       return {
         kind: 'injection',
-        why: `the text \`${textOf(exec) ?? ''}\` looks like an injection: ${addition}`,
+        why: `the shell command \`${textOf(exec) ?? ''}\` looks like an injection: ${addition}`,
       };
   }
   const ancestors = findAncestors(exec, all);
   const injected = ancestors.find((shell) => isAddedBy(exec, shell, all, rules));
   if (injected !== undefined)
-    return { kind: 'injection', why: `the text \`${textOf(injected) ?? ''}\` has started it` };
+    return { kind: 'injection', why: `the shell command \`${textOf(injected) ?? ''}\` has started it` };
   if (cause === 'droppedProgram') return { kind: cause, why: 'the container may have written this file' };
   if (cause === 'applicationShell') return { kind: cause, why: 'the application asked for a shell' };
   const suspect = ancestors.find((each) => ['droppedProgram', 'applicationShell'].includes(causeOf(each)));

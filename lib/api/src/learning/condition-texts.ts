@@ -76,10 +76,10 @@ function describeObstacle(obstacle: Obstacle): string {
 }
 
 const SHELL_CAUSES = {
-  varies: 'with texts that vary; if they should not, state its commands with proposal allow --command',
+  varies: 'with commands that vary; if they should not, state its commands with proposal allow --command',
   notRecorded:
-    'and no text was recorded; for a constant "-c TEXT", enable learning.commands (--learn-commands), delete the proposal and restart the workload',
-  outside: 'below a probe, a hook or kubectl exec, where texts are never recorded',
+    'and no command was recorded; for a constant "-c COMMAND", enable learning.commands (--learn-commands), delete the proposal and restart the workload',
+  outside: 'below a probe, a hook or kubectl exec, where shell commands are never recorded',
   launcher: 'and the application may start that',
 } as const;
 
@@ -98,9 +98,9 @@ export function describeFinding(finding: ConditionFinding): string {
     case 'writableScript':
       return `${formatCommand(finding)} reads a file that the container can write, so the application can run any script program through it`;
     case 'leftOutText':
-      return `the text \`${finding.text}\` is left out as a possible attack, because ${finding.why}. To state the commands yourself, use proposal allow --command`;
+      return `the shell command \`${finding.text}\` is left out as a possible attack, because ${finding.why}. To state the commands yourself, use proposal allow --command`;
     case 'unlistableText':
-      return `texts such as \`${finding.text}\` will be denied, because ${finding.why}. To list them, use proposal allow --command. Promoting without --restrict leaves the shell to an injection too`;
+      return `shell commands such as \`${finding.text}\` will be denied, because ${finding.why}. To list them, use proposal allow --command. Promoting without --restrict leaves the shell to an injection too`;
     case 'credentialText': {
       const { text, why, wider } = finding;
       const denial = `the shell command \`${text}\` will be denied, because ${why}`;
@@ -110,9 +110,9 @@ export function describeFinding(finding: ConditionFinding): string {
     case 'textCaveat':
       return `in the shell command \`${finding.text}\`, ${finding.caveat}`;
     case 'textsNotKept':
-      return `at least ${finding.count} of the texts of ${finding.caller} could not be kept, being too long or too many; each will be denied unless it fits a listed one`;
+      return `at least ${finding.count} of the shell commands of ${finding.caller} could not be kept, being too long or too many; each will be denied unless it fits a listed one`;
     case 'receiverHasShell':
-      return `a listed text starts ${finding.paths.join(', ')}, which may start a shell with any text; check that no value reaches that shell`;
+      return `a listed shell command starts ${finding.paths.join(', ')}, which may start a shell with any command; check that no value reaches that shell`;
     case 'undeclared':
       return `its pods ran probes or hooks with ${finding.programs.join(', ')}, which the pod spec does not have; if admission changes their commands, those are denied`;
     case 'keepsRunning':

@@ -214,7 +214,7 @@ describe('allowedShellCommands', () => {
     ['cat \u201c{}\u201d', 'typographic character U+201C'],
     ['cp %p /archive/%f', 'has %p, which fits only these very characters'],
     ['ping -c1 {host}', 'has {host}'],
-    ['/bin/sh -c "locale -a"', 'write only the text after -c'],
+    ['/bin/sh -c "locale -a"', 'write only the command after -c'],
     ['[sh, -c, locale -a]', 'is a list of arguments'],
     ['find /tmp -exec rm {} +', 'belongs in allowedCommands'],
   ])('causes a warning for %j, which fits another text than was meant', (entry, cause) => {
@@ -234,13 +234,15 @@ describe('allowedShellCommands', () => {
   });
 
   it('names the right form in an error', () => {
-    expect(errorsOf({ defaultRules: listing([['sh', '-c', 'id']]) })).toContain('only the text after sh -c');
+    expect(errorsOf({ defaultRules: listing([['sh', '-c', 'id']]) })).toContain(
+      'only the command after sh -c',
+    );
     expect(errorsOf({ defaultRules: listing([`sh -c 'ping {}'`]) })).toContain(
-      'write only the text after -c',
+      'write only the command after -c',
     );
     expect(errorsOf({ defaultRules: listing([`'ping -c1 {}'`]) })).toContain('is in quotation marks');
     expect(readYaml(Buffer.from('allowedShellCommands: [ping -c1 {}]'))).toMatchObject({
-      errors: [{ remedy: 'inside [...], put a text with {} in quotation marks' }],
+      errors: [{ remedy: 'inside [...], put an entry with {} in quotation marks' }],
     });
   });
 
@@ -256,10 +258,13 @@ describe('allowedShellCommands', () => {
 
 it.each<[string[], string | undefined]>([
   [['sh', '-c', 'ping -c1 a'], undefined],
-  [['sh', '-c', 'ping -c1 a; id'], 'the text leaves the entry "ping -c1 {}" at "; id", after "ping -c1 a"'],
-  [['sh', '-c', 'ping -c1 '], 'the text ends before the entry "ping -c1 {}" does, after "ping -c1 "'],
+  [
+    ['sh', '-c', 'ping -c1 a; id'],
+    'the command leaves the entry "ping -c1 {}" at "; id", after "ping -c1 a"',
+  ],
+  [['sh', '-c', 'ping -c1 '], 'the command ends before the entry "ping -c1 {}" does, after "ping -c1 "'],
   [['sh', '-c', 'ps'], 'no entry begins like "ps"'],
-  [['sh', '-i'], 'it is not a POSIX shell with -c TEXT or -c -- TEXT, of at most 1,018 bytes'],
+  [['sh', '-i'], 'it is not a POSIX shell with -c COMMAND or -c -- COMMAND, of at most 1,018 bytes'],
 ])('says why %j fits no entry', (command, clause) => {
   const exec = { containerName: 'app', executablePath: SHELL, caller: '/app/server', arguments: command };
   expect(describeShellMismatch(RULES, exec)).toBe(clause);

@@ -20,7 +20,8 @@ export function describeShellMismatch(rules: Settings | undefined, exec: Recorde
   if (entries.length === 0 || command === undefined) return undefined;
   if (command.includes(UNKNOWN_ARGUMENT)) return 'its arguments are too long, or are not text';
   const text = findShellText(exec.executablePath, command);
-  if (text === undefined) return 'it is not a POSIX shell with -c TEXT or -c -- TEXT, of at most 1,018 bytes';
+  if (text === undefined)
+    return 'it is not a POSIX shell with -c COMMAND or -c -- COMMAND, of at most 1,018 bytes';
   const mismatch = findMismatch(entries, text);
   if (mismatch === undefined) return undefined;
   if (isHiddenByRedaction(rules, exec)) return 'a redacted value cannot be compared with the entry';
@@ -30,8 +31,8 @@ export function describeShellMismatch(rules: Settings | undefined, exec: Recorde
   const which = `the entry ${formatShellCommand(showMarks(redactShellEntry(entry)))}`;
   if (rest.startsWith('\0') && hasMark(rest))
     return `the redacted value after ${showEnd(fitting)} does not fit ${which}`;
-  if (rest === '') return `the text ends before ${which} does, after ${showEnd(fitting)}`;
-  return `the text leaves ${which} at ${showStart(rest)}, after ${showEnd(fitting)}`;
+  if (rest === '') return `the command ends before ${which} does, after ${showEnd(fitting)}`;
+  return `the command leaves ${which} at ${showStart(rest)}, after ${showEnd(fitting)}`;
 }
 
 function showStart(text: string): string {

@@ -204,7 +204,7 @@ const COMMAND_LISTS = {
   allowedShellCommands: {
     check: shellCommands,
     effect: 'permits',
-    question: 'Does the text after -c fit an entry of allowedShellCommands?',
+    question: 'Does the command after -c fit an entry of allowedShellCommands?',
   },
 } as const satisfies Record<string, Setting>;
 

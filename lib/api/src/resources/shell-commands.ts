@@ -37,7 +37,7 @@ const entry: Check<string> = (input, at, findings) => {
     return report(findings, at, {
       message: 'the command is not text',
       expected: Array.isArray(input)
-        ? 'only the text after sh -c, such as "locale -a"'
+        ? 'only the command after sh -c, such as "locale -a"'
         : 'a shell command in quotation marks, such as "ping -c1 {}"',
     });
   }

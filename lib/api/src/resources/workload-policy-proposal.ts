@@ -84,7 +84,7 @@ const observedCaller = object(
     outside: flag,
     /** The arguments of all its execs. */
     commands: list<readonly string[]>(textCommand, { max: MAX_OBSERVED_TEXTS }),
-    /** Its texts differ or cannot be listed, and were dropped. */
+    /** Its shell commands differ or cannot be listed, and were dropped. */
     textVaries: flag,
     /**
      * The scripts that it ran at the time. Its own path stands for a call outside any script. Absent: all its calls

@@ -35,7 +35,7 @@ const LINE_START = /^[- \u00a0]*(?:[\w"'][\w./"'-]*[ \u00a0]*:[ \u00a0]*)?/gm;
 const FOREIGN_LINES = [
   [/^```/m, 'remove the lines with ```, which belong to Markdown'],
   [/^ *\/[/*] /m, 'JSON has no comments, and those of YAML start with #'],
-  [/\[[^[\]'"\n]*[^\s[\],:'"] ?\{\}/, 'inside [...], put a text with {} in quotation marks'],
+  [/\[[^[\]'"\n]*[^\s[\],:'"] ?\{\}/, 'inside [...], put an entry with {} in quotation marks'],
 ] as const;
 
 export interface YamlError extends Position {

@@ -18,15 +18,15 @@ export function findEntryMistake(entry: string): string | undefined {
   // An application takes a text of several lines from a block of YAML or Python, with the white space around it.
   const isBlock = entry.trim().includes('\n');
   if (!isBlock && entry.endsWith('\n'))
-    return 'fits only a text that ends with a line break too; if the text has none, write |- for | in YAML';
+    return 'fits only a command that ends with a line break too; if the command has none, write |- for | in YAML';
   if (!isBlock && entry !== entry.trim())
-    return 'begins or ends with a space, which the text must have too; remove it';
+    return 'begins or ends with a space, which the command must have too; remove it';
   if (/^\[\s*["']?[\w/]*sh["']?\s*,/.test(entry))
-    return 'is a list of arguments; write only the text after -c';
+    return 'is a list of arguments; write only the command after -c';
   if (/^(?:\/usr)?(?:\/bin\/)?(?:ba|da|a)?sh +-c /.test(entry))
-    return 'begins with a shell, so it fits only a text that starts a second shell; write only the text after -c';
+    return 'begins with a shell, so it fits only a command that starts a second shell; write only the command after -c';
   if (/^(?:'[^'/\s][^']* [^']*'|"[^"/\s][^"]* [^"]*"|(['"])\/[^'"]* [-/{][^'"]*\1)$/.test(entry))
-    return 'is in quotation marks, which the text must have too; remove them';
+    return 'is in quotation marks, which the command must have too; remove them';
   // In the quotation marks of the shell, such a character can be prose.
   const [typographic] = TYPOGRAPHIC.exec(entry.replaceAll(/'[^']*'|"[^"]*"/g, '')) ?? [];
   if (typographic !== undefined) {
@@ -37,7 +37,7 @@ export function findEntryMistake(entry: string): string | undefined {
   if (field !== undefined)
     return `has ${field}, which fits only these very characters; write ${PLACEHOLDER} for a value`;
   if (BRACES_OF_FIND_OR_XARGS.test(entry) && /\b(?:find|xargs) /.test(entry))
-    return `has the ${PLACEHOLDER} of find or xargs, which is a placeholder here; a text with a literal ${PLACEHOLDER} belongs in allowedCommands`;
+    return `has the ${PLACEHOLDER} of find or xargs, which is a placeholder here; a shell command with a literal ${PLACEHOLDER} belongs in allowedCommands`;
   return undefined;
 }
 

@@ -58,14 +58,14 @@ export function findEntryProblem(entry: string): EntryProblem | undefined {
     expected: `${PLACEHOLDER} only where no value can change which programs start`,
     remedy:
       mistake === undefined
-        ? `move the command into a script that takes the values as arguments; a text with a literal ${PLACEHOLDER} belongs in allowedCommands`
+        ? `move the command into a script that takes the values as arguments; a shell command with a literal ${PLACEHOLDER} belongs in allowedCommands`
         : `the entry ${mistake}`,
   };
 }
 
 function findTextProblem(entry: string): EntryProblem | undefined {
   if (!/^[^\0\p{Cs}]+$/u.test(entry) || /^[-+]/.test(entry))
-    return { message: `${quote(entry)} is not a shell command`, expected: 'the text after sh -c' };
+    return { message: `${quote(entry)} is not a shell command`, expected: 'the command after sh -c' };
   const bytes = encoder.encode(entry).length;
   if (bytes <= MAX_SHELL_ENTRY_BYTES) return undefined;
   return {

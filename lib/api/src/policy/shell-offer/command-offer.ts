@@ -230,9 +230,9 @@ function offerPlaceholders<Seen extends SeenCommand>(
   if (others === undefined) return offers;
   if (widerEntry === undefined || others.some(isRedacted) || !others.every((each) => fits(widerEntry, each)))
     return [...offers, toUnlistable(others, `a value does not fit \`${entry}\``)];
-  const why = 'these texts vary, and only wide placeholders fit their quoted values';
+  const why = 'these shell commands vary, and only wide placeholders fit their quoted values';
   const costs = [
-    'the program can run a value as a command, so SHELL says allowed; a command that is added to the text stays denied',
+    'the program can run a value as a command, so SHELL says allowed; a command that is added to the shell command stays denied',
   ];
   return [
     ...offers,
@@ -346,11 +346,11 @@ function toCredential(why: string): Answer {
 
 function toVarying(why: string): Answer {
   const wayOut =
-    'move the command into a script of the image that quotes its arguments, or, if these are all its texts, list each yourself';
+    'move the command into a script of the image that quotes its arguments, or, if these are all its commands, list each yourself';
   return {
     kind: 'unlistable',
     cause: 'varies',
-    why: `these texts vary, and no entry can list them: ${why}; ${wayOut}`,
+    why: `these shell commands vary, and no entry can list them: ${why}; ${wayOut}`,
   };
 }
 

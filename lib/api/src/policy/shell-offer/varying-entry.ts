@@ -136,7 +136,7 @@ export function toPrefixEntry(
   const text = command[textIndex ?? -1];
   if (textIndex !== undefined && text === undefined)
     return refuse(
-      'only a text of `sh -c TEXT` can have placeholders, and the shell has other options or further arguments',
+      'only the command of `sh -c COMMAND` can have placeholders, and the shell has other options or further arguments',
     );
   const withPlaceholders =
     text === undefined
