@@ -35,7 +35,7 @@ import {
   writeTestFile,
 } from '../testing/image-example.ts';
 import { listAllowCommands } from '../views/next-steps.ts';
-import { guide } from '../views/violation-remedies.ts';
+import { adviseNow } from '../views/violation-remedies.ts';
 
 const SEEDS = Number(process.env['SEEDS'] ?? 25);
 const NODE = { name: 'node-1', hasReadyAgent: true };
@@ -233,13 +233,17 @@ forAllScenes(
   async (scene) => {
     for (const policy of [scene.own, scene.managed]) {
       const offered = FILES.filter(
-        (file) => listAllowCommands(guide(policy, [policy], [toRecord(scene, file)]), 'explain').length > 0,
+        (file) =>
+          listAllowCommands(adviseNow(policy, [policy], [toRecord(scene, file)]), 'explain').length > 0,
       );
       expect(offered.filter((file) => !violates(scene, file, policy))).toEqual([]);
       expect(offered.includes(DROPPED)).toBe(violates(scene, DROPPED, policy));
     }
     const file = scene.draw.pick(FILES);
-    const [command] = listAllowCommands(guide(scene.own, [scene.own], [toRecord(scene, file)]), 'explain');
+    const [command] = listAllowCommands(
+      adviseNow(scene.own, [scene.own], [toRecord(scene, file)]),
+      'explain',
+    );
     if (command === undefined) return;
     const cluster = createFakeCluster();
     cluster.put(POLICIES, scene.written.own);

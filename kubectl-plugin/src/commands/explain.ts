@@ -52,18 +52,18 @@ import { isDataFormat, parseOutputFormat, printData } from '../output/print.ts';
 import { findSelectedExclusion, uncheckedReason } from '../views/pod-protection.ts';
 import { findInitFilling, mountOf } from '../views/pod-volumes.ts';
 import { findAgents, findContainerEvents, listPodsByName, listPolicies } from '../views/protection-facts.ts';
-import { formatAdvice, formatBranches } from '../output/advice.ts';
+import { formatParagraphs, formatBranches } from '../output/paragraphs.ts';
 import type { NamespacePods } from '../views/attack-response.ts';
 import { describeFoundRunning, describeGaps } from '../views/undenied-runs.ts';
 import { formatEvidence } from '../views/violation-evidence.ts';
 import { adviseOnNeed, listAllowCommands, toBranches } from '../views/next-steps.ts';
-import { describeDebugAccess, guide } from '../views/violation-remedies.ts';
+import { describeDebugAccess, adviseNow } from '../views/violation-remedies.ts';
 import { findWorkloadPod } from '../views/workload-names.ts';
 import { findWorkloadOf, readPodOwners } from '../cluster/pod-owners.ts';
 import { withImageReasons } from '../views/lasting-scope.ts';
 import { printLine, type Terminal } from '../base/terminal.ts';
 import { isReadable, mayBindAnyPod } from '@runtime-enforcer/api/resources/policy-outline';
-import type { Guidance } from '@runtime-enforcer/api/advice/adviser';
+import type { Advice } from '@runtime-enforcer/api/advice/adviser';
 import { describeRecentlyDisplaced } from '../views/displaced-violations.ts';
 import { PLUGIN } from '../base/programs.ts';
 
@@ -91,7 +91,7 @@ interface Explanation {
   /** Only if there is evidence. */
   readonly pods: NamespacePods;
   /** One for each policy that objects. */
-  readonly nextSteps: readonly Guidance[];
+  readonly nextSteps: readonly Advice[];
   readonly allowCommands: readonly string[];
 }
 
@@ -219,7 +219,7 @@ async function findNextSteps(
   // An exception of the cluster policy reaches its trial too.
   const coversTrial = objecting.some((each) => managerOf(each) !== undefined && !isTrial(each));
   const policies = coversTrial ? objecting.filter((each) => !isTrial(each)) : objecting;
-  const nextSteps = policies.flatMap((policy) => guide(policy, neighbours, [placed]));
+  const nextSteps = policies.flatMap((policy) => adviseNow(policy, neighbours, [placed]));
   // An entry matches only the target of a link. Until a violation shows that target, only /usr is a safe guess.
   const targets = resolvedPath === path ? basis.link.possible : [];
   const twin = targets.find((each) => each === `/usr${path}`);
@@ -282,13 +282,13 @@ function* adviceOn(explanation: Explanation, pod: Pod, namespace: string): Gener
   }
   const need = adviseOnNeed(nextSteps, 'explain', allowCommands);
   if (evidence !== undefined) {
-    const steps = nextSteps.flatMap(({ policy }) => guide(policy, policies, evidence.records));
+    const steps = nextSteps.flatMap(({ policy }) => adviseNow(policy, policies, evidence.records));
     yield* formatBranches(toBranches(evidence, steps, need, explanation.pods));
     return;
   }
   const suspicion = nextSteps.find((step) => step.suspicion !== undefined)?.suspicion;
   const caution = `No such violation is stored. If one occurs, check it first: ${suspicion?.why ?? ''}.`;
-  yield* formatAdvice(suspicion === undefined ? need : [{ text: caution }, ...need]);
+  yield* formatParagraphs(suspicion === undefined ? need : [{ text: caution }, ...need]);
 }
 
 function* adviceOnProblem(verdict: ExecVerdict, nodeName: string): Generator<string> {

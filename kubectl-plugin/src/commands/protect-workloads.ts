@@ -20,7 +20,7 @@ import { isPodType, splitTypeAndName, splitWorkload } from '../cluster/workloads
 import { shellWord } from '../output/shell-word.ts';
 import { createWriteCommand, ROLLING } from '../plans/apply-plan.ts';
 import { withoutFutileWaits } from '../plans/unprotect/break-glass.ts';
-import { PLUGIN } from '../plans/plan.ts';
+import { PLUGIN } from '../base/programs.ts';
 import { describeNext, NOTHING_DENIED } from '../plans/protect/protection-writes.ts';
 import { type CheckedWorkload, previewFirstStarts, previewRestarts } from '../plans/protect/unseen-starts.ts';
 import { rulesSinceOf } from '../views/workload-readiness.ts';

@@ -38,7 +38,7 @@ import type { PodSpec } from '../base/kube-types.ts';
 import { escapeLine } from '../base/line.ts';
 import { shellWord } from '../output/shell-word.ts';
 import type { Terminal } from '../base/terminal.ts';
-import { PLUGIN } from '../plans/plan.ts';
+import { PLUGIN } from '../base/programs.ts';
 
 /** A proposal, and everything that its review has found. */
 interface Review extends ProposalReview {

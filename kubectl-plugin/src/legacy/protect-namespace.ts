@@ -19,7 +19,8 @@ import {
   planVolumes,
   withVolumePlan,
 } from '../plans/protect/namespace-policy.ts';
-import { PLUGIN, saying, toWarnings } from '../plans/plan.ts';
+import { PLUGIN } from '../base/programs.ts';
+import { saying, toWarnings } from '../plans/plan.ts';
 import {
   listPreviewed,
   previewDenials,

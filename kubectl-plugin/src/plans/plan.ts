@@ -73,7 +73,6 @@ export interface Task {
 }
 
 export const CONTINUE = ['Continue?'] as const;
-export { PLUGIN } from '../base/programs.ts';
 
 /** The reports of a write, such as `Successfully set X.` and `Would set X.` */
 export function reporting(done: string, would: string, what: string): Pick<Write, 'done' | 'would'> {

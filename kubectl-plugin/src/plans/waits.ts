@@ -33,8 +33,8 @@ import { hasRollouts, progressOf } from '../views/rollout-progress.ts';
 import { groupByWorkload } from '../views/workload-pods.ts';
 import { areCopiesInForce, type Coverage, isInForce, listLateNodes } from './late-nodes.ts';
 import { findCurrentCopies } from './managed-copies.ts';
-import { PLUGIN, type Wait, type Progress } from './plan.ts';
-import { KUBECTL } from '../base/programs.ts';
+import type { Wait, Progress } from './plan.ts';
+import { KUBECTL, PLUGIN } from '../base/programs.ts';
 
 /** The error for a wait that only the controller can end. */
 export function createControllerTimeout(message: string): PluginError {

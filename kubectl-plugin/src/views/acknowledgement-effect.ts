@@ -12,9 +12,9 @@ import type { Note } from '../base/terminal.ts';
 import { policyOf, policyStatusOf } from '../cluster/objects.ts';
 import { counted, shortList } from '../output/named.ts';
 import { shellWord } from '../output/shell-word.ts';
-import { formatAdvice } from '../output/advice.ts';
+import { formatParagraphs } from '../output/paragraphs.ts';
 import { adviseOnRecording } from './next-steps.ts';
-import { guide } from './violation-remedies.ts';
+import { adviseNow } from './violation-remedies.ts';
 import { PLUGIN } from '../base/programs.ts';
 
 const UNSEEN: Readonly<Record<UnseenPart, string>> = {
@@ -61,7 +61,7 @@ export function describeAcknowledgementEffect(
 
 function describeTextRecording(policy: KubeObject, records: readonly ViolationRecord[]): Note[] {
   try {
-    return formatAdvice(adviseOnRecording(guide(policyOf(policy), [], records), 'policy ack'));
+    return formatParagraphs(adviseOnRecording(adviseNow(policyOf(policy), [], records), 'policy ack'));
   } catch (error) {
     // A spec of a newer version has no remedy here, but its violations can be acknowledged.
     if (error instanceof PluginError) return [];

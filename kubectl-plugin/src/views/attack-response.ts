@@ -1,12 +1,12 @@
 // The branch "if this is an attack". None of its commands changes a policy or a violation, or starts a program in the
 // attacked container.
-import type { Guidance } from '@runtime-enforcer/api/advice/adviser';
+import type { Advice } from '@runtime-enforcer/api/advice/adviser';
 import { EVIDENCE_CONTAINER, findCopyObstacle } from '@runtime-enforcer/api/policy/debug-container';
 import { subjectOf } from '@runtime-enforcer/api/policy/exceptions/exceptions';
 import { mayBeDropped } from '@runtime-enforcer/api/policy/recorded-exec';
 import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
 import { isFinished, labelsOf, type Pod } from '../base/kube-types.ts';
-import type { Advice } from '../output/advice.ts';
+import type { Paragraph } from '../output/paragraphs.ts';
 import { shellWord } from '../output/shell-word.ts';
 import { KUBECTL, PLUGIN } from '../base/programs.ts';
 
@@ -20,10 +20,10 @@ const COPY_STARTED = `{.status.ephemeralContainerStatuses[?(@.name=="${EVIDENCE_
 
 /** @param records of one program in one container of a workload, the latest first */
 export function adviseOnAttack(
-  step: Guidance,
+  step: Advice,
   records: readonly ViolationRecord[],
   pods: NamespacePods,
-): Advice[] {
+): Paragraph[] {
   const { suspicion, policy } = step;
   const kubectl = (...words: string[]) => toCommand(policy.metadata.namespace, words);
   const sign =
@@ -55,7 +55,7 @@ export function adviseOnAttack(
 }
 
 /** A debug container reads the file through the first process of the attacked container, so it needs no program there. */
-function adviseOnCopy({ policy, policies, nowMs }: Guidance, record: ViolationRecord, pod?: Pod): Advice[] {
+function adviseOnCopy({ policy, policies, nowMs }: Advice, record: ViolationRecord, pod?: Pod): Paragraph[] {
   const { podName, containerName, executablePath } = record;
   if (pod === undefined || isFinished(pod)) return [];
   const { hostPID, shareProcessNamespace, securityContext, containers = [] } = pod.spec ?? {};

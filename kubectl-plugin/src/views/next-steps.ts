@@ -1,6 +1,6 @@
 // The two branches that follow the evidence of a violation: "if this is an attack" and "if the workload needs it".
 // The adviser chooses; this module writes the sentences and the commands.
-import { type Guidance, RECORDING_COST } from '@runtime-enforcer/api/advice/adviser';
+import { type Advice, RECORDING_COST } from '@runtime-enforcer/api/advice/adviser';
 import { findApplied, listPrinted, type Place, withoutDoubted } from '@runtime-enforcer/api/advice/places';
 import type { ExecutablePath } from '@runtime-enforcer/api/paths/executable-path';
 import { isTrial, managerOf } from '@runtime-enforcer/api/policy/applied-policies';
@@ -9,16 +9,16 @@ import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-po
 import type { ViolationEvidence } from '@runtime-enforcer/api/status/violations/violation-evidence';
 import { escapeLine, type Line } from '../base/line.ts';
 import {
-  type Advice,
+  type Paragraph,
   ATTACK_TITLE,
   type Branch,
-  formatAdvice,
-  joinEqualAdvice,
+  formatParagraphs,
+  joinEqualParagraphs,
   NEED_TITLE,
-} from '../output/advice.ts';
+} from '../output/paragraphs.ts';
 import { shortList } from '../output/named.ts';
 import { adviseOnAttack, type NamespacePods } from './attack-response.ts';
-import { fromViolationsCommand, guide, optionCommand, policyOperand } from './violation-remedies.ts';
+import { fromViolationsCommand, adviseNow, optionCommand, policyOperand } from './violation-remedies.ts';
 
 /** `violations` prints a command for this many programs of a policy. */
 const MAX_OFFERED_PROGRAMS = 5;
@@ -27,7 +27,7 @@ const NO_COMMAND = 'No command is known that allows it.';
 const GRAVEST_FIRST = ['injection', 'droppedProgram', 'applicationShell', 'startedBySuspect'] as const;
 
 /** For a violation in a status. */
-export type StoredGuidance = Guidance<ViolationRecord>;
+export type StoredAdvice = Advice<ViolationRecord>;
 
 /**
  * Both branches for the evidence of one exec. The attack comes first if any of its records has a suspicion.
@@ -35,8 +35,8 @@ export type StoredGuidance = Guidance<ViolationRecord>;
  */
 export function toBranches(
   { records }: ViolationEvidence,
-  steps: readonly StoredGuidance[],
-  need: readonly Advice[],
+  steps: readonly StoredAdvice[],
+  need: readonly Paragraph[],
   pods: NamespacePods,
 ): Branch[] {
   // An honest text after an injected one must not hide the injection.
@@ -48,7 +48,7 @@ export function toBranches(
 }
 
 /** The first of those with the gravest suspicion. Undefined if none has any. */
-export function findGravest<Step extends Pick<Guidance, 'suspicion' | 'exec'>>(
+export function findGravest<Step extends Pick<Advice, 'suspicion' | 'exec'>>(
   steps: readonly Step[],
 ): Step | undefined {
   for (const kind of GRAVEST_FIRST) {
@@ -64,7 +64,7 @@ export function findGravest<Step extends Pick<Guidance, 'suspicion' | 'exec'>>(
  * would only weaken them.
  * @param twin the path that the kernel sees instead if a directory of the exec's path is a link
  */
-export function listAllowCommands(steps: readonly Guidance[], place: Place, twin?: ExecutablePath): string[] {
+export function listAllowCommands(steps: readonly Advice[], place: Place, twin?: ExecutablePath): string[] {
   const commands = steps.flatMap((step) => {
     const option = listPrinted(step.options, place).find(
       ({ kind }) => kind !== 'record' && kind !== 'directory',
@@ -76,10 +76,10 @@ export function listAllowCommands(steps: readonly Guidance[], place: Place, twin
 
 /** @param commands from {@link listAllowCommands} */
 export function adviseOnNeed(
-  steps: readonly Guidance[],
+  steps: readonly Advice[],
   place: Place,
   commands: readonly string[],
-): Advice[] {
+): Paragraph[] {
   const causes = steps.flatMap(({ policy, cause }) =>
     cause === undefined ? [] : { text: `Cause in ${namePolicy(policy)}: ${cause}.` },
   );
@@ -92,7 +92,7 @@ export function adviseOnNeed(
 }
 
 /** The second option for libraries that a container wrote: one command for each directory. */
-export function adviseOnDirectories(steps: readonly Guidance[], place: Place): Advice[] {
+export function adviseOnDirectories(steps: readonly Advice[], place: Place): Paragraph[] {
   const advice = steps.flatMap((step) =>
     listPrinted(step.options, place)
       .filter(({ kind }) => kind === 'directory')
@@ -101,7 +101,7 @@ export function adviseOnDirectories(steps: readonly Guidance[], place: Place): A
         commands: [optionCommand(step, option)],
       })),
   );
-  return joinEqualAdvice(advice);
+  return joinEqualParagraphs(advice);
 }
 
 /** As in every sentence, a managed policy goes by the name of its cluster policy. */
@@ -112,7 +112,7 @@ function namePolicy(policy: WorkloadPolicy): string {
 }
 
 /** For the violations that lack their arguments, the commands that record them. */
-export function adviseOnRecording(steps: readonly Guidance[], place: Place): Advice[] {
+export function adviseOnRecording(steps: readonly Advice[], place: Place): Paragraph[] {
   const recordings = steps.flatMap((step) => {
     const option = listPrinted(step.options, place).find(({ kind }) => kind === 'record');
     return option === undefined ? [] : { ...step, option, command: optionCommand(step, option) };
@@ -132,11 +132,11 @@ export function adviseOnRecording(steps: readonly Guidance[], place: Place): Adv
  * @param offered the steps whose exec no other rule denies
  */
 export function adviseOnViolations(
-  steps: readonly StoredGuidance[],
-  offered: readonly StoredGuidance[],
+  steps: readonly StoredAdvice[],
+  offered: readonly StoredAdvice[],
   place: Place,
-): Advice[] {
-  const advice: Advice[] = [];
+): Paragraph[] {
+  const advice: Paragraph[] = [];
   for (const [text, some] of Map.groupBy(steps, ({ hint }) => hint)) {
     if (text !== undefined) advice.push({ text: `${listPaths(some)}: ${text}` });
   }
@@ -158,7 +158,7 @@ export function adviseOnViolations(
   const { ofInit = [], others = [] } = Object.groupBy(narrow, ({ options }) =>
     options[0]?.settings.initFiles === undefined ? 'others' : 'ofInit',
   );
-  const commandsFor = (some: readonly Guidance[]) => [
+  const commandsFor = (some: readonly Advice[]) => [
     ...new Set(some.flatMap((step) => listAllowCommands([step], place))),
   ];
   if (ofInit.length > 0)
@@ -183,7 +183,7 @@ export function adviseOnViolations(
 }
 
 /** An honest shell command can add to another one too. No command is printed, because a team may paste them all. */
-function adviseOnAdditions(steps: readonly StoredGuidance[]): Advice[] {
+function adviseOnAdditions(steps: readonly StoredAdvice[]): Paragraph[] {
   const additions = steps.filter(({ options }) => options[0]?.kind === 'injection');
   const policy = additions[0]?.policy;
   if (policy === undefined) return [];
@@ -199,11 +199,11 @@ function adviseOnAdditions(steps: readonly StoredGuidance[]): Advice[] {
 /** {@link adviseOnViolations} for all active violations of one policy, as lines that are safe to print. */
 export function remedyNotes(policy: WorkloadPolicy, policies: readonly WorkloadPolicy[]): readonly Line[] {
   const records = policy.status?.violations ?? [];
-  const steps = guide(policy, policies, records);
-  return formatAdvice(adviseOnViolations(steps, steps, 'policy show')).map(escapeLine);
+  const steps = adviseNow(policy, policies, records);
+  return formatParagraphs(adviseOnViolations(steps, steps, 'policy show')).map(escapeLine);
 }
 
-function listPaths(steps: readonly Guidance[]): string {
+function listPaths(steps: readonly Advice[]): string {
   return shortList([...new Set(steps.map(({ exec }) => exec.executablePath))], 'violations');
 }
 

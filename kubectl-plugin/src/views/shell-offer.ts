@@ -1,6 +1,6 @@
 // Shows the offer of shell exceptions for one container: each entry with its evidence, and the commands that accept it.
 // Each command has its entries written out, so it grants nothing that was recorded after it was printed.
-import { type Guidance, LAST_RESORT_PAGE } from '@runtime-enforcer/api/advice/adviser';
+import { type Advice, LAST_RESORT_PAGE } from '@runtime-enforcer/api/advice/adviser';
 import { listPrinted, type OptionKind, type Place } from '@runtime-enforcer/api/advice/places';
 import { managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import { rulesForRecord } from '@runtime-enforcer/api/policy/effective-rules';
@@ -13,11 +13,11 @@ import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-po
 import { isFull } from '@runtime-enforcer/api/status/violations/violation-status';
 import { groupsOf } from '../base/groups.ts';
 import { indentLine, type Line } from '../base/line.ts';
-import { type Advice, formatAdvice, joinEqualAdvice } from '../output/advice.ts';
+import { type Paragraph, formatParagraphs, joinEqualParagraphs } from '../output/paragraphs.ts';
 import { counted, shortList } from '../output/named.ts';
-import { grantCommand, guide, remedyCommand } from './violation-remedies.ts';
+import { grantCommand, adviseNow, remedyCommand } from './violation-remedies.ts';
 
-type OfferedEntry = NonNullable<Guidance['entry']>;
+type OfferedEntry = NonNullable<Advice['entry']>;
 
 const STATUS_IS_FULL =
   'The status of the policy is full, so shell commands may be missing. Accept these, and let each task run again.';
@@ -35,7 +35,7 @@ export interface ShellOffer {
   readonly container: string;
   /** Undefined: the change goes into the policy's own rules. */
   readonly scope: NarrowScope | undefined;
-  readonly steps: readonly Guidance[];
+  readonly steps: readonly Advice[];
   /** The texts first, and then the starts without one. */
   readonly entries: readonly OfferedEntry[];
   /** For `--reason` of its commands. */
@@ -43,7 +43,7 @@ export interface ShellOffer {
 }
 
 /** The offers for those of the execs that are shells of an application. @param steps of one policy */
-export function findShellOffers(steps: readonly Guidance[]): ShellOffer[] {
+export function findShellOffers(steps: readonly Advice[]): ShellOffer[] {
   const shells = steps.filter(({ entry }) => entry !== undefined);
   const rankOf = ({ kind, text }: OfferedEntry) => (text === undefined ? 2 : Number(kind === 'leftOut'));
   return groupsOf(shells, ({ exec, scope }) => JSON.stringify([exec.containerName, scope])).map((own) => {
@@ -60,7 +60,7 @@ export function findShellOffers(steps: readonly Guidance[]): ShellOffer[] {
  */
 export function findUnlistable(policy: WorkloadPolicy, all: readonly ViolationRecord[]): string | undefined {
   const recorded = all.filter((record) => record.reason === 'Caller' && record.arguments !== undefined);
-  return guide(policy, [], recorded).flatMap(({ entry }) =>
+  return adviseNow(policy, [], recorded).flatMap(({ entry }) =>
     entry?.kind === 'unlistable' && entry.cause === 'varies' ? entry.why : [],
   )[0];
 }
@@ -72,7 +72,7 @@ export function findUnlistable(policy: WorkloadPolicy, all: readonly ViolationRe
 export function describeOffers<Offer extends ShellOffer>(
   offers: readonly Offer[],
   place: Place,
-  adviseOn: (offer: Offer) => Advice[] = () => [],
+  adviseOn: (offer: Offer) => Paragraph[] = () => [],
 ): Line[] {
   const keyOfEntry = (offer: Offer, entry: OfferedEntry) => [
     entry.kind,
@@ -90,8 +90,8 @@ export function describeOffers<Offer extends ShellOffer>(
   const lines: Line[] = [];
   for (const [first, ...others] of groupsOf(offers, keyOf)) {
     const shown = [first, ...others];
-    const adviseOnAll = (adviceOf: (offer: Offer) => Advice[]) =>
-      formatAdvice(joinEqualAdvice(shown.flatMap(adviceOf))).map(indentLine);
+    const adviseOnAll = (adviceOf: (offer: Offer) => Paragraph[]) =>
+      formatParagraphs(joinEqualParagraphs(shown.flatMap(adviceOf))).map(indentLine);
     const byCaller = Map.groupBy(first.entries, ({ starts }) => starts[0]?.caller ?? 'an unknown program');
     for (const [caller, own] of byCaller) {
       const paths = new Set(own.flatMap(({ starts }) => starts.map(({ executablePath }) => executablePath)));
@@ -156,7 +156,7 @@ function remarksOn(entry: OfferedEntry): readonly string[] {
   }
 }
 
-function adviseOnEntry(offer: ShellOffer, entry: OfferedEntry | undefined, place: Place): Advice[] {
+function adviseOnEntry(offer: ShellOffer, entry: OfferedEntry | undefined, place: Place): Paragraph[] {
   const steps = offer.steps.filter((step) => step.entry === entry);
   const isOfOneCommand = entry?.kind === 'unlistable' && entry.cause !== 'varies';
   return SINGLE_OPTIONS.flatMap(([kind, text]) =>
@@ -169,7 +169,7 @@ function adviseOnEntry(offer: ShellOffer, entry: OfferedEntry | undefined, place
   );
 }
 
-function adviseOnTexts(offer: ShellOffer, place: Place): Advice[] {
+function adviseOnTexts(offer: ShellOffer, place: Place): Paragraph[] {
   const isPart = offer.entries.some(({ kind }) => kind === 'leftOut' || kind === 'unlistable');
   return adviseOnKind(
     offer,
@@ -185,7 +185,7 @@ function adviseOnKind(
   place: Place,
   kind: OptionKind,
   text: string,
-): Advice[] {
+): Paragraph[] {
   const options = steps
     .flatMap((step) => listPrinted(step.options, place))
     .filter((option) => option.kind === kind);
@@ -202,7 +202,7 @@ function adviseOnKind(
 }
 
 /** After a denial, how to end a recording that has no end. A trial records until its adoption, which prints this. */
-export function adviseOnRecordingEnd({ policy, container, scope, steps }: ShellOffer): Advice[] {
+export function adviseOnRecordingEnd({ policy, container, scope, steps }: ShellOffer): Paragraph[] {
   const denied = steps.find(({ entry }) => entry?.starts.some(({ action }) => action === 'protect'));
   const lasting = denied && rulesForRecord(policy.spec, denied.exec, Number.MAX_SAFE_INTEGER);
   if (!isEnabled(lasting?.executables, 'violationArguments')) return [];

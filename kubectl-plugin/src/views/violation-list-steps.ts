@@ -13,13 +13,13 @@ import { groupsOf } from '../base/groups.ts';
 import { indentLine, type Line } from '../base/line.ts';
 import { findBuiltInWorkload } from '../cluster/workloads.ts';
 import {
-  type Advice,
+  type Paragraph,
   ATTACK_TITLE,
-  formatAdvice,
+  formatParagraphs,
   formatBranches,
-  joinEqualAdvice,
+  joinEqualParagraphs,
   NEED_TITLE,
-} from '../output/advice.ts';
+} from '../output/paragraphs.ts';
 import { counted } from '../output/named.ts';
 import { shellWord } from '../output/shell-word.ts';
 import { adviseOnAttack } from './attack-response.ts';
@@ -27,9 +27,9 @@ import { withImageReasons } from './lasting-scope.ts';
 import { listPodsByName } from './protection-facts.ts';
 import { workloadOfViolation } from './workload-rows.ts';
 import type { ViolationRow } from './violation-table.ts';
-import { adviseOnViolations, findGravest, type StoredGuidance, withoutBlocked } from './next-steps.ts';
+import { adviseOnViolations, findGravest, type StoredAdvice, withoutBlocked } from './next-steps.ts';
 import { adviseOnRecordingEnd, describeOffers, findShellOffers, type ShellOffer } from './shell-offer.ts';
-import { guide, policyOperand } from './violation-remedies.ts';
+import { adviseNow, policyOperand } from './violation-remedies.ts';
 import { PLUGIN } from '../base/programs.ts';
 
 /** Advice is printed for this many policies, those with the newest violations. */
@@ -47,7 +47,7 @@ export interface Listing {
 
 /** What the workloads under one policy may need. */
 interface Needs {
-  readonly advice: readonly Advice[];
+  readonly advice: readonly Paragraph[];
   readonly offers: readonly ShellOffer[];
 }
 
@@ -81,8 +81,8 @@ export async function describeNextSteps(client: ApiClient, listing: Listing): Pr
       commands: explained === undefined ? [] : [explainCommand(explained.namespace, explained.record)],
     },
   ].filter(({ commands }) => commands.length > 0);
-  const lines = formatAdvice([...remarksOn(rows), ...explainCopies(groups)].map((text) => ({ text })));
-  if (gravest === undefined) return [...lines, ...needs, ...formatAdvice(closing)];
+  const lines = formatParagraphs([...remarksOn(rows), ...explainCopies(groups)].map((text) => ({ text })));
+  if (gravest === undefined) return [...lines, ...needs, ...formatParagraphs(closing)];
 
   const { namespace } = gravest.policy.metadata;
   const keyOf = (exec: ViolationRecord) =>
@@ -101,7 +101,7 @@ export async function describeNextSteps(client: ApiClient, listing: Listing): Pr
     ]),
     ...needs.map(indentLine),
     '',
-    ...formatAdvice(closing),
+    ...formatParagraphs(closing),
   ];
 }
 
@@ -117,12 +117,12 @@ function groupByPolicy({ policies: all, rows }: Listing): Group[] {
 }
 
 /** It can be under any policy, also one whose advice is left out. */
-function guideGravest(groups: readonly Group[]): StoredGuidance | undefined {
+function guideGravest(groups: readonly Group[]): StoredAdvice | undefined {
   const nowMs = clusterNowMs();
   const gravest = findGravest(groups.flatMap((group) => findSuspicions({ ...group, nowMs }, group.records)));
   if (gravest === undefined) return undefined;
   const neighbours = groups.find(({ policy }) => policy === gravest.policy)?.policies ?? [];
-  return guide(gravest.policy, neighbours, [gravest.exec])[0];
+  return adviseNow(gravest.policy, neighbours, [gravest.exec])[0];
 }
 
 function ackCommand({ policy, records }: Group): string {
@@ -140,7 +140,7 @@ function describeUnadvised(groups: readonly Group[]): Line[] {
   const names = groups.map(({ policy: { metadata } }) => `${metadata.namespace}/${metadata.name}`);
   const { name, namespace } = first.policy.metadata;
   const text = `Advice is left out for ${violations}, of: ${names.join(', ')}. To see it, list one policy at a time:`;
-  return formatAdvice([{ text, commands: [`${PLUGIN} violations --policy ${name} -n ${namespace}`] }]);
+  return formatParagraphs([{ text, commands: [`${PLUGIN} violations --policy ${name} -n ${namespace}`] }]);
 }
 
 /** The column POLICY has a name that the user did not choose. */
@@ -166,17 +166,17 @@ function remarksOn(rows: readonly ViolationRow[]): string[] {
 
 /** What several policies or workloads need is printed once, with a command for each. */
 function describeNeeds(needs: readonly Needs[]): Line[] {
-  const advice = joinEqualAdvice(needs.flatMap((each) => each.advice));
+  const advice = joinEqualParagraphs(needs.flatMap((each) => each.advice));
   const offers = needs.flatMap((each) => each.offers);
   return [
-    ...formatAdvice(advice),
+    ...formatParagraphs(advice),
     ...describeOffers(offers, 'violations', adviseOnRecordingEnd),
-    ...formatAdvice(adviseOnAllWorkloads(offers)),
+    ...formatParagraphs(adviseOnAllWorkloads(offers)),
   ];
 }
 
 /** For each cluster policy under which one command serves several of the offers. */
-function adviseOnAllWorkloads(offers: readonly ShellOffer[]): Advice[] {
+function adviseOnAllWorkloads(offers: readonly ShellOffer[]): Paragraph[] {
   const served = offers.filter(({ steps }) =>
     steps.some(({ options }) => findApplied(options, '--from-violations -A')),
   );
@@ -199,7 +199,7 @@ async function findNeeds(client: ApiClient, group: Group, listing: Listing): Pro
   const listed = hasShells
     ? await withImageReasons(client, policy.metadata.namespace, group.records)
     : group.records;
-  const steps = guide(policy, policies, listed);
+  const steps = adviseNow(policy, policies, listed);
   const recordsIn = (some: readonly ViolationRow[]): ViolationRecord[] =>
     some.filter(({ namespace }) => namespace === policy.metadata.namespace).map(({ record }) => record);
   // A command for the listed policy would not help against another one.

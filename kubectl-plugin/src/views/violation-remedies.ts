@@ -1,6 +1,6 @@
 // From the options of the adviser to changes of a policy, and to the commands that make those changes.
 import { isDeepStrictEqual } from 'node:util';
-import { advise, type AdvisedExec, type Guidance } from '@runtime-enforcer/api/advice/adviser';
+import { advise, type AdvisedExec, type Advice } from '@runtime-enforcer/api/advice/adviser';
 import { findApplied, type Option } from '@runtime-enforcer/api/advice/places';
 import type { ExecutablePath } from '@runtime-enforcer/api/paths/executable-path';
 import { isWorldWritable } from '@runtime-enforcer/api/paths/world-writable';
@@ -62,11 +62,11 @@ export function rulesFor({ spec }: WorkloadPolicy, exec: RecordedExec & PlacedCo
 }
 
 /** Asks the adviser about the present. @param policies all of the namespace */
-export function guide<Exec extends AdvisedExec>(
+export function adviseNow<Exec extends AdvisedExec>(
   policy: WorkloadPolicy,
   policies: readonly WorkloadPolicy[],
   execs: readonly Exec[],
-): Guidance<Exec>[] {
+): Advice<Exec>[] {
   return advise({ policy, policies, nowMs: clusterNowMs() }, execs);
 }
 
@@ -195,8 +195,8 @@ export function clusterRecordingCommand(name: string, value: 'Record' | 'Omit'):
  * The command for an option. It names a violation where that is shorter than the settings and writes the same.
  * @param twin the path that the kernel sees instead if a directory of the exec's path is a link
  */
-export function optionCommand(guidance: Guidance, option: Option, twin?: ExecutablePath): string {
-  const { policy, policies, exec, scope } = guidance;
+export function optionCommand(advice: Advice, option: Option, twin?: ExecutablePath): string {
+  const { policy, policies, exec, scope } = advice;
   const { settings, flag, extent } = option;
   const written = (added: Settings) => grantCommand(policy, exec.containerName, added, scope);
   if (extent === 'cluster') return clusterRecordingCommand(managerOf(policy) ?? '', 'Record');
@@ -205,17 +205,17 @@ export function optionCommand(guidance: Guidance, option: Option, twin?: Executa
   const violations = policy.status?.violations ?? [];
   const inContainer = violations.filter(({ containerName }) => containerName === exec.containerName);
   if (flag !== undefined) {
-    const isSame = (other: Guidance) =>
+    const isSame = (other: Advice) =>
       isDeepStrictEqual([findApplied(other.options, '--from-violations --id'), other.scope], [option, scope]);
     const ofPath = inContainer.filter(({ executablePath }) => executablePath === exec.executablePath);
-    const record = guide(policy, policies, ofPath).find(isSame)?.exec;
-    if (record !== undefined) return fromViolationsCommand(policy, findSiblings(guidance, record), flag);
+    const record = adviseNow(policy, policies, ofPath).find(isSame)?.exec;
+    if (record !== undefined) return fromViolationsCommand(policy, findSiblings(advice, record), flag);
   }
   const directory = varyingDirectoryOf(exec, settings);
-  if (directory === undefined || guidance.isFromApplicationShell)
+  if (directory === undefined || advice.isFromApplicationShell)
     return written(withTwin(settings, exec.executablePath, twin));
   // Other violations need patterns below the same varying directory, as the hooks of a repository do.
-  const siblings = guide(policy, policies, inContainer)
+  const siblings = adviseNow(policy, policies, inContainer)
     .filter((other) => !other.isFromApplicationShell && isDeepStrictEqual(other.scope, scope))
     .map((other) => ({ ...other, added: other.options[0]?.settings ?? {} }))
     .filter((other) => varyingDirectoryOf(other.exec, other.added) === directory);
@@ -239,7 +239,7 @@ function withTwin(settings: Settings, path: string, twin: ExecutablePath | undef
  * The violations that one command allows together with this one: a supervisor copies all its scripts into one directory,
  * and an entrypoint changes the owner of a whole tree. A file in /tmp stands alone, because anybody can add a file there.
  */
-function findSiblings({ policy, policies }: Guidance, record: ViolationRecord): readonly ViolationRecord[] {
+function findSiblings({ policy, policies }: Advice, record: ViolationRecord): readonly ViolationRecord[] {
   const keyOf = ({ podName, containerName, executablePath, caller, fileState, loadedAs }: ViolationRecord) =>
     JSON.stringify([
       podName,
@@ -251,7 +251,9 @@ function findSiblings({ policy, policies }: Guidance, record: ViolationRecord): 
     ]);
   if (!isChanged(record.fileState) || isWorldWritable(record.executablePath)) return [record];
   const siblings = (policy.status?.violations ?? []).filter((each) => keyOf(each) === keyOf(record));
-  return guide(policy, policies, siblings).some((each) => each.isFromApplicationShell) ? [record] : siblings;
+  return adviseNow(policy, policies, siblings).some((each) => each.isFromApplicationShell)
+    ? [record]
+    : siblings;
 }
 
 /** Names the violations by their IDs, so that the command allows nothing that is reported after it was printed. */

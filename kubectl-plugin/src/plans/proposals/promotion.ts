@@ -52,9 +52,9 @@ import { counted, named } from '../../output/named.ts';
 import { shellWord } from '../../output/shell-word.ts';
 import { findBindingStep } from '../../views/binding-step.ts';
 import { type Amendments, coverageNotes, hasVaried } from '../../views/proposal-findings.ts';
-import { type Plan, PLUGIN, saying, toWarnings, type Wait } from '../plan.ts';
+import { type Plan, saying, toWarnings, type Wait } from '../plan.ts';
 import type { Note } from '../../base/terminal.ts';
-import { KUBECTL } from '../../base/programs.ts';
+import { KUBECTL, PLUGIN } from '../../base/programs.ts';
 
 /** How long the controller may take to replace the failure of a previous attempt. */
 const RETRY_MS = 2_000;

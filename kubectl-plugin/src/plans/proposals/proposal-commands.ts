@@ -13,7 +13,8 @@ import { PluginError, UsageError } from '../../base/plugin-error.ts';
 import type { Connection } from '../../cluster/connection.ts';
 import { objectAt, proposalOf, PROPOSALS, withReadStatus } from '../../cluster/objects.ts';
 import { parseChange } from '../../rules/setting-text.ts';
-import { type Plan, PLUGIN, reporting } from '../plan.ts';
+import { PLUGIN } from '../../base/programs.ts';
+import { type Plan, reporting } from '../plan.ts';
 
 /** As in `PROGRAM -c -- TEXT`, the longest form that learning records. */
 const MAX_ARGUMENTS = 4;

@@ -10,10 +10,10 @@ import { isFinished, labelsOf, recordOf } from '../../base/kube-types.ts';
 import type { Note } from '../../base/terminal.ts';
 import { findComponents } from '../../cluster/components.ts';
 import { ignoreForbidden, POLICIES } from '../../cluster/objects.ts';
-import { formatCompactAdvice } from '../../output/advice.ts';
+import { formatCompactParagraphs } from '../../output/paragraphs.ts';
 import { remedyCommand } from '../../views/violation-remedies.ts';
 import { clusterScope, hasImageFiles, IMAGE_SETTINGS } from './namespace-policy.ts';
-import { PLUGIN } from '../plan.ts';
+import { PLUGIN } from '../../base/programs.ts';
 
 export const INIT_FILES = { initFiles: 'Allow' } as const;
 export const INIT_FILES_EFFECT =
@@ -98,5 +98,5 @@ export function offerInitFiles(policies: readonly WorkloadPolicy[]): Note[] {
   );
   if (lacking.length === 0) return [];
   const text = 'To also allow the files that init containers left on an emptyDir, as a new policy does:';
-  return formatCompactAdvice([{ text, commands: [...new Set(lacking.map(initFilesCommand))] }]);
+  return formatCompactParagraphs([{ text, commands: [...new Set(lacking.map(initFilesCommand))] }]);
 }

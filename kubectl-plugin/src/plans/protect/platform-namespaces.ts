@@ -12,13 +12,13 @@ import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { labelsOf, listOf, type Pod, unchecked } from '../../base/kube-types.ts';
 import { indentLine } from '../../base/line.ts';
 import type { Warning } from '../../base/terminal.ts';
-import { formatAdvice } from '../../output/advice.ts';
+import { formatParagraphs } from '../../output/paragraphs.ts';
 import { counted } from '../../output/named.ts';
 import { shellWord } from '../../output/shell-word.ts';
 import { findAgents } from '../../views/protection-facts.ts';
 import { groupByWorkload, parseWorkloadKey } from '../../views/workload-pods.ts';
 import { clusterScope } from './namespace-policy.ts';
-import { PLUGIN } from '../plan.ts';
+import { PLUGIN } from '../../base/programs.ts';
 import type { NamespaceState } from './protection-writes.ts';
 
 /** The chart recognises OpenShift by the same group. */
@@ -57,7 +57,7 @@ export async function previewPlatform(
     {
       warning:
         'the policy applies to software that nodes may depend on. Such software often starts files of the host, or files that it writes, and a denial can stop a node:',
-      details: [...lines, ...formatAdvice([advice])].map(indentLine),
+      details: [...lines, ...formatParagraphs([advice])].map(indentLine),
     },
   ];
 }

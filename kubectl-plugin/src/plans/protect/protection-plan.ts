@@ -11,7 +11,8 @@ import type { Connection } from '../../cluster/connection.ts';
 import { withoutMarks } from '../../cluster/git-managers.ts';
 import { CLUSTER_POLICIES, POLICIES } from '../../cluster/objects.ts';
 import { hasImageFiles } from './namespace-policy.ts';
-import { type Plan, PLUGIN, saying, type Write } from '../plan.ts';
+import { PLUGIN } from '../../base/programs.ts';
+import { type Plan, saying, type Write } from '../plan.ts';
 import { reportRound } from './protection-round.ts';
 import { previewSurvey, type Survey, surveyDraft } from './protection-survey.ts';
 import {

@@ -16,7 +16,8 @@ import {
 import type { ClusterRequest } from '../../rules/cluster-trial.ts';
 import { listWorkloads, type NamespaceWorkloads } from '../../views/workload-pods.ts';
 import type { InitFilesObstacle } from './init-files.ts';
-import { PLUGIN, reporting, type Wait, type Write } from '../plan.ts';
+import { PLUGIN } from '../../base/programs.ts';
+import { reporting, type Wait, type Write } from '../plan.ts';
 import { describeUnknownDenials, type PreviewTarget } from './protection-preview.ts';
 import type { ReadyAfter, Round } from './protection-round.ts';
 

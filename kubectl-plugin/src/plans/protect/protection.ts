@@ -54,7 +54,7 @@ import {
 } from './init-files.ts';
 import { clusterScope } from './namespace-policy.ts';
 import { toNamespaceWrite } from './namespace-protection.ts';
-import { type Plan, PLUGIN, toWarnings } from '../plan.ts';
+import { type Plan, toWarnings } from '../plan.ts';
 import { previewPlatform } from './platform-namespaces.ts';
 import {
   type Answers,
@@ -73,7 +73,7 @@ import { planDraft } from './protection-plan.ts';
 import { toRoundEdit, toRoundRefusal } from './protection-round.ts';
 import { awaitClusterPolicy } from '../waits.ts';
 import type { Note } from '../../base/terminal.ts';
-import { KUBECTL } from '../../base/programs.ts';
+import { KUBECTL, PLUGIN } from '../../base/programs.ts';
 
 /** What one kind of change does to the rules, and what the user reads about that. */
 interface RuleEdit {

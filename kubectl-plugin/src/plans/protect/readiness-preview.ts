@@ -10,7 +10,7 @@ import { formatAge } from '../../base/duration.ts';
 import { indentLine, type Line } from '../../base/line.ts';
 import { PLUGIN } from '../../base/programs.ts';
 import type { Note } from '../../base/terminal.ts';
-import { type Advice, formatAdvice, joinEqualAdvice } from '../../output/advice.ts';
+import { type Paragraph, formatParagraphs, joinEqualParagraphs } from '../../output/paragraphs.ts';
 import { counted } from '../../output/named.ts';
 import { shellWord } from '../../output/shell-word.ts';
 import { workloadOperand } from '../../rules/policy-exceptions.ts';
@@ -64,12 +64,12 @@ export function previewReadiness(
     const group = byCause.get(cause);
     if (group === undefined) continue;
     const lines = group.flatMap((each) => describeWorkload(each, waiting, context));
-    const advice = joinEqualAdvice(group.flatMap((each) => adviseOnCause(cause, each, waiting, context)));
+    const advice = joinEqualParagraphs(group.flatMap((each) => adviseOnCause(cause, each, waiting, context)));
     if (cause !== 'intrusion' && group.some((each) => waiting.has(each) && isLeftOver(each)))
       advice.push({ text: 'Where no pod is left, "policy protect" ends the waiting without a verdict.' });
     notes.push({
       warning: `${HEADINGS[cause]} ${counted(group.length, 'workload')}:`,
-      details: [...lines, ...formatAdvice(advice)].map(indentLine),
+      details: [...lines, ...formatParagraphs(advice)].map(indentLine),
     });
   }
   const ready = byCause.get(undefined) ?? [];
@@ -128,7 +128,7 @@ function adviseOnCause(
   workload: PreviewedWorkload,
   waiting: Waiting,
   context: TaskContext,
-): Advice[] {
+): Paragraph[] {
   const { policy } = workload.target;
   switch (cause) {
     case 'intrusion': {
@@ -178,7 +178,7 @@ function adviseOnCause(
   }
 }
 
-function adviseOnShell(workload: PreviewedWorkload): Advice {
+function adviseOnShell(workload: PreviewedWorkload): Paragraph {
   const { target, denied, namespace } = workload;
   const { policy } = target;
   const manager = managerOf(policy);

@@ -20,7 +20,7 @@ import {
   objectAt,
   withSpec,
 } from '../../cluster/objects.ts';
-import { type Advice, formatAdvice } from '../../output/advice.ts';
+import { type Paragraph, formatParagraphs } from '../../output/paragraphs.ts';
 import { placedExceptions } from '../../rules/policy-exceptions.ts';
 import { clusterRecordingCommand, remedyCommand } from '../../views/violation-remedies.ts';
 import { type Plan, reporting } from '../plan.ts';
@@ -52,10 +52,10 @@ export async function planClusterRecording(
 export function warnOfRecordings(policies: readonly (WorkloadPolicy | ClusterWorkloadPolicy)[]): Warning[] {
   const ends = policies.flatMap((each) => (isNamespaced(each) ? listEnds(each) : listEndsInCluster(each)));
   const warning = `the arguments of violations are still being recorded (${RECORDING_COST}):`;
-  return ends.length === 0 ? [] : [{ warning, details: formatAdvice(ends).map(indentLine) }];
+  return ends.length === 0 ? [] : [{ warning, details: formatParagraphs(ends).map(indentLine) }];
 }
 
-function listEndsInCluster(policy: ClusterWorkloadPolicy): Advice[] {
+function listEndsInCluster(policy: ClusterWorkloadPolicy): Paragraph[] {
   const { name } = policy.metadata;
   const ends = policy.spec.exceptions.filter(isRecording).map((exception) => {
     const { metadata, spec } = toManagedPolicy(policy, exception.namespace ?? '');
@@ -67,7 +67,7 @@ function listEndsInCluster(policy: ClusterWorkloadPolicy): Advice[] {
   return ends;
 }
 
-function listEnds(policy: WorkloadPolicy): Advice[] {
+function listEnds(policy: WorkloadPolicy): Paragraph[] {
   const ends = [...writtenRules(policy.spec)]
     .filter(([, rules]) => isRecording(rules))
     .map(([container]) => ({
@@ -82,7 +82,7 @@ function isRecording(rules: { readonly executables?: Settings; readonly until?: 
   return isEnabled(rules.executables, 'violationArguments') && !hasEnded(rules, clusterNowMs());
 }
 
-function toWithdrawal(policy: WorkloadPolicy, exception: PolicyException): Advice {
+function toWithdrawal(policy: WorkloadPolicy, exception: PolicyException): Paragraph {
   const { namespace, container = OTHER_CONTAINERS, until } = exception;
   const scope = { ...exception, isEverywhere: namespace === undefined };
   const end = until === undefined ? '' : `, before ${describeEnd(until, clusterNowMs())}`;

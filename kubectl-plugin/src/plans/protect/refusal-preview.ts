@@ -15,7 +15,7 @@ import { shellWord } from '../../output/shell-word.ts';
 import { workloadOperand } from '../../rules/policy-exceptions.ts';
 import { findAgents, findContainerEvents, listPolicies } from '../../views/protection-facts.ts';
 import { listWorkloads, ownersIn } from '../../views/workload-pods.ts';
-import { PLUGIN } from '../plan.ts';
+import { PLUGIN } from '../../base/programs.ts';
 import { listPreviewed, type PreviewTarget } from './protection-preview.ts';
 
 const RUNTIME_CLASSES = { group: 'node.k8s.io', version: 'v1', plural: 'runtimeclasses' };

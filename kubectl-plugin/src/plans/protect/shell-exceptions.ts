@@ -13,7 +13,7 @@ import type { PolicyException } from '@runtime-enforcer/api/resources/policy-exc
 import { isEnabled, joinSettings } from '@runtime-enforcer/api/resources/rule-settings';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import type { WorkloadPolicyProposal } from '@runtime-enforcer/api/resources/workload-policy-proposal';
-import { advise, type AdvisedExec, type Guidance } from '@runtime-enforcer/api/advice/adviser';
+import { advise, type AdvisedExec, type Advice } from '@runtime-enforcer/api/advice/adviser';
 import { findApplied } from '@runtime-enforcer/api/advice/places';
 import { AFTER_ALL_ENDS } from '@runtime-enforcer/api/policy/effective-rules';
 import { narrowestScope } from '@runtime-enforcer/api/policy/exceptions/narrow-scope';
@@ -34,7 +34,7 @@ import {
   previewNodeErrors,
   type PreviewTarget,
 } from './protection-preview.ts';
-import { type Advice, formatAdvice } from '../../output/advice.ts';
+import { type Paragraph, formatParagraphs } from '../../output/paragraphs.ts';
 import { adviseOnRecording } from '../../views/next-steps.ts';
 import {
   describeCovered,
@@ -110,7 +110,7 @@ export async function offerShellExceptions(
   notes.push(...describe(ofPolicies));
   const steps = [...offers, ...ofPolicies].flatMap((offer) => offer.steps);
   notes.push(
-    ...formatAdvice(adviseOnRecording(steps.filter(isForCluster), PLACE)),
+    ...formatParagraphs(adviseOnRecording(steps.filter(isForCluster), PLACE)),
     ...describeUnseen(unseen, { isMonitoring }),
   );
   if (!deniesWithEacces) notes.push(...previewNodeErrors(ofNode));
@@ -193,7 +193,7 @@ function toOffers({ policy, policies }: PreviewTarget, evidence: readonly Eviden
 }
 
 /** The reason of an exception. Tenants choose the paths, so several callers are only counted. */
-function describeCallers(steps: readonly Guidance[]): string {
+function describeCallers(steps: readonly Advice[]): string {
   const callers = [...new Set(steps.map(({ exec }) => exec.caller ?? 'a program'))];
   const subject = callers.length === 1 ? `${callers.join('')} was` : `${callers.length} programs were`;
   return `${subject} seen to start a shell`;
@@ -224,15 +224,15 @@ function withoutDoubles(evidence: readonly Evidence[]): Evidence[] {
   });
 }
 
-function isForCluster({ options }: Guidance): boolean {
+function isForCluster({ options }: Advice): boolean {
   return options.some(({ extent }) => extent === 'cluster');
 }
 
 function adviseOnOffer(
   { policy, steps, costs }: PlacedOffer,
   { isMonitoring }: { readonly isMonitoring: boolean },
-): Advice[] {
-  const advice: Advice[] = [];
+): Paragraph[] {
+  const advice: Paragraph[] = [];
   const textless = steps.filter(
     ({ entry }) => entry?.kind === 'unrecorded' || entry?.kind === 'recordedSince',
   );

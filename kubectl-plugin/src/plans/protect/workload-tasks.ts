@@ -6,21 +6,21 @@ import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-po
 import type { WorkloadPolicyProposal } from '@runtime-enforcer/api/resources/workload-policy-proposal';
 import { describeCosts } from '@runtime-enforcer/api/policy/setting-texts';
 import { scopeFor } from '@runtime-enforcer/api/policy/exceptions/narrow-scope';
-import type { Guidance } from '@runtime-enforcer/api/advice/adviser';
+import type { Advice } from '@runtime-enforcer/api/advice/adviser';
 import { listPrinted } from '@runtime-enforcer/api/advice/places';
 import { indentLine, type Line } from '../../base/line.ts';
 import type { Warning } from '../../base/terminal.ts';
-import { type Advice, formatAdvice } from '../../output/advice.ts';
+import { type Paragraph, formatParagraphs } from '../../output/paragraphs.ts';
 import { counted } from '../../output/named.ts';
 import { adviseOnNeed, listAllowCommands } from '../../views/next-steps.ts';
 import { type InitFilling, MAX_INIT_MOUNTS } from '../../views/pod-volumes.ts';
 import { explainCommand } from '../../views/violation-list-steps.ts';
-import { followsDefault, grantCommand, guide, rulesFor } from '../../views/violation-remedies.ts';
+import { followsDefault, grantCommand, adviseNow, rulesFor } from '../../views/violation-remedies.ts';
 import { findFindings, type Finding } from '../../views/workload-findings.ts';
 import type { WorkloadObject } from '../../views/workload-pods.ts';
 import { imageReasonOf } from '../../views/lasting-scope.ts';
 import { INIT_FILES, initFilesCommand } from './init-files.ts';
-import { PLUGIN } from '../plan.ts';
+import { PLUGIN } from '../../base/programs.ts';
 import type { PreviewTarget } from './protection-preview.ts';
 
 /** For each workload. The next preview shows the further ones. */
@@ -56,7 +56,7 @@ export function previewTasks(targets: readonly PreviewTarget[], context: TaskCon
     };
     for (const [key, all] of findFindings(sources, context.productNamespaces)) {
       const execs = context.offersShells ? all.map(({ exec }) => exec) : [];
-      const steps = guide(policy, [], execs);
+      const steps = adviseNow(policy, [], execs);
       const findings = all.filter((_, index) => steps[index]?.entry === undefined);
       if (findings.length === 0) continue;
       const tasks = findings
@@ -97,11 +97,11 @@ function withLastingExceptions(policy: WorkloadPolicy): WorkloadPolicy {
 }
 
 /** The files that need the same are listed together. */
-function formatTasks(tasks: readonly { finding: Finding; advice: readonly Advice[] }[]): Line[] {
+function formatTasks(tasks: readonly { finding: Finding; advice: readonly Paragraph[] }[]): Line[] {
   const groups = Map.groupBy(tasks, ({ advice }) => JSON.stringify(advice));
   return [...groups.values()].flatMap((equal) => [
     ...equal.map(({ finding }) => describeFinding(finding)),
-    ...formatAdvice(equal[0]?.advice ?? []).map(indentLine),
+    ...formatParagraphs(equal[0]?.advice ?? []).map(indentLine),
   ]);
 }
 
@@ -125,7 +125,7 @@ function adviseOn(
   policy: WorkloadPolicy,
   neighbours: readonly WorkloadPolicy[],
   { offersInitFiles }: TaskContext,
-): Advice[] {
+): Paragraph[] {
   const { exec } = finding;
   const commandFor = (settings: typeof HOST_FILES | typeof INIT_FILES) =>
     grantCommand(policy, exec.containerName, settings, scopeFor(policy, exec));
@@ -149,12 +149,12 @@ function adviseOn(
   }
   if (finding.source !== 'spec') {
     const asked = finding.source === 'learning' ? ({ ...exec, isLearned: true } as const) : exec;
-    return guide(policy, neighbours, [asked]).flatMap((step) => describeGuidance(finding, step));
+    return adviseNow(policy, neighbours, [asked]).flatMap((step) => describeAdvice(finding, step));
   }
 
   // The setting is refused or unknown here, so the remedy has to do without it.
   const { initFile: _assumed, ...plain } = exec;
-  const steps = guide(policy, neighbours, [{ ...plain, isInSpec: true }]);
+  const steps = adviseNow(policy, neighbours, [{ ...plain, isInSpec: true }]);
   const cause =
     exec.readOnlyVolume === true
       ? 'The policy does not allow that volume.'
@@ -181,7 +181,7 @@ function describeFilling(filling: InitFilling | undefined): string {
 }
 
 /** Where the table of places leaves the preview no option, it points to the evidence. */
-function describeGuidance(finding: Finding, step: Guidance): Advice[] {
+function describeAdvice(finding: Finding, step: Advice): Paragraph[] {
   const { suspicion, policy } = step;
   const { namespace } = policy.metadata;
   const signs = suspicion === undefined ? [] : [{ text: `Check it first: ${suspicion.why}.` }];

@@ -9,7 +9,8 @@ import type { Connection } from '../../cluster/connection.ts';
 import { getObject, type NamespacedName, objectAt, POLICIES, policyStatusOf } from '../../cluster/objects.ts';
 import { describePolicy } from '../../cluster/policy-lookup.ts';
 import { describeAcknowledgementEffect } from '../../views/acknowledgement-effect.ts';
-import { type Plan, PLUGIN, saying, type PlanStep } from '../plan.ts';
+import { PLUGIN } from '../../base/programs.ts';
+import { type Plan, saying, type PlanStep } from '../plan.ts';
 import { createControllerTimeout } from '../waits.ts';
 
 /** The violations of one policy that are to be acknowledged. */

@@ -21,7 +21,7 @@ import {
 } from '../../views/exception-coverage.ts';
 import { findImageReason, IMAGE_REASONS, readWorkloadOrigin } from '../../views/lasting-scope.ts';
 import { remedyCommand } from '../../views/violation-remedies.ts';
-import { PLUGIN } from '../plan.ts';
+import { PLUGIN } from '../../base/programs.ts';
 import type { Note } from '../../base/terminal.ts';
 import { clusterNowMs } from '../../base/cluster-clock.ts';
 

@@ -22,7 +22,7 @@ import { isTrial, managerOf } from '@runtime-enforcer/api/policy/applied-policie
 import { isEnabled } from '@runtime-enforcer/api/resources/rule-settings';
 import { isWorldWritable } from '@runtime-enforcer/api/paths/world-writable';
 import type { PlacedContainer, NarrowScope } from '@runtime-enforcer/api/policy/exceptions/narrow-scope';
-import type { Guidance } from '@runtime-enforcer/api/advice/adviser';
+import type { Advice } from '@runtime-enforcer/api/advice/adviser';
 import { findApplied, listPrinted, type Place } from '@runtime-enforcer/api/advice/places';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
@@ -33,24 +33,25 @@ import { shellWord } from '../../output/shell-word.ts';
 import { workloadOperand } from '../../rules/policy-exceptions.ts';
 import { IMAGE_REASONS, withImageReasons } from '../../views/lasting-scope.ts';
 import type { RuleChange } from '../../rules/rule-edits.ts';
-import { PLUGIN, toWarnings } from '../plan.ts';
+import { PLUGIN } from '../../base/programs.ts';
+import { toWarnings } from '../plan.ts';
 import type { RequestContext, RuleUpdate } from './rule-update.ts';
 import type { Note } from '../../base/terminal.ts';
 import { clusterNowMs } from '../../base/cluster-clock.ts';
 import { describeDisplaced } from '../../views/displaced-violations.ts';
 import type { Sentence } from '../../base/line.ts';
-import { formatAdvice } from '../../output/advice.ts';
+import { formatParagraphs } from '../../output/paragraphs.ts';
 import {
   adviseOnDirectories,
   adviseOnRecording,
   listAllowCommands,
-  type StoredGuidance,
+  type StoredAdvice,
 } from '../../views/next-steps.ts';
 import { listNeighbours } from '../../views/protection-facts.ts';
 import { describeOffers, findShellOffers } from '../../views/shell-offer.ts';
 import {
   followsDefault,
-  guide,
+  adviseNow,
   type Need,
   remedyCommand,
   toChanges,
@@ -144,12 +145,14 @@ async function resolveViolations(
   const { container, ids, workload, scope, place } = choice;
   const isScopeGiven = (scope ?? workload) !== undefined;
   const execs = isScopeGiven ? records : await withImageReasons(client, policy.metadata.namespace, records);
-  const steps = guide(policy, await listNeighbours(client, policy), execs).filter((step) => !step.isAllowed);
+  const steps = adviseNow(policy, await listNeighbours(client, policy), execs).filter(
+    (step) => !step.isAllowed,
+  );
   const needs: Need[] = [];
   const unresolved = new Map<string, Sentence>();
   const suspicious = new Set<string>();
-  const opened: StoredGuidance[] = [];
-  const remaining: StoredGuidance[] = [];
+  const opened: StoredAdvice[] = [];
+  const remaining: StoredAdvice[] = [];
   for (const step of steps) {
     const { exec, suspicion } = step;
     const subject = `${exec.containerName}: ${exec.executablePath || 'further violations'}`;
@@ -183,7 +186,7 @@ async function resolveViolations(
   return {
     changes: scope === undefined ? changes : changes.map((each) => ({ ...each, scope })),
     hints: [...hints, ...describeImageScopes(execs, changes)],
-    notes: [...describeOffers(findShellOffers(remaining), place), ...formatAdvice(advice)],
+    notes: [...describeOffers(findShellOffers(remaining), place), ...formatParagraphs(advice)],
     unresolved: [...unresolved.values()],
     suspicious: [...suspicious],
   };
@@ -191,7 +194,7 @@ async function resolveViolations(
 
 /** Why the command does not resolve a violation. The text continues the name of the violation's file. */
 function findObstacle(
-  step: StoredGuidance,
+  step: StoredAdvice,
   { container, place, consents }: ViolationChoice,
 ): Sentence | undefined {
   const { policy, exec, options, suspicion, cause = 'no rule can allow it', entry } = step;
@@ -216,7 +219,7 @@ function findObstacle(
   return { text: `: ${cause}; that takes --allow-drift` };
 }
 
-const UNRESOLVED_TEXTS: Readonly<Record<NonNullable<Guidance['entry']>['kind'], string>> = {
+const UNRESOLVED_TEXTS: Readonly<Record<NonNullable<Advice['entry']>['kind'], string>> = {
   listed: 'one of its shell commands adds to another, so each entry takes a command of its own',
   leftOut: 'to allow what was left out, name it with --id',
   unlistable: 'no entry that this command writes can list its shell command',
@@ -357,7 +360,9 @@ function toFutilityError(
   policy: WorkloadPolicy,
   scope: NarrowScope & { readonly isEverywhere: boolean },
 ): PluginError {
-  const [option] = guide(policy, [policy], [exec]).flatMap(({ options }) => listPrinted(options, 'explain'));
+  const [option] = adviseNow(policy, [policy], [exec]).flatMap(({ options }) =>
+    listPrinted(options, 'explain'),
+  );
   const isChange = option !== undefined && option.kind !== 'record';
   const command =
     remedy ?? (isChange ? remedyCommand(policy, exec.containerName, option.settings, scope) : undefined);
@@ -410,7 +415,7 @@ function whyRestricted(
 
 /** Undefined unless there are execs, and all of them stay violations. */
 function whyFutile(after: WorkloadPolicy, execs: readonly RecordedExec[]): Futility | undefined {
-  const steps = guide(after, [after], execs);
+  const steps = adviseNow(after, [after], execs);
   if (steps[0] === undefined || steps.some(({ isAllowed }) => isAllowed)) return undefined;
   const { exec, cause = 'another rule forbids it' } = steps[0];
   return { why: `listing ${exec.executablePath} does not allow it: ${cause}`, exec };

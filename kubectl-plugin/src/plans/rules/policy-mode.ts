@@ -20,7 +20,8 @@ import {
 } from '../../cluster/objects.ts';
 import { toExceptionChange } from '../../rules/policy-exceptions.ts';
 import { awaitEdit } from '../exception-waits.ts';
-import { type Plan, PLUGIN, reporting, saying, type Write } from '../plan.ts';
+import { PLUGIN } from '../../base/programs.ts';
+import { type Plan, reporting, saying, type Write } from '../plan.ts';
 import { describeUnknownDenials, previewDenials } from '../protect/protection-preview.ts';
 import { clusterScope } from '../protect/namespace-policy.ts';
 import { warnOfRecordings } from '../protect/recording.ts';

@@ -11,7 +11,8 @@ import {
 } from '../../cluster/applied-fields.ts';
 import { findTool, isOfHelm, toFileText } from '../../cluster/git-managers.ts';
 import type { ObjectHandle } from '../../cluster/objects.ts';
-import { type Plan, PLUGIN } from '../plan.ts';
+import { PLUGIN } from '../../base/programs.ts';
+import type { Plan } from '../plan.ts';
 import { withRulesSince } from '../protect/unseen-starts.ts';
 import { clusterNow } from '../../base/cluster-clock.ts';
 

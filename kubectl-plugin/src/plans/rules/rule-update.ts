@@ -41,12 +41,12 @@ import { followsDefault, remedyCommand } from '../../views/violation-remedies.ts
 import { type ChangedPolicy, describeCoverage, findOtherGrants, settingsInForce } from './exception-notes.ts';
 import { awaitEdit } from '../exception-waits.ts';
 import { describeLost, findLost, findLostCopies, findEvidence } from './lost-violations.ts';
-import { type Plan, PLUGIN, saying, toWarnings } from '../plan.ts';
+import { type Plan, saying, toWarnings } from '../plan.ts';
 import { readRuleSource, type RuleSource, toChangedPolicy } from './rule-source.ts';
 import { describeWithdrawn, type Withdrawal, withdrawing } from './withdrawal.ts';
 import { clusterNowMs } from '../../base/cluster-clock.ts';
 import { listCopies } from '../../views/protection-facts.ts';
-import { KUBECTL } from '../../base/programs.ts';
+import { KUBECTL, PLUGIN } from '../../base/programs.ts';
 
 const DIFFERENCE_VERBS = new Map<RuleChange['verb'], string>([
   ['allow', 'add'],

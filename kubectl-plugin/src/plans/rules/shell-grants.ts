@@ -14,7 +14,7 @@ import { escapeLine, type Line } from '../../base/line.ts';
 import { type Note, printLine } from '../../base/terminal.ts';
 import type { Connection } from '../../cluster/connection.ts';
 import { type Change, CLUSTER_POLICIES, clusterPolicyOf, objectAt } from '../../cluster/objects.ts';
-import { formatAdvice } from '../../output/advice.ts';
+import { formatParagraphs } from '../../output/paragraphs.ts';
 import { counted } from '../../output/named.ts';
 import { adding, editClusterExceptions } from '../../rules/policy-exceptions.ts';
 import { describeDisplaced } from '../../views/displaced-violations.ts';
@@ -22,8 +22,9 @@ import { withImageReasons } from '../../views/lasting-scope.ts';
 import { adviseOnRecording } from '../../views/next-steps.ts';
 import { listPolicies } from '../../views/protection-facts.ts';
 import { describeCovered, findShellOffers, type ShellOffer } from '../../views/shell-offer.ts';
-import { guide } from '../../views/violation-remedies.ts';
-import { type Plan, PLUGIN, reporting, saying, toWarnings } from '../plan.ts';
+import { adviseNow } from '../../views/violation-remedies.ts';
+import { PLUGIN } from '../../base/programs.ts';
+import { type Plan, reporting, saying, toWarnings } from '../plan.ts';
 import { awaitClusterPolicy } from '../waits.ts';
 
 /** It is constant, so that a later run adds to the same exceptions. */
@@ -95,7 +96,7 @@ async function findOffers(
     hasShellName(executablePath, 'restricted'),
   );
   const execs = await withImageReasons(client, policy.metadata.namespace, shells);
-  return findShellOffers(guide(policy, neighbours, execs));
+  return findShellOffers(adviseNow(policy, neighbours, execs));
 }
 
 /** A workload with too many entries is left out, so that it does not block the others. @param offers of one policy */
@@ -166,7 +167,7 @@ function describeLeft(grants: readonly Grant[], copies: readonly WorkloadPolicy[
       `Left out, because this command grants only shell commands: ${counted(others, 'other violation')}.`,
     );
   if (notes.length > 0) notes.push({ text: 'To see what was left out:', command: `${PLUGIN} violations -A` });
-  return [...notes, ...formatAdvice(adviseOnRecording(steps, '--from-violations -A'))];
+  return [...notes, ...formatParagraphs(adviseOnRecording(steps, '--from-violations -A'))];
 }
 
 function describePlace(offer: ShellOffer): string {

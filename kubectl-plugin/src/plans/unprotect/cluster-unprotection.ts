@@ -20,23 +20,14 @@ import {
 import { counted, shortList } from '../../output/named.ts';
 import { failWithManualSwitch, isControllerDown } from './break-glass.ts';
 import { describeLost, findLost, findLostCopies } from '../rules/lost-violations.ts';
-import {
-  CONTINUE,
-  type Plan,
-  PLUGIN,
-  type Progress,
-  reporting,
-  saying,
-  type PlanStep,
-  toWarnings,
-} from '../plan.ts';
+import { CONTINUE, type Plan, type Progress, reporting, saying, type PlanStep, toWarnings } from '../plan.ts';
 import { reportMode } from '../rules/policy-mode.ts';
 import { clusterScope } from '../protect/namespace-policy.ts';
 import { awaitClusterPolicy, createControllerTimeout } from '../waits.ts';
 import type { Note } from '../../base/terminal.ts';
 import { describeDenying } from './unprotection.ts';
 import { listPolicies, listCopies } from '../../views/protection-facts.ts';
-import { KUBECTL } from '../../base/programs.ts';
+import { KUBECTL, PLUGIN } from '../../base/programs.ts';
 
 /** How long a deletion waits for the nodes to confirm that the policy denies nothing. */
 const CONFIRMATION_MS = 30_000;

@@ -36,7 +36,8 @@ import {
 } from '../../cluster/objects.ts';
 import { placedExceptions, toTemporaryChange, workloadOperand } from '../../rules/policy-exceptions.ts';
 import { awaitEdit } from '../exception-waits.ts';
-import { PLUGIN, saying, toWarnings, type Plan, type Wait, type Write, SKIPPED, reporting } from '../plan.ts';
+import { PLUGIN } from '../../base/programs.ts';
+import { saying, toWarnings, type Plan, type Wait, type Write, SKIPPED, reporting } from '../plan.ts';
 import { isDenying } from './unprotection.ts';
 import { isReadable } from '@runtime-enforcer/api/resources/policy-outline';
 import { clusterNow, clusterNowMs } from '../../base/cluster-clock.ts';

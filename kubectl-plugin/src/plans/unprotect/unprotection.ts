@@ -22,7 +22,8 @@ import { shortList } from '../../output/named.ts';
 import { listPolicies } from '../../views/protection-facts.ts';
 import { describeLost, findLost, type LostViolation } from '../rules/lost-violations.ts';
 import { clusterScope, IMAGE_POLICY, NAMESPACE_POLICY } from '../protect/namespace-policy.ts';
-import { CONTINUE, type Plan, PLUGIN, reporting, saying, type PlanStep } from '../plan.ts';
+import { PLUGIN } from '../../base/programs.ts';
+import { CONTINUE, type Plan, reporting, saying, type PlanStep } from '../plan.ts';
 import { planMode } from '../rules/policy-mode.ts';
 import { awaitPolicy } from '../waits.ts';
 

@@ -15,15 +15,15 @@ import { rolloutOf } from '@runtime-enforcer/api/status/nodes/confirmation';
 import { compareViolations, findAlarmSigns } from '@runtime-enforcer/api/status/violations/violation-rank';
 import { withRecordedArguments } from '@runtime-enforcer/api/status/violations/violation-rows';
 import { NamespaceEvidence } from '@runtime-enforcer/api/status/violations/violation-evidence';
-import type { Guidance } from '@runtime-enforcer/api/advice/adviser';
+import type { Advice } from '@runtime-enforcer/api/advice/adviser';
 import { findApplied } from '@runtime-enforcer/api/advice/places';
 import type { NamespacePods } from '../../views/attack-response.ts';
 import { describeNearby } from '../../views/violation-evidence.ts';
 import { distinctViolations, workloadOfViolation } from '../../views/workload-rows.ts';
 import { formatArguments } from '../../output/shell-word.ts';
 import type { Action } from './actions.ts';
-import { adviseOnNeed, listAllowCommands, type StoredGuidance, toBranches } from '../../views/next-steps.ts';
-import { guide, rulesFor } from '../../views/violation-remedies.ts';
+import { adviseOnNeed, listAllowCommands, type StoredAdvice, toBranches } from '../../views/next-steps.ts';
+import { adviseNow, rulesFor } from '../../views/violation-remedies.ts';
 
 /** The violations of one executable in all pods of a workload. */
 export type ViolationGroup = ReturnType<typeof toGroup>;
@@ -47,7 +47,7 @@ export function groupViolations(
   });
   const stored = new NamespaceEvidence(policies);
   const guided = new Map(
-    policies.map((each) => [each, guide(each, policies, each.status?.violations ?? [])]),
+    policies.map((each) => [each, adviseNow(each, policies, each.status?.violations ?? [])]),
   );
   return Array.from(groups, ([key, rows]) => toGroup(key, rows, guided, stored, pods)).sort(compareGroups);
 }
@@ -59,7 +59,7 @@ function sumOf(rows: readonly Pick<Row, 'record'>[]): ViolationRecord {
 function toGroup(
   key: string,
   rows: readonly Row[],
-  guided: ReadonlyMap<WorkloadPolicy, readonly StoredGuidance[]>,
+  guided: ReadonlyMap<WorkloadPolicy, readonly StoredAdvice[]>,
   stored: NamespaceEvidence,
   pods: NamespacePods,
 ) {
@@ -149,7 +149,7 @@ export function compareGroups(one: ViolationGroup, other: ViolationGroup): numbe
 }
 
 /** Whom `allow` reaches. Only the preview can name the workload or image of an exception, because the plan chooses it. */
-function describeReach({ policy, exec, scope }: Guidance): string {
+function describeReach({ policy, exec, scope }: Advice): string {
   const manager = managerOf(policy);
   const name = manager ?? policy.metadata.name;
   if (manager === undefined && scope === undefined)
@@ -158,7 +158,7 @@ function describeReach({ policy, exec, scope }: Guidance): string {
   return `${holder} gets an exception, and the preview names the containers that it covers.`;
 }
 
-function findObstacle({ options, suspicion }: Guidance): string | undefined {
+function findObstacle({ options, suspicion }: Advice): string | undefined {
   if (findApplied(options, 'page') !== undefined) return undefined;
   const [option] = options.filter(({ kind }) => kind !== 'shellPath' && kind !== 'lastResort');
   if (option?.kind === 'record') return 'A narrow change needs the arguments.';

@@ -15,7 +15,7 @@ import { type AdvisedExec, type Case, isSameExec, type Question, toCase } from '
 import { describeCondition } from './condition-remedy.ts';
 import { findDoubtsOnCommand, findDoubtsOnFile, isDeniedToday } from './doubts.ts';
 import type { Option, OptionKind } from './places.ts';
-import { describeRemedy, describeWritable, findAdvice, findDirectoryRemedy, findRemedy } from './remedy.ts';
+import { describeRemedy, describeWritable, findHint, findDirectoryRemedy, findRemedy } from './remedy.ts';
 import { findShellOffer, isAllowedBy, type OfferedEntry, passes } from './start-offer.ts';
 import {
   findInjectedTexts,
@@ -28,7 +28,7 @@ import {
 export type { AdvisedExec };
 
 /** What can be done about one exec under one policy. Its texts are clauses, and can quote a tenant's paths and texts. */
-export interface Guidance<Exec extends AdvisedExec = AdvisedExec> extends Question {
+export interface Advice<Exec extends AdvisedExec = AdvisedExec> extends Question {
   readonly exec: Exec;
   /** Whom an exception covers. Undefined: an option goes into the policy's own rules. */
   readonly scope: NarrowScope | undefined;
@@ -54,13 +54,10 @@ export const RECORDING_COST = 'they can hold secrets, and everybody who can read
 const ANY_CODE = 'a process that can write there can run any native code';
 const LISTS_ANY_TEXT = 'it is on no list, and listing a shell would allow every command';
 
-type Answer = Pick<Guidance, 'cause' | 'options'>;
+type CauseAndOptions = Pick<Advice, 'cause' | 'options'>;
 
-/** One answer for each exec, in their order. */
-export function advise<Exec extends AdvisedExec>(
-  question: Question,
-  execs: readonly Exec[],
-): Guidance<Exec>[] {
+/** The advice for each exec, in their order. */
+export function advise<Exec extends AdvisedExec>(question: Question, execs: readonly Exec[]): Advice<Exec>[] {
   const all = question.policies.flatMap(recordsOf);
   const cases = execs.map((exec) => toCase(question, exec, all));
   const entries = findEntries(cases);
@@ -69,10 +66,10 @@ export function advise<Exec extends AdvisedExec>(
     const isAllowed = isReadable(policy) && isAllowedBy(rules, exec);
     const suspicion = isAllowed ? undefined : findSuspicion(exec, all, rules.executables);
     const entry = entries.get(exec);
-    const answer = isAllowed ? { cause: undefined, options: [] } : findAnswer(each, entry, suspicion);
-    const hint = findAdvice(exec) ?? describeWritable(exec, answer.options[0]?.settings ?? {});
+    const found = isAllowed ? { cause: undefined, options: [] } : findCauseAndOptions(each, entry, suspicion);
+    const hint = findHint(exec) ?? describeWritable(exec, found.options[0]?.settings ?? {});
     const isFromApplicationShell = isStartedByApplicationShell(exec, all);
-    return { ...question, exec, scope, isAllowed, suspicion, isFromApplicationShell, hint, entry, ...answer };
+    return { ...question, exec, scope, isAllowed, suspicion, isFromApplicationShell, hint, entry, ...found };
   });
 }
 
@@ -80,7 +77,7 @@ export function advise<Exec extends AdvisedExec>(
 export function findSuspicions<Exec extends AdvisedExec>(
   { policy, policies, nowMs }: Question,
   execs: readonly Exec[],
-): Pick<Guidance<Exec>, 'policy' | 'exec' | 'suspicion'>[] {
+): Pick<Advice<Exec>, 'policy' | 'exec' | 'suspicion'>[] {
   const all = policies.flatMap(recordsOf);
   return execs.map((exec) => {
     const rules = rulesForRecord(policy.spec, exec, nowMs);
@@ -125,20 +122,24 @@ function toStart(exec: AdvisedExec, own: readonly ViolationRecord[]): ShellStart
   return { count: exec.occurrences ?? 0, firstSeen: '', lastSeen: '', children: [], ...exec };
 }
 
-function findAnswer(each: Case, entry: OfferedEntry | undefined, suspicion: Suspicion | undefined): Answer {
+function findCauseAndOptions(
+  each: Case,
+  entry: OfferedEntry | undefined,
+  suspicion: Suspicion | undefined,
+): CauseAndOptions {
   const { policy, exec, rules, listing, all } = each;
   if (!isReadable(policy)) return { cause: 'this version cannot read its rules', options: [] };
   const isInjection = suspicion?.kind === 'injection' || entry?.kind === 'leftOut';
-  const answer =
+  const found =
     entry === undefined || isInjection ? answerForFile(each, suspicion) : answerForText(each, entry);
   if (isInjection) {
-    const narrow = answer.options.filter(({ kind }) => kind !== 'record' && kind !== 'unchecked').slice(0, 1);
+    const narrow = found.options.filter(({ kind }) => kind !== 'record' && kind !== 'unchecked').slice(0, 1);
     return {
       cause: 'it looks like an injection, so only "policy allow --from-violations --id" allows it',
       options: narrow.map((option) => ({ ...option, kind: 'injection' })),
     };
   }
-  const options = [...answer.options];
+  const options = [...found.options];
   const directory = findDirectoryRemedy(rules, exec);
   if (directory !== undefined) options.push({ kind: 'directory', settings: directory, costs: [ANY_CODE] });
   const isAttacked = (other: ViolationRecord) =>
@@ -146,15 +147,20 @@ function findAnswer(each: Case, entry: OfferedEntry | undefined, suspicion: Susp
     other.executablePath === exec.executablePath &&
     findInjection(other, all, rules.executables) !== undefined;
   if (listing !== undefined && !all.some(isAttacked)) options.push(toOption('shellPath', listing));
-  return { ...answer, options };
+  return { ...found, options };
 }
 
-function answerForText(each: Case, entry: OfferedEntry): Answer {
+function answerForText(each: Case, entry: OfferedEntry): CauseAndOptions {
   const { exec, rules, restriction = {}, restricted, all } = each;
   const condition = each.restriction ? LISTS_ANY_TEXT : describeCondition(exec, 'Caller', rules.executables);
   const isBesideInjection =
     entry.isBesideInjection || findInjectedTexts(exec, all, rules.executables).size > 0;
-  const toAnswer = (kind: OptionKind, added: Settings, costs: readonly string[], why: string): Answer => {
+  const toAnswer = (
+    kind: OptionKind,
+    added: Settings,
+    costs: readonly string[],
+    why: string,
+  ): CauseAndOptions => {
     const settings = joinSettings(restriction, added);
     const cause = [`${condition}; ${why}${describeChange(settings, [])}`, ...costs].join('; ');
     return { cause, options: [{ kind, settings, costs, doubts: findDoubtsOnCommand(each, settings) }] };
@@ -172,22 +178,22 @@ function answerForText(each: Case, entry: OfferedEntry): Answer {
   if (entry.kind === 'unlistable' && entry.cause === 'credential')
     return { cause: `${condition}; ${entry.why}`, options: [] };
 
-  const answer =
+  const found =
     entry.kind === 'unlistable'
       ? { cause: `${condition}; ${entry.why}; ${LAST_RESORT_PAGE}`, options: [] }
       : (answerForRecording(each) ?? { cause: describeRemedy(exec, restricted, each.own), options: [] });
-  const options = [...answer.options];
-  if (entry.lastResort === undefined || isBesideInjection) return answer;
+  const options = [...found.options];
+  if (entry.lastResort === undefined || isBesideInjection) return found;
   if (entry.kind === 'unlistable' && !isDeniedToday(each))
     options.push(toOption('lastResort', entry.lastResort));
   // Texts that vary or are too long can come from a scanner, and so can any text in a trial.
   const readsInput = entry.kind === 'unlistable' && entry.cause === 'openShell';
   if (exec.isLearned === true && (readsInput || entry.kind === 'unrecorded'))
     options.push(toOption('learnedShell', entry.lastResort));
-  return { ...answer, options };
+  return { ...found, options };
 }
 
-function answerForRecording({ policy, exec, rules }: Case): Answer | undefined {
+function answerForRecording({ policy, exec, rules }: Case): CauseAndOptions | undefined {
   if (exec.arguments !== undefined || isEnabled(rules.executables, 'violationArguments')) return undefined;
   const cause =
     'only its arguments show what it runs; record them, or give its command to explain after "--"';
@@ -200,7 +206,7 @@ function answerForRecording({ policy, exec, rules }: Case): Answer | undefined {
   return { cause, options: [{ kind: 'record', settings, costs: [RECORDING_COST], extent }] };
 }
 
-function answerForFile(each: Case, suspicion: Suspicion | undefined): Answer {
+function answerForFile(each: Case, suspicion: Suspicion | undefined): CauseAndOptions {
   const { exec, restriction, restricted, own } = each;
   const remedy = findRemedy(restricted, exec, own);
   const cause = describeRemedy(exec, restricted, own);

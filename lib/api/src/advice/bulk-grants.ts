@@ -2,7 +2,7 @@
 import { AFTER_ALL_ENDS, rulesForRecord, withSettings } from '../policy/effective-rules.ts';
 import { shellAccessOf } from '../policy/shell-access.ts';
 import { joinSettings, type Settings } from '../resources/rule-settings.ts';
-import type { Guidance } from './adviser.ts';
+import type { Advice } from './adviser.ts';
 import { findApplied } from './places.ts';
 import type { OfferedEntry } from './start-offer.ts';
 
@@ -32,7 +32,7 @@ export interface BulkGrant {
 }
 
 /** @param steps for the shells in the containers that one exception covers */
-export function findBulkGrant(steps: readonly Guidance[]): BulkGrant {
+export function findBulkGrant(steps: readonly Advice[]): BulkGrant {
   const left = new Set<LeftCause>();
   const entries: OfferedEntry[] = [];
   let settings: Settings = {};
@@ -55,14 +55,14 @@ export function findBulkGrant(steps: readonly Guidance[]): BulkGrant {
   return { entries, settings, left };
 }
 
-function findLeftCause({ options }: Guidance, entry: OfferedEntry): LeftCause {
+function findLeftCause({ options }: Advice, entry: OfferedEntry): LeftCause {
   const doubts = options.flatMap((option) => option.doubts ?? []);
   if (entry.isBesideInjection || doubts.includes('intrusion')) return 'intrusion';
   if (doubts.includes('denied')) return 'denied';
   return entry.text === undefined ? 'noText' : 'notPlain';
 }
 
-function findJointProblem({ policy, exec, scope }: Guidance, settings: Settings): LeftCause | undefined {
+function findJointProblem({ policy, exec, scope }: Advice, settings: Settings): LeftCause | undefined {
   if (scope === undefined) return 'noScope';
   const before = { ...rulesForRecord(policy.spec, exec, AFTER_ALL_ENDS), mode: 'protect' } as const;
   const after = withSettings(before, settings);

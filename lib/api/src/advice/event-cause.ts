@@ -10,7 +10,7 @@ import {
   describeCause,
   describeRemedy,
   describeWritable,
-  findAdvice,
+  findHint,
   findRemedy,
   LEFT_BY_INIT,
 } from './remedy.ts';
@@ -25,10 +25,10 @@ export function describeEventCause(exec: RecordedExec): string | undefined {
   const rules = impliedRules(exec);
   const remedy = findRemedy(rules, exec, []);
   const full = describeRemedy(exec, rules, []);
-  if (remedy.kind !== 'change' || !mayBeDropped(exec) || full === undefined || full === findAdvice(exec))
+  if (remedy.kind !== 'change' || !mayBeDropped(exec) || full === undefined || full === findHint(exec))
     return full;
   const { settings } = remedy;
-  return [describeCause(rules, exec, settings), describeWritable(exec, settings), findAdvice(exec)]
+  return [describeCause(rules, exec, settings), describeWritable(exec, settings), findHint(exec)]
     .filter(Boolean)
     .join('; ');
 }

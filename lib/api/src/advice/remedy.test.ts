@@ -7,7 +7,7 @@ import { SWITCHES } from '../resources/rule-settings.ts';
 import { VIOLATION_REASONS } from '../resources/violation.ts';
 import { policyWith, rulesIn } from '../testing/rules-example.ts';
 import { asViolation, decideRecorded, type RecordedExec } from '../policy/recorded-exec.ts';
-import { findAdvice, describeRemedy, findRemedy } from './remedy.ts';
+import { findHint, describeRemedy, findRemedy } from './remedy.ts';
 import { allowEntries, writtenRules } from '../policy/changes/rule-changes.ts';
 import { describeEventCause } from './event-cause.ts';
 
@@ -205,7 +205,7 @@ it.each([
   ['/memfd:vmem', 'Volume', '+JMsingle true'],
   ['/app/server', 'Modified', 'when you build the image'],
 ] as const)('knows how to change the application that loads %s', (executablePath, fileState, advice) => {
-  expect(findAdvice({ containerName: 'app', executablePath, fileState })).toContain(advice);
+  expect(findHint({ containerName: 'app', executablePath, fileState })).toContain(advice);
 });
 
 it('advises removing a written memoryFiles: Deny for a shared mapping, and names what libraries: Allow opens', () => {

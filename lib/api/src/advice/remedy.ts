@@ -280,7 +280,7 @@ export function describeWritable(exec: RecordedExec, settings: Settings): string
 }
 
 /** How to change the application instead of the policy, if the cause is a known one. */
-export function findAdvice(exec: RecordedExec): string | undefined {
+export function findHint(exec: RecordedExec): string | undefined {
   const known = KNOWN_CAUSES.filter(({ matches }) => matches(exec));
   return known.length === 0 ? undefined : known.map(({ advice }) => advice).join('; ');
 }
@@ -295,7 +295,7 @@ export function describeRemedy(
   const remedy = findRemedy(rules, exec, others);
   if (remedy.kind !== 'change') return remedy.kind === 'none' ? remedy.why : undefined;
   const { settings } = remedy;
-  const advice = findAdvice(exec);
+  const advice = findHint(exec);
   if (Object.keys(settings).join() === 'allowed') return exec.initFile === undefined ? undefined : advice;
   const costs = [...describeCosts(settings), describeWritable(exec, settings) ?? []].flat();
   // An absent `memoryFiles` follows `libraries`. Writing it would also deny the shared mappings that pass today.

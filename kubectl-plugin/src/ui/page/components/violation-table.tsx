@@ -1,7 +1,7 @@
 import { describeCaller } from '@runtime-enforcer/api/resources/exec-origin';
 import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
 import type { AlarmSign } from '@runtime-enforcer/api/status/violations/violation-rank';
-import type { Branch } from '../../../output/advice.ts';
+import type { Branch } from '../../../output/paragraphs.ts';
 import { counted } from '../../../output/named.ts';
 import { ACTION_NAMES, REASON_NAMES } from '../../../output/words.ts';
 import type { Paged } from '../../server/paging.ts';

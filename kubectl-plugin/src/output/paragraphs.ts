@@ -1,0 +1,51 @@
+// How advice is printed: sentences, and each command on a line of its own. The browser loads this file too.
+import { indentLine, type Line } from '../base/line.ts';
+
+/** A sentence, and the commands that it introduces. Neither is escaped. */
+export interface Paragraph {
+  readonly text: string;
+  readonly commands?: readonly string[];
+}
+
+export interface Branch {
+  readonly title: string;
+  readonly advice: readonly Paragraph[];
+}
+
+export const ATTACK_TITLE = 'If this is an attack';
+export const NEED_TITLE = 'If the workload needs it';
+
+/** Each sentence once, with the commands of all its repetitions. */
+export function joinEqualParagraphs(paragraphs: readonly Paragraph[]): Paragraph[] {
+  return Array.from(
+    Map.groupBy(paragraphs, ({ text }) => text),
+    ([text, equal]) => ({ text, commands: [...new Set(equal.flatMap(({ commands = [] }) => commands))] }),
+  );
+}
+
+/** The lines are not escaped. */
+export function formatParagraphs(paragraphs: readonly Paragraph[]): Line[] {
+  return paragraphs.flatMap(({ text, commands = [] }) => [
+    text,
+    ...commands.map((command) => ({ verbatim: `  ${command}` })),
+  ]);
+}
+
+/** Like {@link formatParagraphs}, but in a pipe a single command follows its sentence on the same line. */
+export function formatCompactParagraphs(paragraphs: readonly Paragraph[]): Line[] {
+  return paragraphs.flatMap((each): Line[] => {
+    const [command, ...others] = each.commands ?? [];
+    return command === undefined || others.length > 0
+      ? formatParagraphs([each])
+      : [{ text: each.text, command }];
+  });
+}
+
+/** Each branch follows an empty line. The lines are not escaped. */
+export function formatBranches(branches: readonly Branch[]): Line[] {
+  return branches.flatMap(({ title, advice }) => [
+    '',
+    `${title}:`,
+    ...formatParagraphs(advice).map(indentLine),
+  ]);
+}
