@@ -102,7 +102,8 @@ function oversizedPods(samples: readonly Sample[]): Cause | undefined {
     .toSorted((one, other) => other.value - one.value)
     .map(({ labels }) => ({ namespace: labels.get('namespace') ?? '', pod: labels.get('pod') ?? '' }));
   const names = largest.map(({ namespace, pod }) => `${namespace}/${pod}`);
-  const rest = count > names.length ? [`${count - names.length} more`] : [];
+  const rest =
+    count > names.length ? [`${count - names.length} more that doctor names once these are smaller`] : [];
   const [first] = largest;
   return {
     message:

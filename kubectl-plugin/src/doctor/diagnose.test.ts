@@ -579,7 +579,8 @@ describe('diagnose', () => {
         subject: 'agent on node n1',
         message:
           'the container runtime cannot send its containers, because the environment variables of 3 pods are too large ' +
-          '(shop/a, shop/b, 1 more); until they are smaller, containers are bound about a second after their start',
+          '(shop/a, shop/b, 1 more that doctor names once these are smaller); ' +
+          'until they are smaller, containers are bound about a second after their start',
         repair: 'kubectl describe pod a -n shop',
       },
     ]);

@@ -140,3 +140,24 @@ it.each([
   });
   expect((await findings({ policies: known([policy]) })).map(({ message }) => message)).toEqual(messages);
 });
+
+it('names every node of a finding about many', async () => {
+  const names = ['n2', 'n3', 'n4', 'n5'];
+  const nodesWithIssues = Object.fromEntries(names.map((name) => [name, missing(3_600)]));
+  const policy = policyOf({
+    apiVersion: API_VERSION,
+    kind: 'WorkloadPolicy',
+    metadata: { namespace: 'shop', name: 'web', generation: 1 },
+    spec: { mode: 'protect', defaultRules: {} },
+    status: { phase: 'Failed', observedGeneration: 1, nodesWithIssues },
+  });
+  const found = await findings({
+    ...base,
+    nodes: known(names.map((name) => node(name))),
+    agents: known(names.map((name) => pod(`agent-${name}`, name))),
+    policies: known([policy]),
+  });
+  expect(found.find(({ subject }) => subject === '4 nodes, such as n2')?.message).toContain(
+    '(the other nodes: n3, n4, n5)',
+  );
+});

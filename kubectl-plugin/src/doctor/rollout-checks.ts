@@ -94,8 +94,10 @@ function checkNodes(facts: ClusterFacts, explained: readonly Finding[]): readonl
       (each) => !isExplained(each) && !isLeaving(each.nodeName, facts) && !isJoining(each.nodeName, facts),
     );
   const isSummary = firsts.length > SHOWN_NODES;
+  const names = firsts.map(({ nodeName }) => nodeName);
+  const others = isSummary ? ` (the other nodes: ${names.slice(1).join(', ')})` : '';
   return firsts.slice(0, isSummary ? 1 : undefined).map(({ nodeName, policy, code, message = code }) => ({
-    ...aboutPolicy(policy, code === 'Failed' ? message : `policies are not confirmed: ${message}`),
+    ...aboutPolicy(policy, `${code === 'Failed' ? '' : 'policies are not confirmed: '}${message}${others}`),
     subject: isSummary ? `${firsts.length} nodes, such as ${nodeName}` : `node ${nodeName}`,
   }));
 }

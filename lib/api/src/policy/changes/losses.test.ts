@@ -36,6 +36,11 @@ describe('a change of exceptions', () => {
       ['in container app with the image nginx, the application may start every shell (shells)'],
     ],
     [[{ executables: { denied: ['/a'] } }], [], ['in container app, denied no longer has /a']],
+    [
+      [{ executables: { denied: ['/a', '/b', '/c', '/d'] } }],
+      [],
+      ['in container app, denied no longer has /a, /b, /c and 1 more (see the previous rules)'],
+    ],
     [[], [{ executables: { allowed: ['/a'] } }], []],
     [[], [{ ...OPEN, until: '1960-01-01T00:00:00Z' }], []],
     [[OPEN], [], []],

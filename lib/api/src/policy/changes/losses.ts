@@ -304,7 +304,10 @@ function createRestrictionTest(settings: Settings | undefined): (entry: ListEntr
 }
 
 function listSome(entries: readonly string[]): string {
-  const more = entries.length > SHOWN_ENTRIES ? ` and ${entries.length - SHOWN_ENTRIES} more` : '';
+  const more =
+    entries.length > SHOWN_ENTRIES
+      ? ` and ${entries.length - SHOWN_ENTRIES} more (see the previous rules)`
+      : '';
   return `${entries.slice(0, SHOWN_ENTRIES).join(', ')}${more}`;
 }
 
