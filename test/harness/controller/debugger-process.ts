@@ -10,6 +10,7 @@ import { accountKubeconfig } from '../control-plane/account-kubeconfig.ts';
 import type { ControlPlane } from '../control-plane/control-plane.ts';
 import { createAll } from './chart-objects.ts';
 import { CONTROLLER_NAMESPACE } from './controller-process.ts';
+import { logIfFailed } from '../runner/failed-commands.ts';
 
 const TIME_LIMIT_MS = 240_000;
 const VALID_FOR_MS = 3_600_000;
@@ -99,7 +100,10 @@ export async function debuggerRunner(
       child.stderr.setEncoding('utf8').on('data', (text: string) => (stderr += text));
       return await new Promise((resolve, reject) => {
         child.on('error', reject);
-        child.on('close', (code) => resolve({ code, stdout, stderr }));
+        child.on('close', (code) => {
+          logIfFailed([program, ...args], { code, stdout, stderr });
+          resolve({ code, stdout, stderr });
+        });
       });
     },
   };

@@ -9,6 +9,7 @@ import { printProgress } from '../../../tools/host/progress.ts';
 import { REPOSITORY } from '../../../tools/host/repository.ts';
 import { kubectlDirectory } from './kubectl-binary.ts';
 import { PLUGIN_DIRECTORY } from './package-plugin.ts';
+import { logIfFailed } from '../runner/failed-commands.ts';
 
 const TIME_LIMIT_MS = 170_000;
 /** From util-linux: runs a program on a pseudo-terminal. */
@@ -167,6 +168,7 @@ async function run(
     child.on('error', reject);
     child.on('close', (code) => {
       clearTimeout(timer);
+      logIfFailed([program, ...args], { code, stdout, stderr });
       resolve({ code, stdout, stderr });
     });
   });

@@ -11,6 +11,7 @@ import {
   summaryLines,
 } from './report.ts';
 import { runStaticSuite } from '../checks/static-suite.ts';
+import { formatHelp } from './help.ts';
 import { LEVELS, type Level, type SelectedSuite, type Suite, selectSuites } from './suites.ts';
 import { runUnitSuite } from './vitest-suite.ts';
 import { inGuestSlot } from '../vm/guest-process.ts';
@@ -84,6 +85,10 @@ async function runStage(stage: Stage, selected: readonly SelectedSuite[]): Promi
 }
 
 async function main(args: readonly string[]): Promise<number> {
+  if (args.includes('--help') || args.includes('-h')) {
+    console.log(formatHelp());
+    return 0;
+  }
   const start = performance.now();
   let selected: SelectedSuite[];
   try {

@@ -1,3 +1,4 @@
+import { execFileSync } from 'node:child_process';
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
@@ -39,4 +40,11 @@ it('the nightly workflow runs every suite that test:all omits, and no unknown on
 it.each(SUITES)('the suite $name has a module, and an entry on the testing page', ({ name, level }) => {
   expect(level === 'check' || existsSync(join(REPOSITORY, 'test', level, name, 'suite.ts'))).toBe(true);
   expect(read('docs/development/testing.md')).toMatch(new RegExp(`^\\| \`${name}\` +\\|`, 'm'));
+});
+
+it('prints every suite for --help, and runs none', () => {
+  const args = [join(import.meta.dirname, 'main.ts'), 'static', '--help'];
+  const help = execFileSync(process.execPath, args, { encoding: 'utf8' });
+  expect(help.split(/[\s,]+/)).toEqual(expect.arrayContaining(SUITES.map(({ name }) => name)));
+  expect(help).not.toContain('finished in');
 });

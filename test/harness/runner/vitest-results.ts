@@ -1,3 +1,6 @@
+/** The name of a failure that belongs to no test. */
+export const WHOLE_FILE = 'the file';
+
 /** The result of a test, or of a file that could not run. */
 export type UnitOutcome =
   | { outcome: 'passed'; name: string; durationMs: number }
@@ -35,7 +38,7 @@ export function parseVitestReport(text: string): UnitFile[] {
   return report.testResults.map((file) => {
     const outcomes = file.assertionResults.map(outcomeOf);
     if (file.status === 'failed' && outcomes.every(({ outcome }) => outcome !== 'failed')) {
-      outcomes.push({ outcome: 'failed', name: 'the file', durationMs: 0, message: file.message ?? '' });
+      outcomes.push({ outcome: 'failed', name: WHOLE_FILE, durationMs: 0, message: file.message ?? '' });
     }
     return { path: file.name, outcomes };
   });

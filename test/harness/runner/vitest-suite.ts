@@ -1,11 +1,12 @@
 import { mkdtemp, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
-import { join, relative } from 'node:path';
+import { basename, join, relative } from 'node:path';
 import { stripVTControlCharacters } from 'node:util';
 import { HostCommandError, runHostCommand } from '../../../tools/host/host-command.ts';
 import { REPOSITORY } from '../../../tools/host/repository.ts';
+import { findFailedCommands } from './failed-commands.ts';
 import type { SuiteReport, SuiteResult } from './report.ts';
-import { type UnitFile, parseVitestReport } from './vitest-results.ts';
+import { type UnitFile, parseVitestReport, WHOLE_FILE } from './vitest-results.ts';
 
 /** Runs a command in a network namespace that has only loopback. */
 export const LOOPBACK_ONLY = ['unshare', '--net', 'sh', '-c', 'ip link set lo up && exec "$@"', 'sh'];
@@ -52,7 +53,12 @@ async function runVitest(
 ): Promise<string | undefined> {
   try {
     // Only the default reporter prints the errors of hooks.
-    const output = ['--silent', '--reporter=json', `--outputFile.json=${reportFile}`, '--reporter=default'];
+    const output = [
+      '--silent=passed-only',
+      '--reporter=json',
+      `--outputFile.json=${reportFile}`,
+      '--reporter=default',
+    ];
     const [program = 'vitest', ...words] = [...within, 'vitest', 'run', ...output, ...args];
     await runHostCommand([program, ...words], { cwd: REPOSITORY, env });
     return undefined;
@@ -70,9 +76,18 @@ function reportFileResult({ path, outcomes }: UnitFile, report: SuiteReport, fai
     const durationMs = passed.reduce((sum, test) => sum + test.durationMs, 0);
     report.passed(file, durationMs, passed.length);
   }
+  // Vitest reports the tests after a failed set-up as skipped too.
+  const hasFailure = outcomes.some((test) => test.outcome === 'failed');
+  const whySkipped = hasFailure ? 'not run; see the failure in its file' : 'left out by its author';
   for (const test of outcomes) {
     if (test.outcome === 'failed') {
-      report.failed(`${file}: ${test.name}`, test.durationMs, test.message || failure);
-    } else if (test.outcome === 'skipped') report.skipped(`${file}: ${test.name}`, 'left out by its author');
+      const testName = test.name === WHOLE_FILE ? undefined : test.name;
+      const commands = findFailedCommands(failure, basename(path), testName);
+      report.failed(
+        `${file}: ${test.name}`,
+        test.durationMs,
+        [test.message || failure, ...commands].join('\n'),
+      );
+    } else if (test.outcome === 'skipped') report.skipped(`${file}: ${test.name}`, whySkipped);
   }
 }

@@ -2,6 +2,7 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { kubernetesBinary } from '../control-plane/kubernetes-binary.ts';
 import { eventually } from '../runner/eventually.ts';
+import { logIfFailed } from '../runner/failed-commands.ts';
 import { IS_WHOLE_SUITE } from '../runner/scope.ts';
 import { bundleForGuest } from '../vm/guest-bundle.ts';
 import { COARSE_TIMERS, guestCpus, type GuestOptions, runInGuest } from '../vm/guest.ts';
@@ -77,8 +78,11 @@ export async function startSupervisedGuest(parts: GuestParts): Promise<GuestNode
     });
     return (await response.json()) as NodeCommandResult;
   };
-  const run = async (...argv: readonly string[]): Promise<NodeCommandResult> =>
-    await ask(argv, COMMAND_LIMIT_MS);
+  const run = async (...argv: readonly string[]): Promise<NodeCommandResult> => {
+    const result = await ask(argv, COMMAND_LIMIT_MS);
+    logIfFailed(argv, result);
+    return result;
+  };
   const bootId = async (): Promise<string> => (await ask(['cat', BOOT_ID], QUESTION_LIMIT_MS)).stdout;
   return {
     run,
