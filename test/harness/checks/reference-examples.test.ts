@@ -31,6 +31,7 @@ const PAGES = [
   'reference/remedies.md',
   'reference/scopes.md',
   'reference/security.md',
+  'reference/shell-commands.md',
   'reference/status.md',
   'reference/workloads.md',
   'runbooks.md',
