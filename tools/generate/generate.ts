@@ -13,6 +13,7 @@ import { fieldVersionList, findFieldVersions } from './field-versions.ts';
 import { debuggerFlagList, flagReference } from './flag-reference.ts';
 import { withSection } from './markdown.ts';
 import { metricReference } from './metric-reference.ts';
+import { placeReference } from './place-reference.ts';
 import { currentInterface, readReleases, RELEASED_INTERFACE } from './public-interface.ts';
 import { readResourceDefinitions } from './resource-definitions.ts';
 import { resourceReference } from './resource-reference.ts';
@@ -44,6 +45,7 @@ const FILES: Readonly<Record<string, (present: string) => string | Promise<strin
   'docs/reference/commands.md': (page) => withSection(page, 'commands', commandReference(ROOT)),
   'docs/reference/flags.md': flagReference,
   'docs/reference/metrics.md': metricReference,
+  'docs/reference/remedies.md': (page) => withSection(page, 'places', placeReference()),
   'docs/reference/resources.md': () => resourceReference(definitions),
   'kubectl-plugin/src/doctor/gen/field-versions.ts': () =>
     `// npm run generate writes this file from the CRDs and the released interface.\n\nexport const FIELD_VERSIONS = ${JSON.stringify(fieldVersions)};`,

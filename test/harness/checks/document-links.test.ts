@@ -33,6 +33,20 @@ it('links point to existing files and headings', () => {
   }
 });
 
+it('no page for users links to a page on internals', () => {
+  const ofUsers = /^(README|charts\/|docs\/(?!README|development\/))/;
+  const internals = /^docs\/development\/(.*-internals|kernel|observer-protocol|profiling)\.md$/;
+  expect(LINKS.filter(({ page, file }) => ofUsers.test(page) && internals.test(file))).toEqual([]);
+});
+
+it.each([
+  ['docs/guides/respond-to-a-denial.md', 'copying-the-file'],
+  ['docs/operate/upgrade.md', 'clear-a-node-that-still-denies'],
+  ['docs/reference/remedies.md', 'texts-that-no-entry-can-list'],
+])('%s keeps the anchor %s, which released programs print', (page, anchor) => {
+  expect(headingsOf(page)).toContain(anchor);
+});
+
 it('every document is reachable from the README', () => {
   const found = new Set(['README.md']);
   for (const page of found) {

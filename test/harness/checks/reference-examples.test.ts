@@ -33,7 +33,6 @@ const PAGES = [
   'reference/security.md',
   'reference/shell-commands.md',
   'reference/status.md',
-  'reference/workloads.md',
   'runbooks.md',
 ];
 

@@ -54,7 +54,7 @@ interface Row {
 }
 
 /** Each list is in the order of preference. `--from-violations` and `--allow-learned` have always opened a shell. */
-const PLACES = {
+export const PLACES = {
   explain: { prints: EXPLAINED, applies: [] },
   violations: { prints: ['record', 'program', ...OF_TEXTS], applies: [], withholds: ['intendedDenial'] },
   'policy show': { prints: ['record', 'program'], applies: [], withholds: ['intendedDenial'] },
