@@ -1,5 +1,8 @@
 // Keeps the names of the containers that have a policy in `container-slots.json`. The BPF maps hold no names, and the
 // runtime forgets a container that ends. The file lets the next agent report what such a container did in between.
+//
+// The file never serves to bind a container. It is updated at least once a minute and at the exit, so that of
+// a killed agent can lack the containers of its last minute.
 
 import { join } from 'node:path';
 import { POLICY_ROLES } from '@runtime-enforcer/api/policy/applied-policies';

@@ -1,5 +1,7 @@
 // Finds the workload whose proposal a pod may add to. Tenants choose names, labels and owner references, so each
 // reference is verified against the owner that it names.
+//
+// `runtime_enforcer_learned_containers_lost_total` counts the containers whose pod was deleted first.
 
 import {
   type Controller,

@@ -1,3 +1,6 @@
+// The sessions go to the ConfigMap `runtime-enforcer-sessions`, without their commands. The webhook never
+// refuses or changes a request, and ignores pods and containers that do not exist.
+
 import { toUserName } from '@runtime-enforcer/api/resources/authors';
 import { isDnsLabel, isDnsSubdomain } from '@runtime-enforcer/api/schema/kubernetes-name';
 import type { ExecSession } from '@runtime-enforcer/api/status/violations/exec-sessions';

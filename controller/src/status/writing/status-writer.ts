@@ -1,5 +1,8 @@
 // Writes the statuses of one resource, policies or proposals. Each object is reconciled at most once per interval, and
 // its entries stay pending until they are stored. If they are too many for one write, further writes follow at once.
+//
+// One write merges the entries of whole nodes, until it has 2,000, and begins with the nodes that an early
+// write is for.
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
