@@ -1,3 +1,16 @@
+// `npm test -- git` needs `micromamba`. In a network namespace with only loopback, it runs Argo CD's
+// repository server and application controller from conda-forge's `argocd-cli`, Debian's Redis, and a local
+// git repository, against a real API server and the controller. Kubelets and the agent are simulated, and the
+// test defines Argo CD's two CRDs without their schemas. After the installation, the webhooks get the
+// controller's local address, which Argo CD is set to ignore.
+//
+// The suite follows docs/operate/argo-cd.md. After each step the cluster must equal git, and the Application
+// must have the health of its policies.
+//
+// The same way into git, and the repair of a promoted policy, also run under Helm 4 and under a stand-in for
+// Flux that applies objects as Flux does. OpenTofu and its providers, from conda-forge, apply the example for
+// Terraform. The test applies the first release by itself, to give the webhooks their address.
+
 import { printProgress } from '../../../tools/host/progress.ts';
 import type { RunSuite } from '../../harness/runner/report.ts';
 import { LOOPBACK_ONLY } from '../../harness/runner/vitest-suite.ts';

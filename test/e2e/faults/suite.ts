@@ -1,3 +1,7 @@
+// A pod tries a forbidden program in a loop while a component fails. docs/development/benchmarks.md has the
+// method and the results. Further files learn and restrict every kind of workload and container, remove each
+// capability of the agent, and play the quick start, troubleshooting and the first step of break glass.
+
 import type { RunSuite } from '../../harness/runner/report.ts';
 import { runWholeCluster } from '../../harness/whole-cluster/cluster-run.ts';
 

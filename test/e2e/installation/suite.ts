@@ -1,3 +1,6 @@
+// The default certificate mode runs on a tainted node, with the CSI driver from its own chart. cert-manager's
+// controllers and CA injector run in a small program built from its Go packages, without its webhook.
+
 import { join } from 'node:path';
 import { helmBinary } from '../../../tools/host/helm-binary.ts';
 import { runWholeCluster } from '../../harness/whole-cluster/cluster-run.ts';

@@ -1,3 +1,23 @@
+// `npm test -- kind` builds kind from its Go module, and runs it with Debian's Podman in a guest. It creates
+// a control plane and a worker, and follows docs/start/local-cluster.md: it loads the images with the printed
+// command, and `doctor --nodes` passes both nodes.
+//
+// The installation does not use kind's own control plane. Under emulation, that API server exceeds its time
+// limit for a write during `helm install`. So the suite ends it, and connects kind's two node containers,
+// with their kubelet configuration, to a control plane on the host. Then:
+//
+// - The first node joins. The quick start runs up to `protect cluster`, with no chart value for kind.
+// - A Job waits for the worker, which joins with the startup taint and without the agent's image. A pod that
+//   bypasses the scheduler runs unchecked there. The Job must wait until the agent has started, and its first
+//   forbidden exec must be denied.
+// - An exec is denied on each node. It must be counted once, for that node.
+//
+// The node image is not kind's, because the tests use no registry. It has Debian's systemd and containerd,
+// the tests' Kubernetes programs, and the same mounts. The cluster has no kindnet, kube-proxy and CoreDNS;
+// the host routes and resolves in their place.
+//
+// Other suites cover a node without securityfs, one in its own PID namespace, and `agent.mountBpfFs`.
+
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { runHostCommand } from '../../../tools/host/host-command.ts';

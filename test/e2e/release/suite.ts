@@ -1,3 +1,6 @@
+// Each upgrade runs during a loop of forbidden execs. The rollbacks go to each release since 0.4.0, with an
+// opening and a shell command in place.
+
 import { join } from 'node:path';
 import { ARCHITECTURES, hostArchitecture } from '../../../tools/host/architecture.ts';
 import { printProgress } from '../../../tools/host/progress.ts';

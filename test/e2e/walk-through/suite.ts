@@ -1,3 +1,10 @@
+// The first steps lead from learning to a denial and back, with the plugin and with kubectl alone. Status,
+// Events, the collector and Prometheus must show each step. A pod tries a forbidden program in a loop while
+// agents are replaced. A failed test prints the logs of the latest agents, also of those that have exited.
+//
+// RUNTIME_ENFORCER_SUITE selects a part by the name of its file, such as `pages` for the README and the
+// guides, `production`, `conditions`, `shells` or `updates`.
+
 import { printProgress } from '../../../tools/host/progress.ts';
 import { foreignResources } from '../../harness/chart/foreign-resources.ts';
 import type { RunSuite } from '../../harness/runner/report.ts';

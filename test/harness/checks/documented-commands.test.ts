@@ -119,7 +119,7 @@ describe('documented commands', () => {
       if (script === 'bench')
         for (const name of given) expect([...benches, 'all', 'NAME'], at).toContain(name);
       else if (script === 'test')
-        for (const name of given) expect([...SELECTORS, 'SUITE', '--serial'], at).toContain(name);
+        for (const name of given) expect([...SELECTORS, 'SUITE', '--serial', '--help'], at).toContain(name);
       else if (script === 'test:release')
         for (const name of given)
           expect([...SUITES.map((suite) => suite.name), 'SUITE', '--table'], at).toContain(name);
