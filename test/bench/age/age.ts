@@ -1,4 +1,10 @@
 // Compares a controller and an agent that have run for a year with fresh ones on the same cluster.
+//
+// - Real: the bundled controller, one bundled agent with its BPF maps and 5,840 containers, and gRPC with
+//   mutual TLS to all agents.
+// - Simulated: the API server is the one in memory, served over HTTP. The other agents are gRPC servers with
+//   given reports. The agent's runtime and exec records are played.
+// - Not run: admission, leader election and the export to a collector.
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { MANAGED_POLICY_NAME } from '@runtime-enforcer/api/policy/cluster-policy';
