@@ -26,7 +26,7 @@ const DOCUMENTED = Array.from(
 
 describe('the known gaps of docs/reference/security.md', () => {
   it('cites an existing test for each gap, or marks it as untested', () => {
-    const [, ...entries] = GUIDE.split(/^### /m);
+    const [, ...entries] = GUIDE.split(/^#### /m);
     expect(entries.length).toBeGreaterThan(10);
     for (const entry of entries) {
       const shown = /^<!-- test: (.+) -->$/m.exec(entry)?.[1] ?? '';
