@@ -1,4 +1,5 @@
-// The README's session with the plugin, line by line. The suite walk-through plays it on a kernel, and accepts further lines.
+// The README's session with the plugin, and its whole output in the quick start, line by line. The suite
+// walk-through plays the README on a kernel.
 
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -13,6 +14,12 @@ import { missingLine, parseSections, type PlayedCommand } from '../harness/whole
 const PLUGIN = 'kubectl runtime-enforcer ';
 const README = readFileSync(join(REPOSITORY, 'README.md'), 'utf8');
 const SESSION = commandsOf(README).filter(({ command }) => command.startsWith(PLUGIN));
+const QUICK_START = readFileSync(join(REPOSITORY, 'docs/start/quick-start.md'), 'utf8');
+const IN_FULL = documentBlocks(QUICK_START.split("## The README's examples in full")[1] ?? '');
+/** The lines of each command of the session. */
+const OUTPUTS = IN_FULL.filter(({ language }) => language === 'text').map(({ text }) =>
+  text.trimEnd().split('\n'),
+);
 
 /** The commands below the headings of the second level. */
 function commandsOf(page: string): PlayedCommand[] {
@@ -40,7 +47,7 @@ it.each(['README.md', 'docs/guides/production.md'])(
   },
 );
 
-it('prints the lines that the README shows and no others, and writes its policy', async () => {
+it('prints the lines that both pages show and no others, and writes the policy', async () => {
   const cluster = await startCluster({ learning: true });
   // As docs/examples/web.yaml starts.
   const web = await cluster.deploy('web', {
@@ -50,24 +57,26 @@ it('prints the lines that the README shows and no others, and writes its policy'
   web.exec('/usr/local/bin/python3.13');
 
   const codes: number[] = [];
-  for (const { command, expected } of SESSION) {
+  for (const [index, { command, expected }] of SESSION.entries()) {
+    const whole = OUTPUTS[index] ?? [];
     await cluster.untilQuiet();
     const { code, stdout, stderr } = await cluster.tryRun(command.slice(PLUGIN.length));
     const notes = stderr.replaceAll(/^Waiting: .*\n/gm, '');
     const shown = `$ ${command}\n${stdout}${notes}`;
     expect(missingLine(expected, stdout, notes), shown).toBeUndefined();
-    expect(`${stdout}${notes}`.trimEnd().split('\n'), shown).toHaveLength(expected.length);
+    expect(missingLine(whole, stdout, notes), shown).toBeUndefined();
+    expect(`${stdout}${notes}`.trimEnd().split('\n'), shown).toHaveLength(whole.length);
     codes.push(code);
   }
   expect(codes).toEqual([0, 0, 3, 0, 0]);
 
-  const policy = documentBlocks(README).find(({ language }) => language === 'yaml')?.text ?? '';
+  const policy = IN_FULL.find(({ language }) => language === 'yaml')?.text ?? '';
   expect(parse(await cluster.run('export only-images'))).toEqual(parse(policy));
 });
 
 it('continues with the next steps that the review and the promotion print', () => {
   for (const index of [2, 3]) {
-    const step = SESSION[index]?.expected.at(-1)?.replace(/.*: (?=kubectl )/, '');
+    const step = OUTPUTS[index]?.at(-1)?.replace(/.*: (?=kubectl )/, '');
     expect(SESSION[index + 1]?.command).toContain(step);
   }
 });

@@ -54,10 +54,9 @@ describe('the everyday commands', () => {
     { page: 'README.md', further: ['promote', 'bind', 'policy set'] },
   ])('suffice for $page', ({ page, further }) => {
     const commands = [...EVERYDAY, ...further];
-    const typed = Array.from(
-      read(page).matchAll(/kubectl runtime-enforcer (\w.*)/g),
-      ([, line = '']) => line,
-    );
+    // The quick start ends with the output of the README's commands.
+    const [steps = ''] = read(page).split("## The README's examples in full");
+    const typed = Array.from(steps.matchAll(/kubectl runtime-enforcer (\w.*)/g), ([, line = '']) => line);
     expect(typed.length).toBeGreaterThan(1);
     expect(
       typed.filter((line) => !commands.some((command) => new RegExp(`^${command}(?![\\w-])`).test(line))),
