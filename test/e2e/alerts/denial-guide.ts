@@ -72,7 +72,7 @@ export function describeDenialGuide(surroundings: () => Surroundings): void {
       expect(printed.match(/kubectl runtime-enforcer policy .*/g)).toEqual([
         expect.stringMatching(/violationArguments=Record .*--for 24h$/),
       ]);
-      await play('Record the text of a shell');
+      await play('Record the shell command');
       expect(await followMessage('/usr/bin/dash')).not.toContain('kubectl runtime-enforcer policy');
     });
 

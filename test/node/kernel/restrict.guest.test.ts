@@ -36,7 +36,7 @@ const USUAL_TASKS = [system('ls /reports/1'), system('ls /reports/2')];
 const KUBECTL_EXEC = 'starts a shell with `kubectl exec`';
 /** The rows of the guide's table, each with the commands that stand for it. */
 const ATTEMPTS: Readonly<Record<string, readonly Command[]>> = {
-  'adds a command to a shell text, as in `a; id`': [system(`ls /reports/1; echo ${REACHED}`)],
+  'injects a second command, as in `a; id`': [system(`ls /reports/1; echo ${REACHED}`)],
   'starts `sh`, `bash`, `env` or `xargs`': [
     SHELL_ECHO,
     ['/usr/bin/bash', '-c', `echo ${REACHED}`],
