@@ -1,10 +1,8 @@
 // Writes learned paths into proposals. The paths of a workload are collected for a moment and written together, and the
 // writes of a node are rate limited. A path stays pending until the proposal lists it, is full, or is promoted.
 // Proposals are not watched. Each new container causes one read, which shows whether a user has deleted the proposal.
-//
-// Agents do not watch proposals. The first execs of each new container wait for one read of the proposal,
-// which is rate limited like a write. If the proposal has a new uid, the agent drops the evidence that it has
-// for the previous proposal.
+// The container's first execs wait for that read, which is rate limited like a write. If the proposal has a new uid, the
+// evidence for the previous one is dropped.
 
 import { describeError } from '@runtime-enforcer/api/base/errors';
 import type { RulesByContainer } from '@runtime-enforcer/api/resources/container-rules';

@@ -1,3 +1,5 @@
+// The states of the node's policies, as the agent reports them.
+//
 // Whether a policy is the namespace's default, or applies to all pods, is not stored in the kernel's
 // allow-lists. For a client that sets `with_roles`, the digest of such a policy also covers these roles
 // (`digestWithRoles`). Other clients, and `ListPoliciesStatus`, get the digest of the rules alone. An agent

@@ -1,3 +1,4 @@
+// Records who starts `kubectl exec` and `kubectl debug`.
 // The sessions go to the ConfigMap `runtime-enforcer-sessions`, without their commands. The webhook never
 // refuses or changes a request, and ignores pods and containers that do not exist.
 
