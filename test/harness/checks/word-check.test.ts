@@ -14,3 +14,8 @@ it('accepts names that users rely on, and words that only contain one', () => {
   const text = '--journal-dir\nviolation_ring_full\nhttp: 410 Gone\na string\na ring buffer\ntroubleshooting';
   expect(avoidedWords(text)).toEqual([]);
 });
+
+it('accepts a phrase that continues on the next line', () => {
+  expect(avoidedWords('a full ring\n  buffer')).toEqual([]);
+  expect(avoidedWords('a full ring\n  of tests')).toHaveLength(1);
+});

@@ -71,15 +71,18 @@ const OTHER_FILES = [
 
 /** The avoided words of a text, each as `LINE: WORD (instead: …)`. */
 export function avoidedWords(text: string): string[] {
-  return text.split('\n').flatMap((line, index) => {
+  return text.split('\n').flatMap((line, index, lines) => {
     // Words within names count: `journalOf` and `ring_size` are read as words too.
     const words = line
       .replaceAll(PUBLIC_NAMES, '')
       .replaceAll(/([a-z])([A-Z])/g, '$1 $2')
       .replaceAll('_', ' ');
+    // The formatter can break a line inside an accepted phrase, such as "ring buffer".
+    const continued = `${words} ${lines[index + 1]?.trim() ?? ''}`;
     return AVOIDED_WORDS.flatMap(({ pattern, instead }) => {
       const found = pattern.exec(words);
-      return found === null ? [] : [`${index + 1}: "${found[0]}" (instead: ${instead})`];
+      if (found === null || !pattern.test(continued)) return [];
+      return [`${index + 1}: "${found[0]}" (instead: ${instead})`];
     });
   });
 }
