@@ -16,22 +16,10 @@ export function toSentence(text: string): string {
   return escapeMarkdown(capitalized.replace(/(?<=[^.])$/, '.'));
 }
 
-const MAX_LINE_LENGTH = 400;
-
-/** Breaks each long paragraph or list item into one line for each sentence. Markdown shows it unchanged. */
-function breakLongLines(text: string): string {
-  const lines = text.split('\n').map((line) => {
-    if (line.length <= MAX_LINE_LENGTH) return line;
-    const indent = line.startsWith('- ') ? '  ' : '';
-    return line.replaceAll(/(?<=\.) (?=[A-Z])/g, `\n${indent}`);
-  });
-  return lines.join('\n');
-}
-
 /** A whole generated page. */
 export function toPage(title: string, source: string, blocks: readonly string[]): string {
   const parts = [`<!-- npm run generate writes this page from ${source}. -->`, `# ${title}`, ...blocks];
-  return `${breakLongLines(parts.join('\n\n'))}\n`;
+  return `${parts.join('\n\n')}\n`;
 }
 
 /**
@@ -44,5 +32,5 @@ export function withSection(page: string, name: string, text: string): string {
   const start = page.indexOf(opening);
   const end = page.indexOf(closing);
   if (start < 0 || end < start) throw new Error(`the page has no lines ${opening} and ${closing}`);
-  return `${page.slice(0, start)}${opening}\n\n${breakLongLines(text.trim())}\n\n${page.slice(end)}`;
+  return `${page.slice(0, start)}${opening}\n\n${text.trim()}\n\n${page.slice(end)}`;
 }
