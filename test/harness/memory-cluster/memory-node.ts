@@ -131,7 +131,8 @@ export class MemoryNode {
       this.#pods.delete(uid);
       await this.runtime.removePod(uid);
     }
-    for (const pod of pods.filter(isDeleting)) this.#cluster.api.remove(pathOf(PODS, pod));
+    for (const pod of pods.filter(isDeleting))
+      if (!('finalizers' in pod.metadata)) this.#cluster.api.remove(pathOf(PODS, pod));
     for (const pod of wanted) await this.#syncPod(pod);
     const retries = [...this.#pods.values()].flatMap((failures) => [...failures.values()]);
     const nextMs = Math.min(...retries.map(({ retryAtMs }) => retryAtMs));
