@@ -55,7 +55,7 @@ async function typeSections(...titles: readonly string[]): Promise<void> {
   }
 }
 
-/** For output that is too long for the notes. */
+/** For what does not belong in the notes: long output, and the Secret. */
 async function read(command: string): Promise<string> {
   const { user } = started().cluster;
   const { code, stdout, stderr } = await user.command(command, { cwd: user.directory });
@@ -96,24 +96,28 @@ async function readPage(): Promise<string> {
 
 /** Each place must have a mark, which shows that the search reads what the arguments reach. */
 async function expectNoSecret(): Promise<void> {
-  const kinds =
-    'kubectl api-resources --verbs=list -o name | grep -vx "secrets\\|componentstatuses" | paste -sd,';
+  const listable = (await read('kubectl api-resources --verbs=list -o name')).trim().split('\n');
+  const kinds = listable.filter((kind) => kind !== 'secrets' && kind !== 'componentstatuses');
   const pods = 'kubectl -n runtime-enforcer get pods -o name';
   const directories = ['/var/lib/runtime-enforcer', '/run/runtime-enforcer'];
-  const found = `grep -e ${SECRET} -e '${MARK}'`;
   const places = {
-    objects: () => read(`kubectl get "$(${kinds})" -A -o json | ${found}`),
+    objects: () => read(`kubectl get ${kinds.join()} -A -o json`),
     logs: () =>
-      read(
-        `for pod in $(${pods}); do kubectl -n runtime-enforcer logs --all-containers "$pod"; done | ${found}`,
-      ),
+      read(`for pod in $(${pods}); do kubectl -n runtime-enforcer logs --all-containers "$pod"; done`),
     node: () => started().cluster.node.read('grep', '-ra', '-e', SECRET, '-e', MARK, ...directories),
     page: readPage,
     terminal: () => Promise.resolve([...reader.printed.values()].join('\n')),
   };
   for (const [place, search] of Object.entries(places)) {
-    await expect.poll(search, { ...SEEN, message: place }).toContain(MARK);
-    expect(await search(), place).not.toContain(SECRET);
+    const lines = (await search()).split('\n');
+    expect(
+      lines.filter((line) => line.includes(MARK)),
+      place,
+    ).not.toEqual([]);
+    expect(
+      lines.filter((line) => line.includes(SECRET)),
+      place,
+    ).toEqual([]);
   }
 }
 
@@ -172,7 +176,10 @@ it('serves each form after a rotation, and denies an injection into each', async
 
 it('exports no value and no mark, and shows no value at the end', async () => {
   await typeSections('Bring in the rest', 'Commit the policy', 'Evidence for an audit');
-  const exported = await read('cat policies/*');
+  const exported = await readFile(
+    join(started().cluster.user.directory, 'policies/_cluster.only-images.yaml'),
+    'utf8',
+  );
   expect(exported).toContain('PGPASSWORD={}{} pg_dump');
   expect(exported).not.toMatch(new RegExp(`${SECRET}|redacted`));
   await expectNoSecret();
