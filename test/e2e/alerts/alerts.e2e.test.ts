@@ -130,7 +130,8 @@ describeDenialGuide(() => ({ cluster: started().cluster, messages }));
 
 it('pages for a dropped program that keeps running after a reset, and explains the gap', async () => {
   const { cluster, operator, tenant } = started();
-  const path = '/tmp/survivor';
+  // Busybox chooses its applet by the name of the file.
+  const path = '/tmp/sleep';
   const script = `/usr/bin/cp ${SLEEP} ${path}; until ${path} 86400; do ${SLEEP} 5; done`;
   await tenant.kubectl('apply -f -', deployment('worker', 'app', script));
   await tenant.kubectl(`rollout status deployment/worker ${STARTS}`);
@@ -144,7 +145,7 @@ it('pages for a dropped program that keeps running after a reset, and explains t
       `patch daemonset ${AGENTS} -p ${JSON.stringify({ spec: { template: { spec: { nodeSelector: { held } } } } })}`,
     );
   const nodeTimeMs = async () => Number(await cluster.node.read('date', '+%s')) * 1_000;
-  const isRunning = async () => (await cluster.node.run('pgrep', '-x', 'survivor')).code === 0 || undefined;
+  const isRunning = async () => (await cluster.node.run('pgrep', '-f', `^${path} `)).code === 0 || undefined;
   const resetMs = await nodeTimeMs();
   await cluster.node.reboot();
   await holdAgent('true');
