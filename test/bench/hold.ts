@@ -85,12 +85,17 @@ export async function benchHold(reportMeasured: (measured: Measured) => void): P
       );
     }
     const recording = {
-      defaultRules: { executables: { imageFiles: 'All', shells: 'Deny', violationArguments: 'Record' } },
+      defaultRules: { executables: { allowed: ['/bin/sh'], shells: 'Deny', violationArguments: 'Record' } },
     };
     await create(
       scene.client,
       collectionPath(WORKLOAD_POLICIES, WORKLOAD_NAMESPACE),
       toPolicyObject(HOSTILE, { spec: recording }),
+    );
+    await awaitStatus(
+      scene.client,
+      objectPath({ resource: WORKLOAD_POLICIES, namespace: WORKLOAD_NAMESPACE, name: HOSTILE }),
+      1,
     );
     for (const [index, [name, createVariables]] of ENVIRONMENTS.entries())
       await measure(`${HOSTILE}_${name}`, () => playHostileContainer(scene, index, createVariables()));
