@@ -2,8 +2,14 @@ import { defineConfig } from 'vitest/config';
 
 /** These tests replace the clock and the random numbers of their process, so they share it with no other test. */
 const CLUSTER_IN_MEMORY = 'test/{features,harness/memory-cluster}/**/*.test.ts';
-/** These tests replace modules with `vi.mock`, which needs a process that has not loaded them and loads no other test. */
-const WITH_MOCKS = ['agent/src/cluster/init-runs.test.ts', 'agent/src/policies/interrupted-edit.test.ts'];
+/** Each of these tests needs a process that runs no other test. */
+const ISOLATED = [
+  // `vi.mock` replaces only a module that is not loaded yet, and affects later tests.
+  'agent/src/cluster/init-runs.test.ts',
+  'agent/src/policies/interrupted-edit.test.ts',
+  // Node reads the system's certificate authorities once in a process.
+  'lib/kube/src/pooled-config.test.ts',
+];
 
 export default defineConfig({
   test: {
@@ -22,13 +28,13 @@ export default defineConfig({
     isolate: false,
     projects: [
       { extends: true, test: { name: 'features', include: [CLUSTER_IN_MEMORY] } },
-      { extends: true, test: { name: 'mocks', include: WITH_MOCKS, isolate: true } },
+      { extends: true, test: { name: 'isolated', include: ISOLATED, isolate: true } },
       {
         extends: true,
         test: {
           name: 'parts',
           include: ['{lib,agent,controller,debugger,kubectl-plugin,test,tools}/**/*.test.ts'],
-          exclude: [CLUSTER_IN_MEMORY, ...WITH_MOCKS],
+          exclude: [CLUSTER_IN_MEMORY, ...ISOLATED],
         },
       },
     ],
