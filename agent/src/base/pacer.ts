@@ -1,5 +1,6 @@
 // Keeps long loops from blocking the event loop, on which the container runtime waits for replies.
 
+import { createPacer, type Pacer } from '@runtime-enforcer/rpc/pacer';
 import { nextTurn } from './event-loop.ts';
 
 const SLICE_MS = 4;
@@ -20,33 +21,7 @@ export async function forEachPaced<T>(
   }
 }
 
-/** Resumes callers in order and yields every 4 ms, so that thousands of them do not block the event loop. */
-export function createPacer(): () => Promise<void> {
-  const waiting: (() => void)[] = [];
-  let head = 0;
-  let running = false;
-
-  const run = async (): Promise<void> => {
-    let sliceStart = performance.now();
-    while (head < waiting.length) {
-      waiting[head++]?.();
-      // The caller continues in the next microtask.
-      await Promise.resolve();
-      if (performance.now() - sliceStart < SLICE_MS) continue;
-      await nextTurn();
-      sliceStart = performance.now();
-    }
-    waiting.length = head = 0;
-    running = false;
-  };
-
-  return () => {
-    const { promise, resolve } = Promise.withResolvers<undefined>();
-    waiting.push(() => resolve(undefined));
-    if (!running) {
-      running = true;
-      void run();
-    }
-    return promise;
-  };
+/** For work that several callers share. It yields every 4 ms, and then gives way to requests of the runtime. */
+export function createBackgroundPacer(): Pacer {
+  return createPacer(SLICE_MS, nextTurn);
 }

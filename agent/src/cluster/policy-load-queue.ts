@@ -6,7 +6,7 @@ import { toPolicyKey } from '@runtime-enforcer/api/resources/policy-key';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { createWorkQueue, type WorkQueue } from '@runtime-enforcer/kube/work-queue';
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
-import { createPacer } from '../base/pacer.ts';
+import { createBackgroundPacer } from '../base/pacer.ts';
 import type { PolicyApplier } from '../node/policy-applier.ts';
 import { type ListedPolicy, toStoredPolicy } from './listed-policy.ts';
 
@@ -44,7 +44,7 @@ export class PolicyLoadQueue {
     this.queue = createWorkQueue({
       concurrency: CONCURRENCY,
       slowMs: SLOW_MS,
-      beforeProcess: createPacer(),
+      beforeProcess: createBackgroundPacer(),
       process: (key) => this.#load(key),
       onIdle: parts.onIdle,
       onFailure: (policy, err) => parts.log.error({ err, policy }, 'failed to reconcile the policy'),

@@ -4,7 +4,7 @@ import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-po
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
 import type { BoundContainer } from '../base/bound-container.ts';
 import { nextTurn } from '../base/event-loop.ts';
-import { createPacer } from '../base/pacer.ts';
+import { createBackgroundPacer } from '../base/pacer.ts';
 import type { Mount } from '../kernel/mount-info.ts';
 import { findMovableVolumes } from '../kernel/writable-mounts.ts';
 
@@ -17,7 +17,7 @@ export function createMovableVolumeCheck(parts: {
   readonly readMounts: (pid: number) => readonly Mount[] | undefined;
   readonly log: Logger;
 }): (container: BoundContainer) => Promise<void> {
-  const pace = createPacer();
+  const pace = createBackgroundPacer();
   return async ({ namespace, podName, containerName, workload, image, pid, policies }) => {
     const subject = { container: containerName, workload, image };
     for (const { key } of policies) {

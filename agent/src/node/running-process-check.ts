@@ -16,7 +16,7 @@ import type { ContainerBinder, LateContainer } from '../containers/container-bin
 import type { EnteringProcess, RunningProgram } from '../containers/running-programs.ts';
 import type { Learner } from '../learning/learner.ts';
 import type { AgentCounters } from '../base/metrics.ts';
-import { createPacer } from '../base/pacer.ts';
+import { createBackgroundPacer } from '../base/pacer.ts';
 import type { Occurrence } from '../violations/occurrence.ts';
 import type { ViolationTracker } from '../violations/violation-tracker.ts';
 import { needsInitRuns, type InitRunSource } from './identity-source.ts';
@@ -58,7 +58,7 @@ export function createRunningProcessCheck(parts: {
   const { binder, policy, tracker, learner, log, counters, failures, pathBytesMax } = parts;
   const { enteringDelaysMs = ENTERING_DELAYS_MS } = parts;
   const pending = new Map<string, Check>();
-  const pace = createPacer();
+  const pace = createBackgroundPacer();
   let idle = Promise.withResolvers<undefined>();
 
   const examine = async (check: Check): Promise<void> => {

@@ -7,7 +7,7 @@ import type { ExecutablePath } from '@runtime-enforcer/api/paths/executable-path
 import type { PathPattern } from '@runtime-enforcer/api/paths/path-pattern';
 import { listDigest, type NodeRule } from '@runtime-enforcer/api/policy/policy-digest';
 import type { ShellTable } from '@runtime-enforcer/api/shell/shell-table';
-import { createPacer } from '../base/pacer.ts';
+import { createBackgroundPacer } from '../base/pacer.ts';
 import type { GracePeriod } from '../kernel/grace-period.ts';
 import type { AllowedTables, ListPaths } from './allowed-tables.ts';
 import type { PathInterner } from './path-interner.ts';
@@ -67,7 +67,7 @@ export function createAllowLists(
 ): AllowLists {
   const byContent = new Map<string, MutableAllowList>();
   const idsInUse = new Set<number>();
-  const pace = createPacer();
+  const pace = createBackgroundPacer();
   let lastId = 0;
 
   const mutable = (list: AllowList): MutableAllowList => list as MutableAllowList;

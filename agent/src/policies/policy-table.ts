@@ -10,7 +10,7 @@ import { toListEntries } from '@runtime-enforcer/api/resources/rule-settings';
 import type { WorkloadPolicy, WorkloadPolicySpec } from '@runtime-enforcer/api/resources/workload-policy';
 import { runInSlices } from '@runtime-enforcer/kube/slices';
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
-import { createPacer } from '../base/pacer.ts';
+import { createBackgroundPacer } from '../base/pacer.ts';
 import type { CountFailure } from '../kernel/failures.ts';
 import type { FileChecks } from '../kernel/file-checks.ts';
 import { createGracePeriod } from '../kernel/grace-period.ts';
@@ -100,7 +100,7 @@ export class PolicyTable {
   readonly #loader: ListLoader;
   readonly #clock: ExceptionClock;
   readonly #fileChecks: FileChecks | undefined;
-  readonly #pace = createPacer();
+  readonly #pace = createBackgroundPacer();
   readonly #targets = new WeakMap<RuleReference, ReferenceTarget>();
   #isComplete = false;
 

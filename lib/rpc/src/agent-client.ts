@@ -15,9 +15,9 @@ import {
   type AcknowledgeResult,
   type PodListRequest,
 } from './observer-service.ts';
+import { createPacer } from './pacer.ts';
 import { type PolicyEntryPool, createPolicyEntryPool } from './policy-entry-pool.ts';
 import { readReport } from './report-codec.ts';
-import { takeReportTurn } from './report-turns.ts';
 import type { NodeReport, ReportedBinding, ReportedPod, ReportedPolicy, WatchRequest } from './reported.ts';
 
 const CALL_MS = 10_000;
@@ -28,6 +28,14 @@ const MAX_PAGES = 1_000;
  * connection after at least 31.5 minutes, together with its calls.
  */
 const MAX_AGE_FOR_WATCH_MS = 120_000;
+/** About the time to compute one status of a large cluster, so that reports and statuses share the event loop. */
+const REPORT_SLICE_MS = 50;
+
+/**
+ * Shared by the clients of all agents. The event loop runs no timer while 1,024 or more sockets stay ready. If each report
+ * were processed when its socket is read, a storm could last for one turn, in which the lease expires and no webhook answers.
+ */
+const paceReports = createPacer(REPORT_SLICE_MS);
 
 export interface AgentClientOptions {
   /** IP address of the agent's pod. */
@@ -151,7 +159,7 @@ export function createAgentClient(options: AgentClientOptions): AgentClient {
   }
 
   async function decode(bytes: Buffer): Promise<NodeReport> {
-    await takeReportTurn();
+    await paceReports();
     try {
       return readReport(bytes, policyPool);
     } catch (cause) {
@@ -176,7 +184,7 @@ export function createAgentClient(options: AgentClientOptions): AgentClient {
     watch: (watchOptions) => watchAgent({ agent, open: openWatch, decode, renew: disconnect }, watchOptions),
     async acknowledge(acknowledgement) {
       // Its credit brings further reports, so it waits behind those that have arrived.
-      await takeReportTurn();
+      await paceReports();
       return await call(observerMethods.acknowledge, acknowledgement);
     },
     async listPoliciesStatus() {

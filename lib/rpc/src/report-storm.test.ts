@@ -1,7 +1,8 @@
 import { performance } from 'node:perf_hooks';
-import { expect, it, onTestFinished, vi } from 'vitest';
+import { expect, it, onTestFinished } from 'vitest';
 import type { AgentClient } from './agent-client.ts';
 import type { ObserverHandlers } from './rpc-server.ts';
+import { SILENT_HANDLERS, startTestServer, testAuthority, testPair } from './testing/rpc-fixture.ts';
 
 const AGENTS = 30;
 /** Longer than a slice. */
@@ -9,10 +10,6 @@ const REPORT_MS = 51;
 
 /** Watches agents that all report at the same moment. `onReport` is called for each of these reports. */
 async function watchStorm(onReport: (agent: AgentClient) => void, handlers: Partial<ObserverHandlers> = {}) {
-  // Other tests of this process advance a fake clock, which leaves the end of the slice in the future.
-  vi.resetModules();
-  const { SILENT_HANDLERS, startTestServer, testAuthority, testPair } =
-    await import('./testing/rpc-fixture.ts');
   const authority = await testAuthority();
   const pair = await testPair(authority, 'controller');
   const storm = Promise.withResolvers<undefined>();
