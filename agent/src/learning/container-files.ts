@@ -2,7 +2,11 @@
 
 import { isRestrictable } from '@runtime-enforcer/api/learning/callers';
 import { loadKey } from '@runtime-enforcer/api/learning/learned-files';
-import { displayExecutable, type ExecutableKind } from '@runtime-enforcer/api/paths/executable-path';
+import {
+  displayExecutable,
+  type ExecutableKind,
+  fileNameOf,
+} from '@runtime-enforcer/api/paths/executable-path';
 import { toFileFacts } from '@runtime-enforcer/api/resources/file-state';
 import { MAX_LEARNED_PATHS, MAX_OBSERVED_LOADS } from '@runtime-enforcer/api/resources/limits';
 import type { ObservedLoads } from '@runtime-enforcer/api/resources/workload-policy-proposal';
@@ -33,7 +37,7 @@ export function createContainerFiles(): ContainerFiles {
       const own = named.findLast((each) => each.pid === pid || each.pid === parentPid);
       const paths = new Set((own ? [own] : named).map((each) => each.path));
       const [script] = paths.size === 1 ? paths : [];
-      const name = path.slice(path.lastIndexOf('/') + 1).slice(0, COMMAND_BYTES - 1);
+      const name = fileNameOf(path).slice(0, COMMAND_BYTES - 1);
       if (execs.length < 2 * MAX_LEARNED_PATHS && isRestrictable(path)) execs.push({ path, name, pid });
       return script === caller ? undefined : script;
     },

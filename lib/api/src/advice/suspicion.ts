@@ -1,5 +1,6 @@
 // The facts that put the response to an attack first: a violation's file, its text, or the program that has started it.
 import { setNewest } from '../base/bounded-map.ts';
+import { fileNameOf } from '../paths/executable-path.ts';
 import {
   listedTexts,
   offerCommands,
@@ -134,7 +135,7 @@ function isAddedBy(
   all: readonly ViolationRecord[],
   rules: Settings | undefined,
 ): boolean {
-  const name = executablePath.slice(executablePath.lastIndexOf('/') + 1);
+  const name = fileNameOf(executablePath);
   const namesIt = (text: string): boolean => text.split(/[\s;|&()`'"<>/]+/).includes(name);
   const text = textOf(shell);
   if (text === undefined || !namesIt(text)) return false;

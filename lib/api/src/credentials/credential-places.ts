@@ -1,4 +1,5 @@
 // Finds credentials by their place in the words of one command. The words have no shell quoting any more.
+import { fileNameOf } from '../paths/executable-path.ts';
 import { CREDENTIAL_HINT, isCredentialName } from '../shell/credential-names.ts';
 
 /** A part of a word. */
@@ -99,7 +100,7 @@ export function findOptionValues(words: readonly string[]): ReadonlyMap<number, 
     }
 
     // A client can follow any wrapper. After an option such as `-h`, its name is that of a host.
-    const name = word.slice(word.lastIndexOf('/') + 1);
+    const name = fileNameOf(word);
     const previous = words[index - 1] ?? '';
     if (REMOTE_SHELL.test(name)) clients.clear();
     if (/^(?:-[dhHuU]|--host)$/.test(previous) || REMOTE_SHELL.test(previous)) continue;

@@ -1,10 +1,10 @@
 // Redacts the credentials in the arguments of an exec. The agent calls `redactArguments` where it decodes the kernel's
-// record, so no later part sees a credential.
+// record, so no later part sees a credential that it recognizes.
 //
 // A shell command is divided into words, and a word can be the shell command of a second shell. So the search descends from
 // text to words, and each level returns a mask of its text: which characters are hidden, and why. Quotes, operators,
 // expansions and the names of programs belong to no literal value, so they stay.
-import { displayExecutable } from '../paths/executable-path.ts';
+import { displayExecutable, fileNameOf } from '../paths/executable-path.ts';
 import { PLACEHOLDER, type Quoting } from '../shell/placeholders.ts';
 import { findProgramWords, isMultiCall, isShell, namesShell } from '../shell/known-programs.ts';
 import { operandUseOf } from '../shell/operand-use.ts';
@@ -173,7 +173,7 @@ function findRoles(words: readonly string[]): Role[] {
     )
       roles[index] = 'code';
     // Any program can be a wrapper, as `kubectl exec POD -- sh -c …` is.
-    const name = word.slice(word.lastIndexOf('/') + 1);
+    const name = fileNameOf(word);
     hasShell = !awaitsCommand && (hasShell || namesShell(word) || TAKES_COMMAND_OPTION.test(name));
     runsOperands ||= RUNS_OPERANDS.test(name);
     awaitsCommand = false;

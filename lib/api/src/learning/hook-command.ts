@@ -1,5 +1,5 @@
 import type { ExecOrigin } from '../resources/exec-origin.ts';
-import type { ExecutablePath } from '../paths/executable-path.ts';
+import { type ExecutablePath, fileNameOf } from '../paths/executable-path.ts';
 import { isMultiCall, namesPosixShell, namesShell } from '../shell/known-programs.ts';
 import { simpleCommandsOf } from '../policy/shell-command.ts';
 import { HOOKS, PROBES } from '../resources/handler-commands.ts';
@@ -97,13 +97,9 @@ function* programsOfScript(script: string): Generator<string> {
 /** A command is resolved through `PATH` and symlinks; the kernel reports the final file. */
 export function isProgramOf(command: string, path: ExecutablePath): boolean {
   if (command === path) return true;
-  const name = baseName(command);
-  const file = baseName(path);
+  const name = fileNameOf(command);
+  const file = fileNameOf(path);
   if (file === name || isMultiCall(path)) return true;
   if (name === 'sh') return namesPosixShell(file);
   return name !== '' && file.startsWith(name) && VERSION.test(file.slice(name.length));
-}
-
-function baseName(path: string): string {
-  return path.slice(path.lastIndexOf('/') + 1);
 }

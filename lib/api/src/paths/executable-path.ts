@@ -102,6 +102,11 @@ export function pathOfDeleted(display: string): string | undefined {
   return display.endsWith(DELETED_SUFFIX) ? display.slice(0, -DELETED_SUFFIX.length) : undefined;
 }
 
+/** The part after the last slash. */
+export function fileNameOf(path: string): string {
+  return path.slice(path.lastIndexOf('/') + 1);
+}
+
 /** Escapes an argument of a command like a path. */
 export function escapeArgument(argument: string): string {
   return encode(encoder.encode(argument));

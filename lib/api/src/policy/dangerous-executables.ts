@@ -1,3 +1,4 @@
+import { fileNameOf } from '../paths/executable-path.ts';
 import table from './dangerous-executables.json' with { type: 'json' };
 
 /** Why it is dangerous to allow an executable. */
@@ -23,7 +24,7 @@ const BY_NAME = new Map(
 
 /** Looks up the risk of an executable by its file name, ignoring version numbers. */
 export function dangerOf(path: string): Danger | undefined {
-  const name = path.slice(path.lastIndexOf('/') + 1);
+  const name = fileNameOf(path);
   const exact = BY_NAME.get(name);
   if (exact !== undefined) return exact.danger;
   const base = name.replace(VERSION, '');

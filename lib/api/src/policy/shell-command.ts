@@ -1,5 +1,6 @@
 // Which programs a command or an inline shell script starts, as far as its text shows.
 import { forEachChild, parse, type Command, type CommandArgument, type SyntaxNode } from 'unbash';
+import { fileNameOf } from '../paths/executable-path.ts';
 import { dangerOf } from './dangerous-executables.ts';
 import type { AllowedCommand } from '../resources/allowed-command.ts';
 import { isLauncher, isMultiCall, namesShell, parseWrapperCall } from '../shell/known-programs.ts';
@@ -100,7 +101,7 @@ function kindOf(words: readonly string[], depth: number): CommandKind {
   const [program, ...args] = words;
   // Without a command, a wrapper such as `sudo -i` or `chroot /` starts a shell.
   if (program === undefined) return 'input';
-  const name = program.slice(program.lastIndexOf('/') + 1);
+  const name = fileNameOf(program);
   if (depth === 0 || name.includes('$') || name === 'eval') return 'unknown';
   if (isMultiCall(name)) return kindOf(args, depth - 1);
   if (namesShell(program)) return kindOfShell(args, depth - 1);

@@ -1,3 +1,5 @@
+import { fileNameOf } from '../paths/executable-path.ts';
+
 /** How a wrapper is called: `WRAPPER [OPTION...] [OPERAND...] [NAME=VALUE...] COMMAND...`. */
 interface WrapperSyntax {
   /** The options whose value is the next word, separated by spaces. */
@@ -167,10 +169,6 @@ const MAX_STARTED_NAME_BYTES = 64;
 
 export function hasShellName(path: string, kind: keyof typeof SHELL_NAMES): boolean {
   return SHELL_NAMES[kind].names.has(fileNameOf(path));
-}
-
-function fileNameOf(path: string): string {
-  return path.slice(path.lastIndexOf('/') + 1);
 }
 
 /** The applet that a multi-call binary runs for this `argv[0]`. That of a login shell starts with a dash. */

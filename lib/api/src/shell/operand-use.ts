@@ -1,4 +1,5 @@
 // What a program does with its operands and its input, as far as its file name shows.
+import { fileNameOf } from '../paths/executable-path.ts';
 import { hasShellName, isLauncher, isMultiCall, namesShell } from './known-programs.ts';
 
 /**
@@ -71,7 +72,7 @@ const SYSTEM_PROGRAM = /^(?:(?:\/usr(?:\/local)?)?\/s?bin\/)?[^/]+$/;
 
 /** The file name of a program, without what a distribution adds to it. */
 export function toUsualName(program: string): string {
-  const name = program.slice(program.lastIndexOf('/') + 1);
+  const name = fileNameOf(program);
   return name.replace(BUILD_SUFFIX, '').replace(VENDOR_PREFIX, '');
 }
 

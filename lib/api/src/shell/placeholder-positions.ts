@@ -4,6 +4,7 @@
  */
 import { parse, type AndOr, type Command, type PipelineNode, type Redirection } from 'unbash';
 import type { Assignment, Statement, Word, WordPart } from 'unbash';
+import { fileNameOf } from '../paths/executable-path.ts';
 import { quote } from '../schema/field-error.ts';
 import type { Operand } from './code-operands.ts';
 import { isCredentialName } from './credential-names.ts';
@@ -81,7 +82,10 @@ class PlaceholderFinder {
   private readonly spellings: readonly Range[];
   private readonly placeholders: LocatedPlaceholder[] = [];
   private readonly findings = new PlaceholderFindings();
-  /** The constant operands and targets of the commands that have a placeholder or follow one. */
+  /**
+   * The constant operands and targets of the commands that have a placeholder or follow one. One file can be written with
+   * several paths, so only its name is kept.
+   */
   private readonly touchedFiles = new Set<string>();
   /** The words that pass a credential, which no program runs or passes on. */
   private readonly credentials: Range[] = [];
@@ -219,7 +223,7 @@ class PlaceholderFinder {
     if (this.placeholders.length === 0) return;
     for (const { constant } of operands) {
       if (constant !== undefined && !review.files.includes(constant))
-        this.touchedFiles.add(toFileName(constant));
+        this.touchedFiles.add(fileNameOf(constant));
     }
   }
 
@@ -249,7 +253,7 @@ class PlaceholderFinder {
   private findReach(command: Command, operands: readonly Operand[]): number {
     if (this.precedesValues && command.redirects.some(isInput)) return REACH.wide;
     const sharesFile = operands.some(
-      ({ constant = '-' }) => !constant.startsWith('-') && this.touchedFiles.has(toFileName(constant)),
+      ({ constant = '-' }) => !constant.startsWith('-') && this.touchedFiles.has(fileNameOf(constant)),
     );
     const readsEarlier =
       this.hasInput ||
@@ -273,7 +277,7 @@ class PlaceholderFinder {
   }
 
   private checkFiles({ files, relativeFile }: CommandReview): void {
-    const written = files.find((file) => this.touchedFiles.has(toFileName(file)));
+    const written = files.find((file) => this.touchedFiles.has(fileNameOf(file)));
     if (written !== undefined)
       throw new Refusal(`it runs ${quote(written)}, which an earlier command could write from a value`);
     if (this.isDirectoryChosen && relativeFile !== undefined)
@@ -478,9 +482,4 @@ function isInput({ operator }: Redirection): boolean {
 function removeEscapes(text: string, quoting: Quoting): string {
   if (quoting === 'single') return text;
   return text.replaceAll(quoting === 'none' ? /\\(.)/gs : /\\(["$`\\])/g, '$1');
-}
-
-/** One file can be written with several paths, so only its name is compared. */
-function toFileName(path: string): string {
-  return path.slice(path.lastIndexOf('/') + 1);
 }
