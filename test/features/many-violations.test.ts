@@ -28,8 +28,8 @@ it('names the policies whose advice it leaves out, and finds an intruder among t
   const listing = commandAfter('left out for 3 violations, of: b/cluster-policy, a/cluster-policy', output);
   expect(commandAfter('To allow these', await cluster.run(listing))).toContain(' -n b ');
   expect(await cluster.run(commandAfter('to all workloads', output))).toContain('by 6 exceptions');
-  const { stderr } = await cluster.tryRun('violations only-images -n kube-system');
-  expect(stderr).toContain('a, b, c, d, default and 5 more (see "policy list -A")');
+  const { stderr } = await cluster.tryRun('violations only-images -n kube-system --context staging');
+  expect(stderr).toContain('a, b, c, d, default and 5 more (see "policy list -A --context staging")');
 });
 
 it("prints a command with a reason, which reaches the cluster policy beside a namespace's of the same name", async () => {

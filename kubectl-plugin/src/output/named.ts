@@ -1,4 +1,5 @@
 import { quote } from '@runtime-enforcer/api/schema/field-error';
+import { CLUSTER_OPTIONS } from '../base/programs.ts';
 
 /** For sentences: `WorkloadPolicy "web" in namespace "shop"`. */
 export function named(kind: string, { namespace, name }: Record<'namespace' | 'name', string>): string {
@@ -19,10 +20,12 @@ const SHOWN_NAMES = 5;
 
 /**
  * `a, b, c, d, e and 7 more (see "workloads -A")`.
- * @param listing the command that shows the others. Without one, the list is whole.
+ * @param listing the command that shows the others, to which this adds the options that chose the cluster. Without one,
+ * the list is whole.
  */
 export function shortList(names: readonly string[], listing?: string): string {
   const more = names.length - SHOWN_NAMES;
   if (more <= 0 || listing === undefined) return names.join(', ');
-  return `${names.slice(0, SHOWN_NAMES).join(', ')} and ${more} more (see "${listing}")`;
+  const command = [listing, ...CLUSTER_OPTIONS.kubectl].join(' ');
+  return `${names.slice(0, SHOWN_NAMES).join(', ')} and ${more} more (see "${command}")`;
 }

@@ -249,7 +249,7 @@ function describeFinishedRollout(
   others: readonly string[],
 ): Progress {
   if (others.length > 0 && policy !== undefined) {
-    const listing = `${KUBECTL} get pods --show-labels`;
+    const listing = 'kubectl get pods --show-labels';
     const pending = `these pods do not name policy ${quote(policy)}: ${shortList(others, listing)}`;
     const advice = 'delete them; if their successors lack the label too, an admission webhook changes it';
     return { pending, timeout: new PluginError(`${title}: ${pending}`, advice) };

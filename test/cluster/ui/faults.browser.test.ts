@@ -19,6 +19,17 @@ const startForTest: typeof startUi = async (...given) => {
   return ui;
 };
 
+it('repeats the chosen context in the commands that the page shows', async () => {
+  const user = await createUser(example().plane, 'two-clusters', { rules: WRITER });
+  const ui = await startForTest(user, '--context', 'staging');
+  const { see, expand, press } = await open(ui.url);
+  await press('Violations');
+  await see('kubectl --context staging delete pod', await expand('/tmp/update'));
+  // The browser builds this command itself.
+  await ui.stop();
+  await see('kubectl runtime-enforcer --context staging ui');
+});
+
 describe('missing permissions', () => {
   it('disable each action and name the reason', async () => {
     const ui = await startForTest(await createUser(example().plane, 'viewer', { rules: VIEWER }));
