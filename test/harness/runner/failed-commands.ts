@@ -1,9 +1,13 @@
 // An assertion on an exit code shows neither the command nor its error. So the harness logs both, and the runner adds
 // them to the message of a test that fails.
 
+import { channel } from 'node:diagnostics_channel';
+
 const PREFIX = 'failed command | ';
 /** Many tests expect some commands to fail, so the last ones are the likely cause. */
 const SHOWN_COMMANDS = 3;
+/** In a guest, the tests and their reporter are two bundles in one process, which share no module. */
+const FAILED_COMMANDS = channel('runtime-enforcer:failed-command');
 
 interface EndedCommand {
   readonly code: number | null;
@@ -11,13 +15,22 @@ interface EndedCommand {
   readonly stderr: string;
 }
 
-/** Logs only under vitest, which assigns the output to the running test or set-up. */
+/** Prints only under vitest, which assigns the output to the running test or set-up. */
 export function logIfFailed(argv: readonly string[], { code, stdout, stderr }: EndedCommand): void {
-  if (code === 0 || process.env['VITEST'] === undefined) return;
+  if (code === 0) return;
   const end = code === null ? 'ended by a signal' : `exit code ${code}`;
   // A terminal, or `2>&1`, leaves the standard error empty.
   const message = `${argv.join(' ')}: ${end}\n${stderr || stdout}`;
-  console.log(message.trimEnd().replaceAll(/^/gm, PREFIX));
+  const logged = message.trimEnd().replaceAll(/^/gm, PREFIX);
+  FAILED_COMMANDS.publish(logged);
+  if (process.env['VITEST'] !== undefined) console.log(logged);
+}
+
+/** Returns a function that takes the last commands that have failed in this process since its previous call. */
+export function collectFailedCommands(): () => string[] {
+  let commands: string[] = [];
+  FAILED_COMMANDS.subscribe((logged) => (commands = [...commands, String(logged)].slice(-SHOWN_COMMANDS)));
+  return () => commands.splice(0);
 }
 
 /**

@@ -3,6 +3,7 @@ import { once } from 'node:events';
 import { createInterface } from 'node:readline';
 import { AGENT } from '../../../tools/release/bundle/agent-program.ts';
 import { eventually } from '../runner/eventually.ts';
+import { logIfFailed } from '../runner/failed-commands.ts';
 
 /** The bundled agent in a guest. */
 export const AGENT_PROGRAM = '/run/payload/agent/agent.mjs';
@@ -108,6 +109,7 @@ export async function runAgentCommand(
   const ended = once(child, 'close') as Promise<[number | null]>;
   const [stdout, stderr] = await Promise.all([textOf(child.stdout), textOf(child.stderr)]);
   const [exitCode] = await ended;
+  logIfFailed(['agent', ...args], { code: exitCode, stdout, stderr });
   return { exitCode, stdout, stderr };
 }
 

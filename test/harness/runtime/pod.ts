@@ -2,6 +2,7 @@ import { randomUUID } from 'node:crypto';
 import { readFile, rm, rmdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { TOOLBOX_IMAGE } from '../images/names.ts';
+import { logIfFailed } from '../runner/failed-commands.ts';
 import { hasSystemd } from './containerd-process.ts';
 import { eventually } from '../runner/eventually.ts';
 import {
@@ -189,6 +190,7 @@ export async function execIn(cri: Cri, pod: Pod, name: string, argv: readonly st
       stdout: stdout.toString(),
       stderr: stderr.toString(),
     } as const;
+    logIfFailed(argv, { ...execution, code: exitCode });
     return failedInContainer(execution) ?? execution;
   } catch (cause) {
     if (cause instanceof CriError && cause.message.includes('failed to exec in container')) {

@@ -74,6 +74,22 @@ describe('guestReporter', () => {
     expect(bad).toMatchObject({ message: expect.stringContaining('no reason') as string });
   });
 
+  it('adds the commands that have failed in a test to its failure', () => {
+    const events = run(`
+      import { setTimeout as delay } from 'node:timers/promises';
+      import { logIfFailed } from '${join(import.meta.dirname, '../runner/failed-commands.ts')}';
+      async function fail(name) {
+        await delay(10);
+        logIfFailed([name], { code: 1, stdout: '', stderr: 'cause of ' + name });
+      }
+      test('good', () => fail('expected'));
+      test('bad', async () => { await fail('mount'); throw new Error('1 is not 0'); });
+    `);
+    const message = events.find((event) => event.event === 'failed')?.message;
+    expect(message).toMatch(/1 is not 0.*mount: exit code 1.*cause of mount/s);
+    expect(message).not.toContain('cause of expected');
+  });
+
   it('exits with complete output when a failed test leaves work running', () => {
     const many = Array.from({ length: 300 }, (_, i) => `it('number ${i}', () => {});`).join('\n');
     const events = run(`

@@ -1,5 +1,6 @@
 import type { TestEvent } from 'node:test/reporters';
 import { inspect } from 'node:util';
+import { collectFailedCommands } from '../runner/failed-commands.ts';
 import { type GuestEvent, encodeGuestEvent } from './guest-event.ts';
 
 /** A parent that fails only because of a child is not counted. */
@@ -8,6 +9,7 @@ const FAILED_THROUGH_CHILDREN = 'subtestsFailed';
 /** A reporter for node:test that prints one record per test for the host; suites count only when they fail themselves. */
 export async function* guestReporter(source: AsyncIterable<TestEvent>): AsyncGenerator<string> {
   const names: string[] = [];
+  const takeFailedCommands = collectFailedCommands();
   for await (const { type, data } of source) {
     if (type === 'test:dequeue' && data.type === 'test') {
       yield encodeGuestEvent({ event: 'running', name: data.name });
@@ -15,6 +17,8 @@ export async function* guestReporter(source: AsyncIterable<TestEvent>): AsyncGen
       names.splice(data.nesting, Infinity, data.name);
     } else if (type === 'test:pass' || type === 'test:fail') {
       const event = resultOf([...names.slice(0, data.nesting), data.name].join(' › '), type, data);
+      const commands = takeFailedCommands();
+      if (event?.event === 'failed') event.message = [event.message, ...commands].join('\n');
       if (event !== undefined) yield encodeGuestEvent(event);
     }
   }

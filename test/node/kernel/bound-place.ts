@@ -7,6 +7,7 @@ import { parseWorkloadPolicy, type WorkloadPolicy } from '@runtime-enforcer/api/
 import type { ExecutablePath } from '@runtime-enforcer/api/paths/executable-path';
 import type { Slot } from '@runtime-enforcer/agent/containers/slot-entry';
 import { PROGRAMS } from '../../harness/kernel/guest-files.ts';
+import { logIfFailed } from '../../harness/runner/failed-commands.ts';
 import type { Kernel } from './kernel.ts';
 
 const run = promisify(execFile);
@@ -162,13 +163,15 @@ async function entered(
   argv: readonly string[],
   env: Readonly<Record<string, string>>,
 ): Promise<Entered> {
-  return await new Promise((resolve, reject) => {
+  const result = await new Promise<Entered>((resolve, reject) => {
     execFile(program, argv, { env, maxBuffer: 64 << 20 }, (error, stdout, stderr) => {
       if (error !== null && typeof error.code !== 'number')
         reject(new Error(error.message, { cause: error }));
       else resolve({ code: Number(error?.code ?? 0), stdout, stderr });
     });
   });
+  logIfFailed([program, ...argv], result);
+  return result;
 }
 
 async function ended(child: ChildProcess): Promise<void> {
