@@ -1,5 +1,5 @@
 // The first steps lead from learning to a denial and back, with the plugin and with kubectl alone. Status,
-// Events, the collector and Prometheus must show each step. A pod tries a forbidden program in a loop while
+// Events and Prometheus must show each step. A pod tries a forbidden program in a loop while
 // agents are replaced. A failed test prints the logs of the latest agents, also of those that have exited.
 //
 // RUNTIME_ENFORCER_SUITE selects a part by the name of its file, such as `pages` for the README and the
@@ -18,7 +18,7 @@ import { buildImage } from '../../node/applications/images.ts';
  * README and the guides, the way to production, also with credentials, a cluster without shells, and updates of a protected workload.
  */
 export const run: RunSuite = async (report, scope) => {
-  const walked = await runWholeCluster('walk-through', report, { scope });
+  const walked = await runWholeCluster('walk-through', report, { scope, withoutCollector: true });
   if (scope === 'whole') {
     await runWholeCluster('namespace', report, { applications: true });
     await foreignResources(printProgress);

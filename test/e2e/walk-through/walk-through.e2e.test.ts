@@ -28,7 +28,7 @@ import {
 } from '../../harness/whole-cluster/kubectl-user.ts';
 import { NODE_NAME } from '../../harness/whole-cluster/node-files.ts';
 import { createPolicyObject } from '../../harness/whole-cluster/policy-object.ts';
-import { agentMetrics, agentPids, collectorCount } from '../../harness/whole-cluster/product-pods.ts';
+import { agentMetrics, agentPids } from '../../harness/whole-cluster/product-pods.ts';
 import { type Workflow, WORKFLOWS } from '../../harness/whole-cluster/workflow.ts';
 import type { WholeCluster } from '../../harness/whole-cluster/whole-cluster.ts';
 import { createBarePod } from '../../harness/whole-cluster/workload-kinds.ts';
@@ -51,6 +51,8 @@ const CONTAINER = 'opensuse';
 const ID = '/usr/bin/id';
 const FORBIDDEN = CAT;
 const DENIED = /operation not permitted/i;
+/** The suite `collector` tests the bundled collector. */
+const VALUES = { telemetry: { collectorStrategy: 'none' } };
 const LEARNED_MS = 240_000;
 const UNINSTALL_BUDGET_MS = 240_000;
 
@@ -98,29 +100,11 @@ async function statusWith(policy: string, active: number, counted: number): Prom
   });
 }
 
-/** Waits until the collector's metric has a count for the policy. */
-async function isCounted(
-  metric: string,
-  policy: string,
-  labels: Readonly<Record<string, string>>,
-): Promise<void> {
-  await eventually(`the collector counts ${metric} of ${policy}`, async () => {
-    const counted = await collectorCount(operator, metric, { policy_name: policy, ...labels });
-    return counted > 0 ? true : undefined;
-  });
-}
-
-it('is installed by helm: a controller, a collector, and an agent on the node', async () => {
-  await install(cluster);
+it('is installed by helm: a controller, and an agent on the node', async () => {
+  await install(cluster, VALUES);
   await operator.kubectl(`rollout status daemonset/${AGENTS} ${STARTS}`);
   await operator.kubectl(`rollout status deployment/${CONTROLLERS} ${STARTS}`);
-  const pods = await operator.kubectl('get pods --no-headers');
-  expect(
-    pods
-      .trim()
-      .split('\n')
-      .map((line) => line.replace(/-[^-]+(-[^-]+)? .*/, '')),
-  ).toHaveLength(3);
+  expect((await operator.kubectl('get pods -o name')).trim().split('\n')).toHaveLength(2);
 });
 
 const walks = WORKFLOWS.slice(0, IS_WHOLE_SUITE ? undefined : 1).map((workflow, index) => ({
@@ -178,9 +162,6 @@ function walk(workflow: Workflow, workload: string): void {
     expect((await tenant.exec(target, ID)).text).toContain('uid=');
     const status = await statusWith(policy, 1, 1);
     expect(status.violations).toMatchObject([{ id: 0, executablePath: ID, action: 'monitor' }]);
-    await isCounted('runtime_enforcer_violations_total', policy, { action: 'monitor' });
-    const log = await operator.kubectl('logs -l app.kubernetes.io/component=otel-collector --tail=-1');
-    expect(log.split('\n').filter((line) => line.includes(policy) && line.includes(ID))).toHaveLength(1);
     expect(await tenant.plugin('violations')).toContain(ID);
   });
 
@@ -243,7 +224,6 @@ function walk(workflow: Workflow, workload: string): void {
         ? true
         : undefined,
     );
-    await isCounted('runtime_enforcer_acknowledge_total', policy, {});
   });
 
   it('rejects deleting a policy in use and relabelling a running pod', async () => {
@@ -331,7 +311,7 @@ if (IS_WHOLE_SUITE) {
     const { attempts } = await loop.counts();
     await tenant.kubectl('create namespace quiet');
     const names = { key: 'kubernetes.io/metadata.name', operator: 'In', values: [TENANTS] };
-    await install(cluster, { learning: { namespaceSelector: { matchExpressions: [names] } } });
+    await install(cluster, { ...VALUES, learning: { namespaceSelector: { matchExpressions: [names] } } });
     await operator.kubectl(`rollout status daemonset/${AGENTS} ${STARTS}`);
     const quiet = createKubectlUser(cluster, 'quiet');
     await quiet.kubectl('apply -f -', deployment('unlearned', CONTAINER));
@@ -372,7 +352,7 @@ if (IS_WHOLE_SUITE) {
   it("clears a node that the uninstallation missed, with the manual's commands", async () => {
     const attempt = async (): Promise<string> =>
       (await tenant.exec('pod/early', FORBIDDEN, '/etc/passwd')).text;
-    await install(cluster);
+    await install(cluster, VALUES);
     await expect.poll(attempt, { timeout: UNINSTALL_BUDGET_MS }).toMatch(DENIED);
     const pid = await agentPid();
     await cluster.node.read('kill', '-STOP', pid);

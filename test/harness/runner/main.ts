@@ -13,7 +13,7 @@ import {
 import { runStaticSuite } from '../checks/static-suite.ts';
 import { formatHelp } from './help.ts';
 import { LEVELS, type Level, type SelectedSuite, type Suite, selectSuites } from './suites.ts';
-import { runUnitSuite } from './vitest-suite.ts';
+import { runFeatureSuite, runUnitSuite } from './vitest-suite.ts';
 import { inGuestSlot } from '../vm/guest-process.ts';
 import { printProgress } from '../../../tools/host/progress.ts';
 import { REPOSITORY } from '../../../tools/host/repository.ts';
@@ -34,6 +34,7 @@ type Stage = readonly (readonly Level[])[];
 async function loadSuite({ name, level }: Suite): Promise<RunSuite> {
   if (name === 'static') return runStaticSuite;
   if (name === 'unit') return runUnitSuite;
+  if (name === 'features') return runFeatureSuite;
   const path = join(REPOSITORY, 'test', level, name, 'suite.ts');
   const { run } = (await import(pathToFileURL(path).href)) as Readonly<Record<string, unknown>>;
   if (typeof run !== 'function') throw new Error(`${path} exports no function \`run\``);

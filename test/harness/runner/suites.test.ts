@@ -8,8 +8,8 @@ import { SUITES, selectSuites } from './suites.ts';
 const namesOf = (...words: string[]): string[] => selectSuites(words).map(({ name }) => name);
 const read = (file: string): string => readFileSync(join(REPOSITORY, file), 'utf8');
 
-it('npm test has a kernel with containerd, an API server and a whole cluster', () => {
-  expect(namesOf()).toEqual(expect.arrayContaining(['unit', 'runtime', 'chart', 'walk-through']));
+it('npm test has a kernel with containerd, and a whole cluster', () => {
+  expect(namesOf()).toEqual(expect.arrayContaining(['unit', 'runtime', 'walk-through']));
 });
 
 it('npm test and the rest together run each suite of test:all once', () => {
@@ -20,6 +20,7 @@ it('npm test and the rest together run each suite of test:all once', () => {
 it('runs a named suite whole, and the suites of a level in their short form', () => {
   expect(selectSuites(['e2e', 'faults']).map(({ name, scope }) => `${name} ${scope}`)).toEqual([
     'images part',
+    'collector part',
     'walk-through part',
     'faults whole',
   ]);

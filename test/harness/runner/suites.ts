@@ -25,6 +25,7 @@ export interface SelectedSuite extends Suite {
 export const SUITES: readonly Suite[] = [
   { name: 'static', level: 'check', tier: 'first' },
   { name: 'unit', level: 'check', tier: 'first' },
+  { name: 'features', level: 'check', tier: 'rest' },
 
   { name: 'api', level: 'cluster', tier: 'rest' },
   { name: 'kubectl', level: 'cluster', tier: 'rest' },
@@ -32,14 +33,14 @@ export const SUITES: readonly Suite[] = [
   { name: 'ui', level: 'cluster', tier: 'rest' },
   { name: 'packages', level: 'cluster', tier: 'rest' },
   { name: 'controller', level: 'cluster', tier: 'rest' },
-  { name: 'telemetry', level: 'cluster', tier: 'first' },
-  { name: 'chart', level: 'cluster', tier: 'first' },
+  { name: 'telemetry', level: 'cluster', tier: 'rest' },
+  { name: 'chart', level: 'cluster', tier: 'rest' },
   { name: 'registry', level: 'cluster', tier: 'rest' },
   { name: 'archives', level: 'cluster', tier: 'by-name' },
   { name: 'git', level: 'cluster', tier: 'by-name' },
   { name: 'compat', level: 'cluster', tier: 'by-name' },
 
-  { name: 'native', level: 'node', tier: 'first' },
+  { name: 'native', level: 'node', tier: 'rest' },
   { name: 'host-package', level: 'node', tier: 'by-name' },
   { name: 'drafts', level: 'node', tier: 'by-name' },
   { name: 'applications', level: 'node', tier: 'by-name' },
@@ -51,9 +52,10 @@ export const SUITES: readonly Suite[] = [
   { name: 'hardened', level: 'node', tier: 'by-name' },
   { name: 'arm64', level: 'node', tier: 'by-name' },
   { name: 'demo', level: 'node', tier: 'rest' },
-  { name: 'nri', level: 'node', tier: 'first' },
+  { name: 'nri', level: 'node', tier: 'rest' },
 
   { name: 'images', level: 'e2e', tier: 'rest' },
+  { name: 'collector', level: 'e2e', tier: 'rest' },
   { name: 'walk-through', level: 'e2e', tier: 'first' },
   { name: 'installation', level: 'e2e', tier: 'by-name' },
   { name: 'release', level: 'e2e', tier: 'by-name' },

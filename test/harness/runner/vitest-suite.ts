@@ -12,7 +12,12 @@ import { type UnitFile, parseVitestReport, WHOLE_FILE } from './vitest-results.t
 export const LOOPBACK_ONLY = ['unshare', '--net', 'sh', '-c', 'ip link set lo up && exec "$@"', 'sh'];
 
 export async function runUnitSuite(report: SuiteReport): Promise<SuiteResult> {
-  return await runVitestSuite(report, []);
+  return await runVitestSuite(report, ['--project=!features']);
+}
+
+/** The tests on the cluster in memory. */
+export async function runFeatureSuite(report: SuiteReport): Promise<SuiteResult> {
+  return await runVitestSuite(report, ['--project=features']);
 }
 
 /**
