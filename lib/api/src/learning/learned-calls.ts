@@ -20,8 +20,7 @@ const MAX_JSON_BYTES = 512 * 1024;
 
 /** Undefined if the proposal has no callers, if all its containers have conditions, or beyond the size limit. */
 export function packLearnedCalls({ metadata, spec, status }: WorkloadPolicyProposal): string | undefined {
-  if (status === undefined || !status.observations.some(({ callers }) => callers !== undefined))
-    return undefined;
+  if (!status?.observations.some(({ callers }) => callers !== undefined)) return undefined;
   if (spec.rulesByContainer.values().every(({ executables }) => hasConditions(executables))) return undefined;
   const chosen = readChosenCommands(metadata.annotations);
   const observations = status.observations
