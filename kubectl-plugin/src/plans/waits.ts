@@ -249,8 +249,7 @@ function describeFinishedRollout(
   others: readonly string[],
 ): Progress {
   if (others.length > 0 && policy !== undefined) {
-    const listing = 'kubectl get pods --show-labels';
-    const pending = `these pods do not name policy ${quote(policy)}: ${shortList(others, listing)}`;
+    const pending = `these pods do not name policy ${quote(policy)}: ${shortList(others, 'status --pods')}`;
     const advice = 'delete them; if their successors lack the label too, an admission webhook changes it';
     return { pending, timeout: new PluginError(`${title}: ${pending}`, advice) };
   }
