@@ -19,6 +19,8 @@ const ORDINARY_WORD = /^(?:.{0,7}|[a-z]{0,9})$/s;
 const MIN_CUT_BYTES = 3;
 /** The address of a Service, of which a namespace can have hundreds. */
 const URL_WITHOUT_CREDENTIAL = /^\w+:\/\/[\w.:/[\]-]*$/;
+/** Every container has one, so a start would otherwise always need the search. */
+const SEARCH_PATH = 'PATH=';
 
 export class ContainerCredentials implements KnownValues {
   /** False if the environment exceeds a limit, so that some credentials may be found only by their place. */
@@ -34,6 +36,7 @@ export class ContainerCredentials implements KnownValues {
     for (const bytes of environment.slice(0, MAX_VARIABLES)) {
       const variable = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
       const text = variable.toString('latin1', 0, MAX_NAME_BYTES + MAX_VALUE_BYTES);
+      if (text.startsWith(SEARCH_PATH)) continue;
       const valueAt = text.indexOf('=') + 1;
       // A Secret that was made from a file often ends with a line break, which applications remove.
       const value = text.slice(valueAt, valueAt + MAX_VALUE_BYTES).replace(/\r?\n$/, '');
