@@ -8,7 +8,7 @@ import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { RUNTIME } from '@runtime-enforcer/api/resources/exec-origin';
 import type { WorkloadPolicyProposal } from '@runtime-enforcer/api/resources/workload-policy-proposal';
 import { yamlText } from '@runtime-enforcer/api/schema/yaml-text';
-import { parse } from 'yaml';
+import { parse, parseDocument, type YAMLMap } from 'yaml';
 import { APPLICATIONS as COMMON, type Application } from '../../harness/images/application-clients.ts';
 import { eventually } from '../../harness/runner/eventually.ts';
 import { runAgentCommand } from '../../harness/runtime/agent-process.ts';
@@ -36,6 +36,8 @@ const PROBE = ['/usr/bin/true'];
 /** The characters that end the name of a pod. */
 const SUFFIXES = 'bcdfghjklmnpqrstvwxz';
 const DASH = '/usr/bin/dash';
+/** Where a learned policy has the rules of the container. */
+const OWN_RULES = ['spec', 'rulesByContainer', 'main', 'executables'];
 
 type Volume = 'empty' | 'filled';
 /** Files that are not from the image, listed commands of a shell or a wrapper, or a shell with any command. */
@@ -55,8 +57,8 @@ interface Scenario {
   readonly needs: readonly Need[];
   /** How many commands write that exception, if `policy allow --from-violations` covers two needs. */
   readonly commands?: number;
-  /** Its learned policy lacks a shell that a program of `allowedInScripts` starts. That takes the last resort. */
-  readonly hasUnlearnedShell?: true;
+  /** A shell command that it runs only after learning. Its entry needs the arguments, so the policy records them. */
+  readonly unlearnedShell?: { readonly caller: string; readonly command: string };
   /** The programs that get the last resort, because no text can be listed for them. */
   readonly shellCallers?: readonly string[];
 }
@@ -70,7 +72,13 @@ const JAVA = '/usr/lib/jvm/java-21-openjdk-amd64/bin/java';
 
 const SCENARIOS: readonly Scenario[] = [
   { application: s6, program: '/usr/bin/s6-svscan', learnsOn: 'empty', needs: ['files'] },
-  { application: site, program: BUSYBOX, learnsOn: 'filled', needs: ['texts'], hasUnlearnedShell: true },
+  {
+    application: site,
+    program: BUSYBOX,
+    learnsOn: 'filled',
+    needs: ['texts'],
+    unlearnedShell: { caller: '/usr/bin/mawk', command: 'head -c1k /dev/urandom | sha1sum | cut -c1-40' },
+  },
   { application: job, program: BUSYBOX, learnsOn: 'empty', needs: ['files', 'texts'], commands: 1 },
   { application: cron, program: '/usr/sbin/cron', learnsOn: 'empty', needs: ['texts'] },
   {
@@ -291,7 +299,7 @@ enforcedSuite(
     }
 
     for (const scenario of SCENARIOS) {
-      const { application, shell, learnsOn } = scenario;
+      const { application, shell, learnsOn, unlearnedShell } = scenario;
       const { name } = application;
       it(`${name} serves after few commands, and every policy denies what is dropped into it`, async () => {
         await callOperator('protect', name, '--restrict');
@@ -314,7 +322,10 @@ enforcedSuite(
         );
 
         const promoted = await promote(scenario, proposal);
-        const monitored = promoted.replace('mode: protect', 'mode: monitor');
+        const document = parseDocument(promoted);
+        document.setIn(['spec', 'mode'], 'monitor');
+        if (unlearnedShell) document.setIn([...OWN_RULES, 'violationArguments'], 'Record');
+        const monitored = String(document);
         const policy = await load(suite, monitored);
         const both = [MANAGED_POLICY_NAME, policy];
         const volumes = learnsOn ? (['empty', 'filled'] as const) : [undefined];
@@ -326,8 +337,8 @@ enforcedSuite(
           );
         const [ofCluster, ofOwn] = [await resolve(monitoring, seen), await resolve(monitored, seen)];
         console.log(`${name} needs: ${JSON.stringify([ofCluster.commands, ofOwn.commands])}`);
-        const lastResorts = ofOwn.commands.filter((each) => each.includes(`allowedInScripts+=${DASH}`));
-        assert.equal(lastResorts.length, scenario.hasUnlearnedShell ? 1 : 0);
+        if (unlearnedShell) checkShellEntry(ofOwn.policy, unlearnedShell);
+        else assert.ok(!ofOwn.commands.some((each) => each.includes(`allowedInScripts+=${DASH}`)));
         assert.ok(!ofOwn.commands.some((each) => each.includes('violationArguments=Record')));
         assert.ok(ofOwn.commands.length <= 2);
 
@@ -348,6 +359,16 @@ enforcedSuite(
   },
   { args: ['--learn-commands'] },
 );
+
+/** The caller gets its own shell command, and no other. */
+function checkShellEntry(policy: string, { caller, command }: NonNullable<Scenario['unlearnedShell']>): void {
+  const rules = (parseDocument(policy).getIn(OWN_RULES) as YAMLMap).toJSON() as Record<string, string[]>;
+  assert.deepEqual(rules['allowedShellCommands'], [command]);
+  assert.deepEqual(
+    [DASH, caller].map((path) => rules['allowedInScripts']?.includes(path)),
+    [true, false],
+  );
+}
 
 function checkException(
   { needs, commands = needs.length, shellCallers = [] }: Scenario,
