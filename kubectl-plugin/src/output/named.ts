@@ -20,8 +20,8 @@ const SHOWN_NAMES = 5;
 
 /**
  * `a, b, c, d, e and 7 more (see "workloads -A")`.
- * @param listing the command that shows the others, to which this adds the options that chose the cluster. Without one,
- * the list is whole.
+ * @param listing the command that shows the others. It is printed with the options that chose the cluster. Without a
+ * command, the list is whole.
  */
 export function shortList(names: readonly string[], listing?: string): string {
   const more = names.length - SHOWN_NAMES;

@@ -1,5 +1,5 @@
-// The chart's bundled collector on a whole cluster. Its image is a stand-in for the upstream one, with the same
-// components, built from source. That takes minutes, so `npm test` leaves this suite out.
+// The chart's bundled collector on a whole cluster. Its image is a stand-in for the upstream one, with only
+// the components that the chart uses. Building it takes minutes, so `npm test` leaves this suite out.
 
 import type { RunSuite } from '../../harness/runner/report.ts';
 import { runWholeCluster } from '../../harness/whole-cluster/cluster-run.ts';

@@ -19,7 +19,7 @@ const ORDINARY_WORD = /^(?:.{0,7}|[a-z]{0,9})$/s;
 const MIN_CUT_BYTES = 3;
 /** The address of a Service, of which a namespace can have hundreds. */
 const URL_WITHOUT_CREDENTIAL = /^\w+:\/\/[\w.:/[\]-]*$/;
-/** Every container has one, so a start would otherwise always need the search. */
+/** It lists only directories, but its colons would trigger the search at every container start. */
 const SEARCH_PATH = 'PATH=';
 
 export class ContainerCredentials implements KnownValues {
