@@ -6,7 +6,7 @@ import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { BoundContainer } from '../base/bound-container.ts';
 import type { RunningProgram } from '../containers/running-programs.ts';
-import type { ExecEvent } from '../kernel/enforcer.ts';
+import type { ExecEvent, SeenEntry } from '../kernel/enforcer.ts';
 import { fakeContainer, fakeEvent, fakeKey, fakeReporting, fakeSeen } from '../testing/fake-kernel.ts';
 import { createCumulativeLog, type KeptLog } from '../violations/log/cumulative-log.ts';
 import { type ClusterLearner, createClusterLearner } from './cluster-learner.ts';
@@ -18,6 +18,7 @@ const PROPOSALS = '/apis/runtimeenforcer.kubewarden.io/v1alpha1/namespaces/shop/
 const POLICY = '/apis/runtimeenforcer.kubewarden.io/v1alpha1/namespaces/shop/workloadpolicies/deploy-web';
 const WEB = `${PROPOSALS}/deploy-web`;
 const SELECTED = { metadata: { labels: { learn: 'yes' } } };
+const NOW_MS = 5_000;
 const FAST = {
   writer: {
     debounceMs: 10,
@@ -67,7 +68,7 @@ async function start(more: { freshMs?: number; writesPerSecond?: number } = {}):
     nodeName: 'node-1',
     observations,
     pods,
-    now: () => 5_000,
+    now: () => NOW_MS,
     log: reporting.log,
     counters: reporting.counters,
     selector: parseLearningSelector('{"matchLabels":{"learn":"yes"}}') ?? [],
@@ -109,6 +110,10 @@ function learned(from: BoundContainer, path: string, more: Partial<ExecEvent> = 
     origin: 'entrypoint',
     ...more,
   });
+}
+
+function repeated(from: BoundContainer, path: string, count: bigint, lastMs: number): SeenEntry {
+  return fakeSeen(from, `${from.containerId} ${path}`, count, { mode: undefined, lastMs });
 }
 
 async function until<T>(what: string, read: () => T | undefined | false): Promise<T> {
@@ -306,7 +311,7 @@ describe('learning into proposals', () => {
     cluster.remove(WEB);
     let count = 1n;
     await until('the proposal again', () => {
-      learner.counts([fakeSeen(web, `${web.containerId} /bin/server`, ++count, { mode: undefined })]);
+      learner.counts([repeated(web, '/bin/server', ++count, NOW_MS + 1)]);
       return has('/bin/server')();
     });
   });
@@ -325,6 +330,66 @@ describe('learning into proposals', () => {
     expect(current.map(({ value }) => value)).toMatchObject([
       { executablePath: '/bin/sh', count: 1, pods: ['web-2'], callers: [{ caller: 'FirstProgram' }] },
     ]);
+  });
+
+  describe('a counter that is read after its proposal was deleted', () => {
+    let attacked: BoundContainer;
+    let restarted: BoundContainer;
+    beforeEach(async () => {
+      putDeployment(cluster, { pods: ['web-1', 'web-2'] });
+      await start();
+      attacked = container('web-1');
+      restarted = container('web-2');
+      learner.events([learned(attacked, '/bin/server'), learned(attacked, '/bin/id')]);
+      await until('observations', () => learner.state().observations === 2);
+      cluster.remove(WEB);
+    });
+
+    it.each(['/bin/server', '/bin/new-server'])(
+      'adds no earlier exec to a successor with %s',
+      async (path) => {
+        learner.events([learned(restarted, path)]);
+        await drained();
+        learner.counts([repeated(attacked, '/bin/id', 2n, NOW_MS - 1)]);
+        await drained();
+        expect(allowed()).toEqual([path]);
+      },
+    );
+
+    it('adds no earlier exec while the successor is being created', async () => {
+      cluster.fault = (line) => {
+        if (line.startsWith('POST')) learner.counts([repeated(attacked, '/bin/id', 2n, NOW_MS - 1)]);
+        return undefined;
+      };
+      learner.events([learned(restarted, '/bin/server')]);
+      await drained();
+      expect(allowed()).toEqual(['/bin/server']);
+    });
+
+    it('adds a later exec of the same container', async () => {
+      learner.events([learned(restarted, '/bin/server')]);
+      await drained();
+      learner.counts([repeated(attacked, '/bin/id', 2n, NOW_MS + 1)]);
+      await drained();
+      expect(allowed()).toEqual(['/bin/server', '/bin/id']);
+    });
+
+    it('adds all execs of a container that the deleted proposal never had', async () => {
+      learner.events([learned(restarted, '/bin/server')]);
+      await drained();
+      learner.counts([repeated(restarted, '/bin/server', 3n, NOW_MS - 1)]);
+      await learner.stop();
+      const current = observations.entries().filter(({ ended }) => !ended);
+      expect(current.map(({ value }) => value)).toMatchObject([{ executablePath: '/bin/server', count: 3 }]);
+    });
+
+    it('leaves the first exec of a path to the successor', async () => {
+      learner.events([learned(restarted, '/bin/server')]);
+      await drained();
+      learner.events([learned(attacked, '/bin/ls', { timeMs: NOW_MS - 1 })]);
+      await drained();
+      expect(allowed()).toEqual(['/bin/server', '/bin/ls']);
+    });
   });
 
   it('reads a proposal once for a new container, and writes nothing that the proposal lists', async () => {

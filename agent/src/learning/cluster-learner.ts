@@ -151,7 +151,7 @@ class ClusterOutput implements LearningOutput {
       isStopped: (namespace, name) =>
         isPromoted(namespace, name) || this.#markedProposals.get(`${namespace}/${name}`) === true,
       onChange: (key) => this.#enqueue(this.#tracks.ofProposal(key)),
-      onReplaced: (key) => this.#recorder.forget(key),
+      onDeleted: (key, readAtMs) => this.#onProposalDeleted(key, readAtMs),
     });
     this.#queue = createWorkQueue({
       process: () => this.#reconcileSlice(),
@@ -185,13 +185,15 @@ class ClusterOutput implements LearningOutput {
     this.#recorder.stop();
   }
 
-  add(container: BoundContainer, path: ExecutablePath, execs: Execs): void {
+  add(container: BoundContainer, path: ExecutablePath, execs: Execs, kind: 'new' | 'repeat'): void {
     if (!isDnsLabel(container.containerName)) return;
     const track = this.#tracks.of(container);
     if (track === undefined) {
       this.#options.counters.add('learned_paths_refused');
       return;
     }
+    // The kernel's counters are read late, and must not bring back what a user has deleted.
+    if (kind === 'repeat' && execs.lastMs < track.proposalDeletedMs) return;
     if (!this.#tracks.add(track, path, execs)) return;
     const paths = this.#dirty.get(track) ?? new Set();
     if (paths !== 'all') this.#dirty.set(track, paths.add(path));
@@ -246,6 +248,14 @@ class ClusterOutput implements LearningOutput {
     if (!isSelected) return;
     for (const container of this.#options.containers())
       if (container.namespace === name) this.resume(container);
+  }
+
+  #onProposalDeleted(key: string, readAtMs: number): void {
+    const { now = Date.now } = this.#options;
+    this.#recorder.forget(key);
+    // A younger container has added nothing to that proposal.
+    for (const track of this.#tracks.ofProposal(key))
+      if (track.createdMs <= readAtMs) track.proposalDeletedMs = now();
   }
 
   /** Returns 0 if paths are left, so that the queue continues in its next turn. */

@@ -42,6 +42,8 @@ export interface Track extends Pick<BoundContainer, 'pid' | 'mountNamespace' | '
   rejected: boolean;
   /** `namespace/name` */
   proposal: string | undefined;
+  /** When the agent found that a proposal of this container was deleted. Unix epoch, in milliseconds; 0 if none was. */
+  proposalDeletedMs: number;
 }
 
 /** A bounded buffer of pending paths by container. */
@@ -110,6 +112,7 @@ export function createContainerTracks({ counters }: { readonly counters: AgentCo
         samples: { host: new Set(), matched: new Set(), refused: new Set() },
         rejected: false,
         proposal: undefined,
+        proposalDeletedMs: 0,
       };
       if (container.searchPath !== undefined) track.searchPath = container.searchPath;
       tracks.set(containerId, track);

@@ -1,8 +1,8 @@
 // Writes learned paths into proposals. The paths of a workload are collected for a moment and written together, and the
 // writes of a node are rate limited. A path stays pending until the proposal lists it, is full, or is promoted.
 // Proposals are not watched. Each new container causes one read, which shows whether a user has deleted the proposal.
-// The container's first execs wait for that read, which is rate limited like a write. If the proposal has a new uid, the
-// evidence for the previous one is dropped.
+// The container's first execs wait for that read, which is rate limited like a write. If the proposal is missing or has a new
+// uid, the evidence for the previous one is dropped.
 
 import { describeError } from '@runtime-enforcer/api/base/errors';
 import type { RulesByContainer } from '@runtime-enforcer/api/resources/container-rules';
@@ -101,8 +101,8 @@ interface ProposalWriterOptions {
   readonly isStopped: (namespace: string, name: string) => boolean;
   /** Called with a proposal for which `offer` may return a new result. */
   readonly onChange: (key: string) => void;
-  /** Called before `onChange` if a proposal was deleted and has been created again. */
-  readonly onReplaced: (key: string) => void;
+  /** Called before `onChange` if a proposal was deleted. It was last read at `readAtMs`, by `performance.now()`. */
+  readonly onDeleted: (key: string, readAtMs: number) => void;
   readonly log: Logger;
   readonly counters: AgentCounters;
   readonly timings?: Partial<WriterTimings>;
@@ -268,13 +268,17 @@ export class ProposalWriter {
     this.#options.onChange(key);
   }
 
-  #applyUpdate(key: string, proposal: Proposal, update: ProposalUpdate): void {
-    const { added, refused, rules, uid } = update;
+  #setUid(key: string, proposal: Proposal, uid: string | undefined): void {
     if (proposal.uid !== undefined && proposal.uid !== uid) {
       proposal.refused.clear();
-      this.#options.onReplaced(key);
+      this.#options.onDeleted(key, proposal.readAtMs);
     }
     proposal.uid = uid;
+  }
+
+  #applyUpdate(key: string, proposal: Proposal, update: ProposalUpdate): void {
+    const { added, refused, rules, uid } = update;
+    this.#setUid(key, proposal, uid);
     proposal.listed = rules;
     proposal.isReadAwaited = false;
     proposal.readAtMs = performance.now();
@@ -323,6 +327,7 @@ export class ProposalWriter {
     try {
       const result = await writeProposal(this.#options.client, proposal, signal);
       if (result === 'marked') proposal.stoppedUntilMs = performance.now() + this.#timings.promotedMs;
+      if (result === 'absent') this.#setUid(key, proposal, undefined);
       if (result === 'marked' || result === 'absent') this.#stopLearning(key, proposal);
       else this.#applyUpdate(key, proposal, result);
       return undefined;

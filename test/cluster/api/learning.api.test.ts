@@ -255,7 +255,7 @@ describe('many agents', () => {
         client: plane.admin.client,
         isStopped: () => false,
         onChange: () => settled.resolve(undefined),
-        onReplaced: () => undefined,
+        onDeleted: () => undefined,
         log: { debug: () => undefined, info: () => undefined, warn: () => undefined, error: () => undefined },
         counters: { add: (name) => void (written += name === 'proposal_writes' ? 1 : 0), value: () => 0 },
         timings: { ...FAST, debounceMs: 1 },
