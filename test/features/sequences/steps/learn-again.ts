@@ -32,6 +32,9 @@ export const LEARN_AGAIN: StepKind = {
     world.note(`the proposal and the pods of deploy/${application.name} are deleted`);
     cluster.api.remove(objectPath({ resource: PROPOSALS, ...proposal.metadata }));
     for (const { pod } of world.instances([application])) pod.delete();
-    world.state(deletedPrograms).add(path);
+    // An agent repeats a write whose response is lost. Only its observation shows that it has got the response.
+    const observed = proposal.status?.observations.find(({ executablePath }) => executablePath === path);
+    const isConfirmed = instances.every(({ pod }) => observed?.nodes.includes(pod.node.name));
+    if (isConfirmed || !world.isDisturbed) world.state(deletedPrograms).add(path);
   },
 };
