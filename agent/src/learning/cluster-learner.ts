@@ -253,7 +253,7 @@ class ClusterOutput implements LearningOutput {
   #onProposalDeleted(key: string, readAtMs: number): void {
     const { now = Date.now } = this.#options;
     this.#recorder.forget(key);
-    // A younger container has added nothing to that proposal.
+    // A container that started after that read has added nothing to the deleted proposal.
     for (const track of this.#tracks.ofProposal(key))
       if (track.createdMs <= readAtMs) track.proposalDeletedMs = now();
   }
