@@ -2,7 +2,7 @@ import type { ApiError } from '@runtime-enforcer/kube/api-error';
 import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
 import { EXIT_ERROR, EXIT_USAGE, type ExitCode } from './exit-code.ts';
 import { PluginError, UsageError } from './plugin-error.ts';
-import { KUBECTL, PLUGIN } from './programs.ts';
+import { kubectlPrefix, pluginPrefix } from './programs.ts';
 
 /** The message and exit code for an error. Never contains a stack trace. */
 export interface ErrorReport {
@@ -48,7 +48,7 @@ function apiErrorText({ code, reason, serverMessage, message }: ApiError): strin
     return serverError(
       shown,
       serverMessage,
-      `this change needs the controller, and was not made; see: ${PLUGIN} doctor\n` +
+      `this change needs the controller, and was not made; see: ${pluginPrefix()} doctor\n` +
         'unprotect with --for stops denials without a controller',
     );
   }
@@ -56,19 +56,19 @@ function apiErrorText({ code, reason, serverMessage, message }: ApiError): strin
     case 401:
       return withRemedy(
         'you must be logged in to the server (Unauthorized)',
-        `log in again, or check the user of the context: ${KUBECTL} config view --minify`,
+        `log in again, or check the user of the context: ${kubectlPrefix()} config view --minify`,
       );
     case 403:
       return serverError(
         'Forbidden',
         serverMessage,
-        `ask an administrator for ${describeMissingAccess(serverMessage)}; see: ${KUBECTL} auth can-i --list`,
+        `ask an administrator for ${describeMissingAccess(serverMessage)}; see: ${kubectlPrefix()} auth can-i --list`,
       );
     case 404:
       if (serverMessage.includes('"')) return serverError('NotFound', serverMessage);
       return withRemedy(
         `the server does not have this resource type (${message.split(':')[0] ?? ''})`,
-        `the Runtime Enforcer CRDs are not installed in this cluster; see: ${PLUGIN} doctor`,
+        `the Runtime Enforcer CRDs are not installed in this cluster; see: ${pluginPrefix()} doctor`,
       );
     case 409:
       return serverError('Conflict', serverMessage, 'run the command again');
@@ -111,13 +111,13 @@ function connectionText(error: Error): string {
   if (codes.includes('TimeoutError')) {
     return withRemedy(
       'the request to the server timed out',
-      `check the server address (${KUBECTL} cluster-info), or increase --request-timeout`,
+      `check the server address (${kubectlPrefix()} cluster-info), or increase --request-timeout`,
     );
   }
   if (codes.includes('SyntaxError')) {
     return withRemedy(
       `the response is not JSON (${last})`,
-      `check that the address points to an API server, not a proxy or login page: ${KUBECTL} cluster-info`,
+      `check that the address points to an API server, not a proxy or login page: ${kubectlPrefix()} cluster-info`,
     );
   }
   if (codes.some((code) => CERTIFICATE.test(code)) || CERTIFICATE.test(last)) {
@@ -130,7 +130,7 @@ function connectionText(error: Error): string {
   const reason = last || (code ?? '');
   return withRemedy(
     `unable to connect to the server: ${reason}`,
-    `check that the address is right and the server is running: ${KUBECTL} cluster-info`,
+    `check that the address is right and the server is running: ${kubectlPrefix()} cluster-info`,
   );
 }
 

@@ -1,8 +1,8 @@
 // How each printed command begins: with its program, and the options with which the user chose the cluster. Pasted, the
 // command then acts on that cluster, whatever the current context is. The browser loads this file too.
 //
-// A process runs one command line, and `setClusterOptions` sets these names before the command starts. So read them when
-// a message is made, not at import, and keep them out of objects and exported files. No output is searched for commands:
+// A process runs one command line, and calls `setClusterOptions` before the command starts. So ask for a prefix when
+// a message is made, not at import, and keep it out of objects and exported files. No output is searched for commands:
 // a tenant's text can look like one.
 
 /** Words of a shell, already quoted. */
@@ -14,17 +14,15 @@ export interface ClusterOptions {
   readonly helm: readonly string[];
 }
 
-export let CLUSTER_OPTIONS: ClusterOptions = { kubectl: [], config: [], helm: [] };
-export let PLUGIN = 'kubectl runtime-enforcer';
-export let KUBECTL = 'kubectl';
-export let KUBECTL_CONFIG = 'kubectl config';
-export let HELM = 'helm';
+let options: ClusterOptions = { kubectl: [], config: [], helm: [] };
 
-export function setClusterOptions(options: ClusterOptions): void {
-  CLUSTER_OPTIONS = options;
-  // kubectl accepts no option before the name of a plugin.
-  PLUGIN = ['kubectl runtime-enforcer', ...options.kubectl].join(' ');
-  KUBECTL = ['kubectl', ...options.kubectl].join(' ');
-  KUBECTL_CONFIG = ['kubectl', ...options.config, 'config'].join(' ');
-  HELM = ['helm', ...options.helm].join(' ');
+export function setClusterOptions(chosen: ClusterOptions): void {
+  options = chosen;
 }
+
+export const currentClusterOptions = (): ClusterOptions => options;
+/** kubectl accepts no option before the name of a plugin. */
+export const pluginPrefix = (): string => ['kubectl runtime-enforcer', ...options.kubectl].join(' ');
+export const kubectlPrefix = (): string => ['kubectl', ...options.kubectl].join(' ');
+export const kubectlConfigPrefix = (): string => ['kubectl', ...options.config, 'config'].join(' ');
+export const helmPrefix = (): string => ['helm', ...options.helm].join(' ');

@@ -8,7 +8,7 @@ import { compareText } from '@runtime-enforcer/api/base/text-order';
 import { PLUGIN_MANAGER, TEMPORARY_EXCEPTIONS_MANAGER } from '@runtime-enforcer/api/resources/api-names';
 import { isJsonObject, type KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { recordOf, type Stored } from '../base/kube-types.ts';
-import { PLUGIN } from '../base/programs.ts';
+import { pluginPrefix } from '../base/programs.ts';
 
 const OWN_MANAGERS: readonly unknown[] = [PLUGIN_MANAGER, TEMPORARY_EXCEPTIONS_MANAGER];
 /** Of the resource `kubernetes_manifest`, also under OpenTofu. */
@@ -223,5 +223,5 @@ export function isAppliedField(object: Stored, path: FieldPath): boolean {
 /** The command that passes all fields of a policy to the tool that applies it. */
 export function toHandoverCommand({ metadata: { name, namespace } }: KubeObject): string {
   const operands = namespace === undefined ? `clusterworkloadpolicy/${name}` : `${name} -n ${namespace}`;
-  return `${PLUGIN} policy handover ${operands}`;
+  return `${pluginPrefix()} policy handover ${operands}`;
 }

@@ -12,7 +12,7 @@ import type { Writable } from '@runtime-enforcer/api/base/writable';
 import { quoteFile } from '../base/input-file.ts';
 import { listOf, recordOf, textOf, type Unchecked, unchecked } from '../base/kube-types.ts';
 import { PluginError } from '../base/plugin-error.ts';
-import { KUBECTL_CONFIG } from '../base/programs.ts';
+import { kubectlConfigPrefix } from '../base/programs.ts';
 
 export interface Impersonation {
   readonly user: string;
@@ -98,7 +98,7 @@ function readFile(file: string, need: 'optional' | 'required'): Kubeconfig {
     return readText(text, file);
   } catch (cause) {
     const [reason = ''] = describeError(cause).split('\n');
-    const remedy = `check it with \`${KUBECTL_CONFIG} view\``;
+    const remedy = `check it with \`${kubectlConfigPrefix()} view\``;
     throw new PluginError(`kubeconfig ${quoteFile(file)} is invalid: ${quote(reason)}`, remedy, { cause });
   }
 }

@@ -54,7 +54,7 @@ import { inNamespace, named } from '../output/named.ts';
 import { toHandoverCommand, withFieldsOfApplier } from './applied-fields.ts';
 import type { Connection } from './connection.ts';
 import { toClusterPolicyOutline, toPolicyOutline } from '@runtime-enforcer/api/resources/policy-outline';
-import { KUBECTL } from '../base/programs.ts';
+import { kubectlPrefix } from '../base/programs.ts';
 
 /** A resource whose objects are read as `T`. */
 export interface TypedResource<T extends KubeObject = Stored> extends Resource {
@@ -132,7 +132,7 @@ export function notFound(
   { namespace, name }: ObjectName,
 ): PluginError {
   const [place, flag] = namespace === undefined ? ['', ''] : [inNamespace(namespace), ` -n ${namespace}`];
-  const remedy = `list them with: ${KUBECTL} get ${plural}${flag}`;
+  const remedy = `list them with: ${kubectlPrefix()} get ${plural}${flag}`;
   return new PluginError(`${singular} ${quote(name)} not found${place}`, remedy);
 }
 

@@ -9,7 +9,7 @@ import { PluginError, UsageError } from '../base/plugin-error.ts';
 import { shellWord } from '../output/shell-word.ts';
 import type { KubeFlags } from './kube-flags.ts';
 import type { Impersonation, Kubeconfig, KubeconfigCluster, KubeconfigUser } from './kubeconfig.ts';
-import { KUBECTL_CONFIG } from '../base/programs.ts';
+import { kubectlConfigPrefix } from '../base/programs.ts';
 
 /** The server, identity and namespace of requests. */
 export interface Target {
@@ -37,7 +37,7 @@ export function resolveTarget(config: Kubeconfig, flags: KubeFlags): Target {
 }
 
 function missingEntry(kind: 'context' | 'cluster' | 'user', name: string): PluginError {
-  const remedy = `list them with: ${KUBECTL_CONFIG} get-${kind}s`;
+  const remedy = `list them with: ${kubectlConfigPrefix()} get-${kind}s`;
   return new PluginError(`${kind} ${quote(name)} does not exist in the kubeconfig`, remedy);
 }
 
@@ -48,7 +48,7 @@ function clusterOf(config: Kubeconfig, flags: KubeFlags, context: Context | unde
   const server = flags.server ?? known?.server;
   if (server === undefined || server === '') {
     if (known === undefined) throw noServer(config, flags.context ?? config.currentContext);
-    const remedy = `set one with: ${KUBECTL_CONFIG} set-cluster ${shellWord(known.name)} --server URL`;
+    const remedy = `set one with: ${kubectlConfigPrefix()} set-cluster ${shellWord(known.name)} --server URL`;
     throw new PluginError(`cluster ${quote(known.name)} of the kubeconfig has no server`, remedy);
   }
   const protocol = URL.canParse(server) ? new URL(server).protocol : '';
@@ -122,5 +122,5 @@ function noServer({ files }: Kubeconfig, currentContext: string | undefined): Pl
     currentContext === undefined
       ? `no cluster is selected: ${shown} has no current context`
       : `the current context ${quote(currentContext)} of ${shown} names no cluster`;
-  return new PluginError(message, `select a context with: ${KUBECTL_CONFIG} use-context NAME`);
+  return new PluginError(message, `select a context with: ${kubectlConfigPrefix()} use-context NAME`);
 }

@@ -10,7 +10,7 @@ import { policyFromPresets } from '../drafts/presets.ts';
 import { isDataFormat, parseOutputFormat, printData } from '../output/print.ts';
 import { shellWord } from '../output/shell-word.ts';
 import { createWriteCommand, EDITING } from '../plans/apply-plan.ts';
-import { PLUGIN } from '../base/programs.ts';
+import { pluginPrefix } from '../base/programs.ts';
 
 /** `policy create`: validates all policies of a file, or copies presets, then creates them. */
 export const createPolicies = createWriteCommand(
@@ -39,7 +39,7 @@ export const createPolicies = createWriteCommand(
       const remedy =
         file === undefined
           ? 'choose another name with --name'
-          : `see what would change: ${PLUGIN} policy diff ${name} -f ${shellWord(file)} -n ${namespace}`;
+          : `see what would change: ${pluginPrefix()} policy diff ${name} -f ${shellWord(file)} -n ${namespace}`;
       const write = async () =>
         await create(object).catch((cause: unknown) => {
           throw isAlreadyExists(cause)

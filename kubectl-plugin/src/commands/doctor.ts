@@ -17,7 +17,7 @@ import { startupLines } from '../doctor/startup-checks.ts';
 import { checkUncheckedContainers } from '../doctor/unchecked-containers.ts';
 import { counted } from '../output/named.ts';
 import { isDataFormat, parseOutputFormat, printData } from '../output/print.ts';
-import { KUBECTL } from '../base/programs.ts';
+import { kubectlPrefix } from '../base/programs.ts';
 
 const DEFAULT_IMAGE = `localhost/runtime-enforcer/agent:${PRODUCT_VERSION}`;
 const LINUX_NODES = 'kubernetes.io/os=linux';
@@ -101,7 +101,10 @@ const examineNodes: Examine = async ({ connect, flags, interruption }, options) 
   const nodes = listed.filter((node) => findPlatformExclusion(labelsOf(node)) === undefined);
   if (nodes.length === 0) {
     const others = listed.length === 0 ? '' : ', except nodes of Fargate or of a virtual kubelet';
-    throw new PluginError(`no node matches ${selector}${others}`, `${KUBECTL} get nodes --show-labels`);
+    throw new PluginError(
+      `no node matches ${selector}${others}`,
+      `${kubectlPrefix()} get nodes --show-labels`,
+    );
   }
   // Never the image of a pod in the cluster: a tenant can label a pod as an agent, and the check is privileged.
   const image = options.text('image') ?? DEFAULT_IMAGE;

@@ -19,7 +19,7 @@ import type { RuleChange } from '../rules/rule-edits.ts';
 import { parseChange, parseSetting } from '../rules/setting-text.ts';
 import { parseEnd, toTimestamp } from '../base/duration.ts';
 import { resolveWorkloadOption } from '../views/workload-names.ts';
-import { PLUGIN } from '../base/programs.ts';
+import { pluginPrefix } from '../base/programs.ts';
 
 /** Options that choose single violations or other changes than shell commands. */
 const SINGLE_FLAGS = ['allow-drift', 'foreign-root', 'pattern', 'library', 'add-container'];
@@ -187,7 +187,7 @@ function readEntries(
   if (container === undefined || (texts.length === 0 && !hostFiles)) {
     throw new UsageError(
       `policy ${verb} needs a policy, a container and at least one executable`,
-      `${PLUGIN} policy ${verb} POLICY CONTAINER EXECUTABLE...`,
+      `${pluginPrefix()} policy ${verb} POLICY CONTAINER EXECUTABLE...`,
     );
   }
   const listed = options.flag('library')

@@ -65,7 +65,7 @@ import { printLine, type Terminal } from '../base/terminal.ts';
 import { isReadable, mayBindAnyPod } from '@runtime-enforcer/api/resources/policy-outline';
 import type { Advice } from '@runtime-enforcer/api/advice/adviser';
 import { describeRecentlyDisplaced } from '../views/displaced-violations.ts';
-import { PLUGIN } from '../base/programs.ts';
+import { pluginPrefix } from '../base/programs.ts';
 
 /** Memory files and deleted files. A violation can name them, but an allow-list cannot. */
 const UNLISTABLE = /^\/memfd:|^\/.* \(deleted\)$/;
@@ -295,7 +295,7 @@ function* adviceOnProblem(verdict: ExecVerdict, nodeName: string): Generator<str
   if (verdict.basis.enforcementProblem?.kind.startsWith('override') === true)
     yield `To end the override, run "agent override --mode clear" in the agent's pod on node ${nodeName}.`;
   if (verdict.answer === 'notConfirmed' && !isNodeExcluded(verdict))
-    yield `To see why it is not confirmed: ${PLUGIN} doctor`;
+    yield `To see why it is not confirmed: ${pluginPrefix()} doctor`;
 }
 
 function* remarksOn({ basis, sameName, resolvedPath }: ExecVerdict, path: string): Generator<string> {

@@ -17,7 +17,7 @@ import { parseImageOptions } from '../image/image-options.ts';
 import { type ImageReader, withImageReader } from '../image/image-reader.ts';
 import { counted } from '../output/named.ts';
 import { createWriteCommand, ROLLING } from '../plans/apply-plan.ts';
-import { PLUGIN } from '../base/programs.ts';
+import { pluginPrefix } from '../base/programs.ts';
 import { reporting, saying } from '../plans/plan.ts';
 import { editPolicy, type RuleChange, toRemoval } from '../rules/rule-edits.ts';
 import { findPolicyName } from '../cluster/policy-lookup.ts';
@@ -45,7 +45,7 @@ export const prunePolicy = createWriteCommand(
     if (manager !== undefined)
       throw new PluginError(
         `ClusterWorkloadPolicy ${quote(manager)} cannot be pruned`,
-        `list its exceptions with: ${PLUGIN} policy exceptions -A; policy allow with --for 0 withdraws one`,
+        `list its exceptions with: ${pluginPrefix()} policy exceptions -A; policy allow with --for 0 withdraws one`,
       );
     const history = await listRolloutHistory(connection, policy);
     let summary = '';

@@ -20,7 +20,7 @@ import { isPodType, splitTypeAndName, splitWorkload } from '../cluster/workloads
 import { shellWord } from '../output/shell-word.ts';
 import { createWriteCommand, ROLLING } from '../plans/apply-plan.ts';
 import { withoutFutileWaits } from '../plans/unprotect/break-glass.ts';
-import { PLUGIN } from '../base/programs.ts';
+import { pluginPrefix } from '../base/programs.ts';
 import { describeNext, NOTHING_DENIED } from '../plans/protect/protection-writes.ts';
 import { type CheckedWorkload, previewFirstStarts, previewRestarts } from '../plans/protect/unseen-starts.ts';
 import { rulesSinceOf } from '../views/workload-readiness.ts';
@@ -78,7 +78,7 @@ export const protectWorkloads = createWriteCommand(ROLLING, async (context, oper
 
   const notes = [...(plan.notes ?? []), ...(await previewStarts(connection, plan))];
   if (plan.leftOut.some(({ step }) => step.hasGaps === true)) {
-    const command = [PLUGIN, 'protect', scope, ...toFlags(request), '--ignore-gaps'].join(' ');
+    const command = [pluginPrefix(), 'protect', scope, ...toFlags(request), '--ignore-gaps'].join(' ');
     notes.push(`To monitor the workloads with gaps anyway: ${command}`);
   }
   if (plan.steps === undefined) return { ...plan, notes, exitCode };
@@ -143,13 +143,13 @@ export const unprotectWorkloads = createWriteCommand(ROLLING, async (context, op
   if (opening && operands.length === 0)
     throw new UsageError(
       '--for needs the names of workloads',
-      `${PLUGIN} unprotect namespace NAMESPACE --for TIME --reason TEXT`,
+      `${pluginPrefix()} unprotect namespace NAMESPACE --for TIME --reason TEXT`,
     );
   const pod = operands.find((each) => isPodType(splitTypeAndName(each).type));
   if (!opening && pod !== undefined)
     throw new UsageError(
       'the policy of an existing pod cannot be changed',
-      `to stop its denials for a time: ${PLUGIN} unprotect ${shellWord(pod)} -n ${(await context.connect()).namespace} --for 1h --reason TEXT`,
+      `to stop its denials for a time: ${pluginPrefix()} unprotect ${shellWord(pod)} -n ${(await context.connect()).namespace} --for 1h --reason TEXT`,
     );
   const { connection, workloads, found, parallel, scope } = await select(context, operands, options);
   if (opening) {
@@ -164,8 +164,8 @@ export const unprotectWorkloads = createWriteCommand(ROLLING, async (context, op
   const decide = (workload: WorkloadDetails) => findStepBack(workload, mode);
   const plan = planWorkloads(connection, workloads, { decide, parallel, result });
   const again = mode
-    ? `To deny again: ${PLUGIN} protect ${scope} --mode protect`
-    : `The policies are kept. To bind them again: ${PLUGIN} protect ${scope}`;
+    ? `To deny again: ${pluginPrefix()} protect ${scope} --mode protect`
+    : `The policies are kept. To bind them again: ${pluginPrefix()} protect ${scope}`;
   const next = [...describeDenying(workloads.flatMap(({ implicit }) => implicit))];
   if (plan.steps !== undefined) next.push(again);
   const applicable = mode ? await withoutFutileWaits(connection.client, plan) : plan;
@@ -266,6 +266,6 @@ async function findOpened(
   }
   throw new PluginError(
     `${operandOf(named)} is part of ${operandOf(podWorkload)}, which is opened as a whole`,
-    `${PLUGIN} ${words.map(shellWord).join(' ')}`,
+    `${pluginPrefix()} ${words.map(shellWord).join(' ')}`,
   );
 }

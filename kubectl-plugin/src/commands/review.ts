@@ -38,7 +38,7 @@ import type { PodSpec } from '../base/kube-types.ts';
 import { escapeLine } from '../base/line.ts';
 import { shellWord } from '../output/shell-word.ts';
 import type { Terminal } from '../base/terminal.ts';
-import { PLUGIN } from '../base/programs.ts';
+import { pluginPrefix } from '../base/programs.ts';
 
 /** A proposal, and everything that its review has found. */
 interface Review extends ProposalReview {
@@ -92,7 +92,7 @@ export const review: RunCommand = async ({ terminal, connect, now }, [operand = 
   if (wide) for (const note of details) terminal.note(note);
   for (const note of findingNotes(found, { hasDraft: options.flag('add-draft') })) terminal.note(note);
   if (unused.length > 0) {
-    const command = `${PLUGIN} proposal prune ${name} -n ${namespace} --unused-for ${unusedFor ?? ''}`;
+    const command = `${pluginPrefix()} proposal prune ${name} -n ${namespace} --unused-for ${unusedFor ?? ''}`;
     terminal.note(`To remove ${counted(unused.length, 'unused path')}: ${command}`);
   }
   if (warnings > 0) terminal.note(`Review ${warnings} of ${counted(paths.length, 'path')} before promoting.`);
@@ -101,12 +101,15 @@ export const review: RunCommand = async ({ terminal, connect, now }, [operand = 
       'For the reasons, the callers, and what --restrict and --patterns would change, add -o wide.',
     );
   for (const [container, personal] of findSessionPaths(proposal, podSpec)) {
-    const command = `${PLUGIN} proposal deny ${[name, container, ...personal].map(shellWord).join(' ')} -n ${namespace}`;
+    const command = `${pluginPrefix()} proposal deny ${[name, container, ...personal].map(shellWord).join(' ')} -n ${namespace}`;
     terminal.note(escapeLine({ text: 'First remove what only kubectl exec ran:', command }));
   }
   if (tool === undefined)
-    terminal.note(`To make it a policy: ${PLUGIN} promote ${name} --deny-drift -n ${namespace}`);
-  else terminal.note(`To print its policy for git: ${PLUGIN} ${toExportCommand(name, namespace).join(' ')}`);
+    terminal.note(`To make it a policy: ${pluginPrefix()} promote ${name} --deny-drift -n ${namespace}`);
+  else
+    terminal.note(
+      `To print its policy for git: ${pluginPrefix()} ${toExportCommand(name, namespace).join(' ')}`,
+    );
   return exitCode;
 };
 

@@ -17,7 +17,7 @@ import type { Column } from '../output/table.ts';
 import { STATE_NAMES } from '../output/workload-row.ts';
 import { type JudgedPod, judgePods, policyNamesOf } from '../views/pod-protection.ts';
 import { fetchProtectionFacts } from '../views/protection-facts.ts';
-import { PLUGIN } from '../base/programs.ts';
+import { pluginPrefix } from '../base/programs.ts';
 
 const POD_STATES = [
   'protected',
@@ -140,10 +140,10 @@ function describeSummary(summary: Summary): Line[] {
 
 function nextStep({ pods, policies, violations }: Summary, scope: string): string | undefined {
   if (pods.notEnforceable + pods.unknown + policies.failed + policies.notConfirmed > 0)
-    return `To see what is wrong: ${PLUGIN} doctor`;
-  if (violations.active > 0) return `To see the violations: ${PLUGIN} violations ${scope}`;
+    return `To see what is wrong: ${pluginPrefix()} doctor`;
+  if (violations.active > 0) return `To see the violations: ${pluginPrefix()} violations ${scope}`;
   if (pods.withoutPolicy + pods.monitored === 0) return undefined;
-  return `To see the next step for each workload: ${PLUGIN} workloads ${scope}`;
+  return `To see the next step for each workload: ${pluginPrefix()} workloads ${scope}`;
 }
 
 function podColumns({ terminal }: CommandContext): readonly Column<JudgedPod>[] {

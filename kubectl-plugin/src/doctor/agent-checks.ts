@@ -17,7 +17,7 @@ import { checkExpiry, logsOf } from './installation-checks.ts';
 import { withChartRepair } from './chart-repair.ts';
 import { checkRefusedAgents, missingDriverCause } from './platform-checks.ts';
 import { hasWorkingAgent, isInRollout, isJoining, isLeaving } from './progress.ts';
-import { KUBECTL } from '../base/programs.ts';
+import { kubectlPrefix } from '../base/programs.ts';
 
 /** Checks that every node has a ready agent, except during a rollout and while the node joins or leaves. */
 export function checkAgents(facts: ClusterFacts): readonly Finding[] {
@@ -78,7 +78,7 @@ function enforcementFailures(agent: Pod, samples: readonly Sample[], advice: str
   const { name, namespace = '' } = agent.metadata;
   const causes: Cause[] = [];
   if (valueOf(samples, 'attached') === 0) {
-    const repair = `${KUBECTL} delete pod -n ${namespace} ${name}`;
+    const repair = `${kubectlPrefix()} delete pod -n ${namespace} ${name}`;
     causes.push({ message: 'the BPF program was detached from the kernel', repair });
   }
   if (valueOf(samples, 'program_called') === 0) {
@@ -110,7 +110,7 @@ function oversizedPods(samples: readonly Sample[]): Cause | undefined {
       'the container runtime cannot send its containers, because the environment variables of ' +
       `${counted(count, 'pod')} are too large (${[...names, ...rest].join(', ')}); ` +
       'until they are smaller, containers are bound about a second after their start',
-    repair: first && `${KUBECTL} describe pod ${first.pod} -n ${first.namespace}`,
+    repair: first && `${kubectlPrefix()} describe pod ${first.pod} -n ${first.namespace}`,
   };
 }
 
@@ -131,7 +131,7 @@ function valueOf(samples: readonly Sample[], name: string): number | undefined {
 }
 
 function execIn({ metadata }: Pod): string {
-  return `${KUBECTL} exec -n ${metadata.namespace ?? ''} ${metadata.name} -- agent`;
+  return `${kubectlPrefix()} exec -n ${metadata.namespace ?? ''} ${metadata.name} -- agent`;
 }
 
 /** Checks the metrics of ready agents. */
@@ -144,7 +144,7 @@ export function checkAgentMetrics(facts: ClusterFacts): readonly Finding[] {
   const [first] = scraped;
   if (first !== undefined && !first.samples.ok && scraped.every(({ samples }) => !samples.ok)) {
     const message = `no metrics can be read, so enforcement cannot be verified (${first.samples.why})`;
-    const repair = `${KUBECTL} auth can-i get pods --subresource=proxy -n ${first.agent.metadata.namespace ?? ''}`;
+    const repair = `${kubectlPrefix()} auth can-i get pods --subresource=proxy -n ${first.agent.metadata.namespace ?? ''}`;
     return [{ check, severity: 'warning', subject: counted(scraped.length, 'agent'), message, repair }];
   }
   return scraped.flatMap(({ agent, samples }): readonly Finding[] => {
@@ -155,7 +155,7 @@ export function checkAgentMetrics(facts: ClusterFacts): readonly Finding[] {
     const warnings = enforcementWarnings(agent, samples.value);
     const expiry = certificateProblem(samples.value, facts.nowMs);
     // The pod's volumes show the source of the certificate, and its Events show why it is missing.
-    const repair = `${KUBECTL} describe pod -n ${agent.metadata.namespace ?? ''} ${agent.metadata.name}`;
+    const repair = `${kubectlPrefix()} describe pod -n ${agent.metadata.namespace ?? ''} ${agent.metadata.name}`;
     const findings = failures.map((cause): Finding => ({ check, severity: 'error', subject, ...cause }));
     if (expiry !== undefined) findings.push({ check: 'certificates', subject, ...expiry, repair });
     for (const cause of warnings) findings.push({ check, severity: 'warning', subject, ...cause });
@@ -177,13 +177,13 @@ function enforcementWarnings(agent: Pod, samples: readonly Sample[]): readonly C
   const unchecked = valueOf(samples, 'containers_unchecked_total') ?? 0;
   if (unchecked > 0) {
     const message = `the container runtime started ${counted(unchecked, 'container')} that the agent had refused and could not bind: they run unchecked`;
-    warn(message, `${KUBECTL} get events -A --field-selector reason=ContainerUnchecked`);
+    warn(message, `${kubectlPrefix()} get events -A --field-selector reason=ContainerUnchecked`);
   }
   if (valueOf(samples, 'export_misconfigured') === 1) {
     const { namespace = '', name } = agent.metadata;
     warn(
       'a setting or certificate of the OTLP export is invalid, so violations may not reach the collector; correct the one that the log names',
-      filterLines(`${KUBECTL} logs -n ${namespace} ${name}`, 'invalid'),
+      filterLines(`${kubectlPrefix()} logs -n ${namespace} ${name}`, 'invalid'),
     );
   }
   const override = overrideIn(samples);

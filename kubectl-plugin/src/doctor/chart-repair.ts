@@ -6,7 +6,7 @@ import { PRODUCT_SELECTOR } from '../cluster/components.ts';
 import { findTool } from '../cluster/git-managers.ts';
 import { shellWord } from '../output/shell-word.ts';
 import { type Cause, type ClusterFacts, itemsOf } from './facts.ts';
-import { HELM, KUBECTL } from '../base/programs.ts';
+import { helmPrefix, kubectlPrefix } from '../base/programs.ts';
 
 /** Helm sets these annotations on every object of a release. */
 const RELEASE_NAME = 'meta.helm.sh/release-name';
@@ -34,7 +34,7 @@ export function withChartRepair(
     remedy = `set the chart's values ${values.option === '-f' ? 'of ' : ''}${values.text}`;
   return {
     message: `${problem}; ${remedy}, with the tool that installed it, which its annotations name`,
-    repair: `${KUBECTL} get deployments,daemonsets -A -l ${PRODUCT_SELECTOR} -o ${shellWord('jsonpath={.items[*].metadata.annotations}')}`,
+    repair: `${kubectlPrefix()} get deployments,daemonsets -A -l ${PRODUCT_SELECTOR} -o ${shellWord('jsonpath={.items[*].metadata.annotations}')}`,
   };
 }
 
@@ -51,5 +51,5 @@ function toUpgradeCommand(object: Stored): string | undefined {
   const namespace = annotations.get(RELEASE_NAMESPACE);
   const isOwn = annotations.has(ROOT_CHART_ANNOTATION) && findTool(object) === 'Helm';
   if (!isOwn || release === undefined || namespace === undefined) return undefined;
-  return `${HELM} upgrade --install ${shellWord(release)} charts/runtime-enforcer -n ${shellWord(namespace)} --create-namespace`;
+  return `${helmPrefix()} upgrade --install ${shellWord(release)} charts/runtime-enforcer -n ${shellWord(namespace)} --create-namespace`;
 }

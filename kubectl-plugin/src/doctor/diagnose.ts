@@ -14,7 +14,7 @@ import { checkRollouts } from './rollout-checks.ts';
 import { checkResources } from './resource-checks.ts';
 import { checkStartupTaints } from './startup-checks.ts';
 import { checkUncheckedContainers } from './unchecked-containers.ts';
-import { HELM, KUBECTL, PLUGIN } from '../base/programs.ts';
+import { helmPrefix, kubectlPrefix, pluginPrefix } from '../base/programs.ts';
 
 const INSTALLATION_CHECKS = [
   checkCustomResources,
@@ -51,7 +51,7 @@ function reportNotInstalled(): Finding {
     severity: 'error',
     subject: 'Runtime Enforcer',
     message: `it is not installed (if a node still denies, see docs/operate/upgrade.md#clear-a-node-that-still-denies); push its images with "${PUSH_COMMAND}", and then install the chart`,
-    repair: `${HELM} install runtime-enforcer charts/runtime-enforcer -n runtime-enforcer --create-namespace -f ${PUSHED_VALUES} --set certificates.mode=generated`,
+    repair: `${helmPrefix()} install runtime-enforcer charts/runtime-enforcer -n runtime-enforcer --create-namespace -f ${PUSHED_VALUES} --set certificates.mode=generated`,
   };
 }
 
@@ -72,7 +72,11 @@ export function diagnose(facts: ClusterFacts, namespace = 'default'): readonly F
 
 /** All facts that RBAC hides are reported in one finding, because they have one cause. */
 function checkPermissions(facts: ClusterFacts, namespace: string): readonly Finding[] {
-  const base = { check: 'permissions', severity: 'warning', repair: `${KUBECTL} auth can-i --list` } as const;
+  const base = {
+    check: 'permissions',
+    severity: 'warning',
+    repair: `${kubectlPrefix()} auth can-i --list`,
+  } as const;
   const forbidden: Finding[] = [];
   const failed: Finding[] = [];
   for (const name of RESTRICTED_FACTS) {
@@ -85,7 +89,7 @@ function checkPermissions(facts: ClusterFacts, namespace: string): readonly Find
   if (forbidden.length <= 1) return [...forbidden, ...failed];
   const hidden = forbidden.map(({ subject }) => subject).join(', ');
   const message = `cannot be checked: doctor reads all namespaces, also with -n, and you may not list ${hidden}; ask an administrator to run it, or check your namespace`;
-  const repair = `${PLUGIN} workloads -n ${namespace}`;
+  const repair = `${pluginPrefix()} workloads -n ${namespace}`;
   return [{ ...base, subject: 'cluster', message, repair }, ...failed];
 }
 

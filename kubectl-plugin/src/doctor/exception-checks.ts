@@ -18,7 +18,7 @@ import { findCovered, listCheckedContainers } from '../views/exception-coverage.
 import { isParsed, orError } from '../views/protection-facts.ts';
 import { shellWord } from '../output/shell-word.ts';
 import { type ClusterFacts, type Finding, itemsOf, targetOf } from './facts.ts';
-import { KUBECTL, PLUGIN } from '../base/programs.ts';
+import { kubectlPrefix, pluginPrefix } from '../base/programs.ts';
 
 type Policy = ClusterWorkloadPolicy | WorkloadPolicy;
 
@@ -73,7 +73,7 @@ function describeOpening(policy: Policy, opening: ListedException, nowMs: number
   let repair = listCommand(namespace);
   if (namespace !== undefined && (container ?? image) === undefined) {
     const operand = workload ? `${workloadOperand(workload)} -n ${namespace}` : `namespace ${namespace}`;
-    repair = `${PLUGIN} unprotect ${operand} --for 0`;
+    repair = `${pluginPrefix()} unprotect ${operand} --for 0`;
   }
   return {
     check: 'openings',
@@ -108,7 +108,7 @@ function checkStored(policy: Policy): Finding[] {
   if (message === undefined) return [];
   const removal = { [TEMPORARY_EXCEPTIONS_KEY]: null };
   const patch = JSON.stringify({ metadata: { labels: removal, annotations: removal } });
-  const repair = `${KUBECTL} patch ${operandsOf(policy)} --type merge -p ${shellWord(patch)}`;
+  const repair = `${kubectlPrefix()} patch ${operandsOf(policy)} --type merge -p ${shellWord(patch)}`;
   return [{ check: 'invalid-exceptions', severity: 'error', subject: subjectOf(policy), message, repair }];
 }
 
@@ -119,7 +119,7 @@ function checkCredentials(policy: Policy): Finding[] {
     severity: 'note',
     subject: subjectOf(policy),
     message,
-    repair: `${KUBECTL} edit ${operandsOf(policy)}`,
+    repair: `${kubectlPrefix()} edit ${operandsOf(policy)}`,
   }));
 }
 
@@ -137,5 +137,5 @@ function subjectOf(policy: Policy): string {
 }
 
 function listCommand(namespace: string | undefined): string {
-  return `${PLUGIN} policy exceptions ${namespace === undefined ? '-A' : `-n ${namespace}`}`;
+  return `${pluginPrefix()} policy exceptions ${namespace === undefined ? '-A' : `-n ${namespace}`}`;
 }

@@ -10,7 +10,7 @@ import { labelsOf } from '../base/kube-types.ts';
 import { nodeOf } from '../cluster/components.ts';
 import { counted, shortList } from '../output/named.ts';
 import { type ClusterFacts, controllerFlag, type Finding, itemsOf } from './facts.ts';
-import { PLUGIN } from '../base/programs.ts';
+import { pluginPrefix } from '../base/programs.ts';
 
 /** Moves the nodes that cannot have an agent out of `nodes`, so that no check expects an agent there. */
 export function separateExcludedNodes(facts: ClusterFacts): ClusterFacts {
@@ -56,7 +56,7 @@ export function checkExcludedNodes({ excludedNodes = new Map(), pods }: ClusterF
     return {
       ...base,
       message: `${describeExclusion(reason)}, so policies are not enforceable for ${counted(affected.length, 'pod')}`,
-      repair: `${PLUGIN} workloads -A --state not-enforceable -o wide`,
+      repair: `${pluginPrefix()} workloads -A --state not-enforceable -o wide`,
     };
   });
 }

@@ -4,7 +4,7 @@ import { chainCommands } from '../output/shell-word.ts';
 import { type ClusterFacts, type Finding, itemsOf } from './facts.ts';
 import { withChartRepair } from './chart-repair.ts';
 import { groupsOf } from '../base/groups.ts';
-import { KUBECTL } from '../base/programs.ts';
+import { kubectlPrefix } from '../base/programs.ts';
 
 export const PUSH_COMMAND = 'npm run images -- --push REGISTRY/PATH';
 /** The values file that selects the images which `npm run images` has pushed. */
@@ -55,7 +55,7 @@ export function checkImages(facts: ClusterFacts): readonly Finding[] {
     return {
       ...base,
       message: `${message}; check its name in the chart's values, and set imagePullSecrets if the registry requires a login`,
-      repair: `${KUBECTL} describe pod ${name} -n ${namespace}`,
+      repair: `${kubectlPrefix()} describe pod ${name} -n ${namespace}`,
     };
   });
 }

@@ -19,7 +19,7 @@ import {
   targetOf,
   type WebhookConfiguration,
 } from './facts.ts';
-import { KUBECTL } from '../base/programs.ts';
+import { kubectlPrefix } from '../base/programs.ts';
 
 const WEBHOOK_KINDS = ['MutatingWebhookConfiguration', 'ValidatingWebhookConfiguration'] as const;
 
@@ -43,7 +43,7 @@ export function checkCustomResources(facts: ClusterFacts): readonly Finding[] {
     if (!isServed) return [{ ...base, ...withChartRepair(facts, `version ${VERSION} is not served`) }];
     if (activeCondition(crd, 'Established') !== undefined) return [];
     const message = 'the CustomResourceDefinition is not established';
-    return [{ ...base, message, repair: `${KUBECTL} describe crd ${crd.metadata.name}` }];
+    return [{ ...base, message, repair: `${kubectlPrefix()} describe crd ${crd.metadata.name}` }];
   });
 }
 
@@ -55,7 +55,8 @@ export function checkControllers(facts: ClusterFacts): readonly Finding[] {
   if (pod === undefined) return [{ ...base, ...withChartRepair(facts, 'no controller pods found') }];
   if (controllers.value.some(isReady)) return [];
   // A pod that has not started has no log.
-  const repair = pod.status?.phase === 'Pending' ? `${KUBECTL} describe pod ${targetOf(pod)}` : logsOf(pod);
+  const repair =
+    pod.status?.phase === 'Pending' ? `${kubectlPrefix()} describe pod ${targetOf(pod)}` : logsOf(pod);
   return [{ ...base, message: 'no controller is ready', repair }];
 }
 
@@ -100,7 +101,7 @@ export function checkCertificates(facts: ClusterFacts): readonly Finding[] {
   });
   const ofSecrets = itemsOf(secrets).flatMap((secret) => {
     // The controller reconciles these Secrets every 30 seconds. If it does not, it needs a restart.
-    const repair = `${KUBECTL} rollout restart deployment -n ${secret.metadata.namespace ?? ''} -l ${componentSelector('controller')}`;
+    const repair = `${kubectlPrefix()} rollout restart deployment -n ${secret.metadata.namespace ?? ''} -l ${componentSelector('controller')}`;
     return checkCertificate(secret.data?.['tls.crt'], nowMs, {
       subject: `Secret ${objectKey(secret)}`,
       repair,
@@ -126,7 +127,7 @@ function checkCertificate(
 }
 
 export function logsOf({ metadata }: KubeObject): string {
-  return `${KUBECTL} logs -n ${metadata.namespace ?? ''} ${metadata.name} --all-containers --tail=50`;
+  return `${kubectlPrefix()} logs -n ${metadata.namespace ?? ''} ${metadata.name} --all-containers --tail=50`;
 }
 
 /** List items have no `kind`. Only mutating webhooks have a `reinvocationPolicy`. */

@@ -7,7 +7,7 @@ import { chainCommands, shellWord } from '../output/shell-word.ts';
 import { type Cause, type ClusterFacts, type Finding, itemsOf, targetOf } from './facts.ts';
 import { withChartRepair } from './chart-repair.ts';
 import { logsOf } from './installation-checks.ts';
-import { KUBECTL } from '../base/programs.ts';
+import { kubectlPrefix } from '../base/programs.ts';
 
 export const PRIVILEGED_LABEL = 'pod-security.kubernetes.io/enforce=privileged';
 
@@ -58,15 +58,15 @@ export function checkRefusedAgents(facts: ClusterFacts): readonly Finding[] {
     const level = /violates PodSecurity "(\w+)/.exec(event.message ?? '')?.[1];
     if (level === undefined) {
       const message = `its pods are refused: ${event.message ?? ''}`;
-      const repair = `${KUBECTL} describe daemonset ${name} -n ${namespace}`;
+      const repair = `${kubectlPrefix()} describe daemonset ${name} -n ${namespace}`;
       return hasAgents ? [] : [{ ...base, check: 'agents', message, repair }];
     }
     if (itemsOf(facts.privilegedNamespaces).some(({ metadata }) => metadata.name === namespace)) return [];
     const message = `its pods are refused, because the namespace enforces the Pod Security level ${level}`;
     // The restart ends the DaemonSet controller's backoff.
     const repair = chainCommands(
-      `${KUBECTL} label namespace ${namespace} ${PRIVILEGED_LABEL} --overwrite`,
-      `${KUBECTL} rollout restart daemonset ${name} -n ${namespace}`,
+      `${kubectlPrefix()} label namespace ${namespace} ${PRIVILEGED_LABEL} --overwrite`,
+      `${kubectlPrefix()} rollout restart daemonset ${name} -n ${namespace}`,
     );
     return [{ ...base, check: 'pod-security', message, repair }];
   });
@@ -81,12 +81,12 @@ export function missingDriverCause(facts: ClusterFacts, pod: Pod): Cause | undef
   if (missing === undefined) return undefined;
   const { message, isTainted } = missing;
   const [driver] = daemonSets(facts, 'app.kubernetes.io/name', 'cert-manager-csi-driver');
-  if (driver === undefined) return { message, repair: `${KUBECTL} get csidrivers` };
+  if (driver === undefined) return { message, repair: `${kubectlPrefix()} get csidrivers` };
   const target = `daemonset ${targetOf(driver)}`;
   const patch = JSON.stringify({ spec: { template: { spec: { tolerations: [{ operator: 'Exists' }] } } } });
   const repair = isTainted
-    ? `${KUBECTL} patch ${target} -p ${shellWord(patch)}`
-    : `${KUBECTL} describe ${target}`;
+    ? `${kubectlPrefix()} patch ${target} -p ${shellWord(patch)}`
+    : `${kubectlPrefix()} describe ${target}`;
   return { message, repair };
 }
 

@@ -11,7 +11,7 @@ import { templatePolicy } from '../cluster/workloads.ts';
 import { toExportCommand } from '../views/binding-step.ts';
 import type { JudgedPod } from '../views/pod-protection.ts';
 import { type ClusterFacts, type Finding, itemsOf, type Problem } from './facts.ts';
-import { KUBECTL, PLUGIN } from '../base/programs.ts';
+import { kubectlPrefix, pluginPrefix } from '../base/programs.ts';
 
 /** If more workloads than this have the same cause, they are reported in one finding. */
 const MAX_LISTED_WORKLOADS = 5;
@@ -40,7 +40,7 @@ export function checkPods(facts: ClusterFacts): readonly Finding[] {
       const others = isSummary ? ' (for all of them, see "status --pods -A")' : '';
       const message = `${which} is not enforced: ${pod.why}${others}`;
       const repair = pod.policy
-        ? `${KUBECTL} describe pod ${pod.podName} -n ${pod.namespace}`
+        ? `${kubectlPrefix()} describe pod ${pod.podName} -n ${pod.namespace}`
         : repairWithoutPolicy(pod, facts);
       return { check: 'unbound-pods', severity: 'error', subject, message, repair };
     });
@@ -70,14 +70,14 @@ function repairWithoutPolicy(pod: JudgedPod, { proposals, workloads }: ClusterFa
       object.metadata.namespace === namespace,
   );
   if (isProposed && owner !== undefined && findTool(owner.object) !== undefined)
-    return `${PLUGIN} ${toExportCommand(policyName, namespace).join(' ')}`;
-  if (isProposed) return `${PLUGIN} promote ${policyName} -n ${namespace}`;
+    return `${pluginPrefix()} ${toExportCommand(policyName, namespace).join(' ')}`;
+  if (isProposed) return `${pluginPrefix()} promote ${policyName} -n ${namespace}`;
   if (owner === undefined || templatePolicy(owner.object, owner.resource) === undefined)
-    return `${KUBECTL} delete pod ${podName} -n ${namespace}`;
+    return `${kubectlPrefix()} delete pod ${podName} -n ${namespace}`;
   // The template of a Job cannot be changed.
   return owner.resource.kind === 'Job'
-    ? `${KUBECTL} delete job ${workloadName} -n ${namespace}`
-    : `${PLUGIN} unbind ${owner.resource.singular}/${workloadName} -n ${namespace}`;
+    ? `${kubectlPrefix()} delete job ${workloadName} -n ${namespace}`
+    : `${pluginPrefix()} unbind ${owner.resource.singular}/${workloadName} -n ${namespace}`;
 }
 
 /** Finds pods whose required-plugins annotations are invalid or cover only some containers. */
@@ -93,7 +93,7 @@ export function checkRequiredPlugins({ podObjects, owners }: ClusterFacts): read
   );
   return alike.map((group): Finding => {
     const [{ place, problem }] = group;
-    const repair = `${KUBECTL} get pod ${place.podName} -n ${place.namespace} -o jsonpath='{.metadata.annotations}'`;
+    const repair = `${kubectlPrefix()} get pod ${place.podName} -n ${place.namespace} -o jsonpath='{.metadata.annotations}'`;
     return { check: 'required-plugins', ...problem, subject: podsSubject(place, group.length), repair };
   });
 }

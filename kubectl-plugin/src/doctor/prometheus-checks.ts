@@ -4,7 +4,7 @@ import { isJsonObject, type KubeObject, objectKey } from '@runtime-enforcer/kube
 import { LabelSelectorError, matchesLabels, toLabelSelector } from '@runtime-enforcer/kube/label-selector';
 import { withChartRepair } from './chart-repair.ts';
 import { type ClusterFacts, type Finding, type Monitoring, targetOf } from './facts.ts';
-import { KUBECTL } from '../base/programs.ts';
+import { kubectlPrefix } from '../base/programs.ts';
 
 interface SelectedKind {
   readonly kind: string;
@@ -62,7 +62,7 @@ export function checkPrometheusSelectors(facts: ClusterFacts): readonly Finding[
       const message = `alerts cannot fire, because it does not select the chart's ${kinds}: ${text}`;
       const cause =
         values === ''
-          ? { message, repair: `${KUBECTL} get ${kind.toLowerCase()} ${targetOf(server)} -o yaml` }
+          ? { message, repair: `${kubectlPrefix()} get ${kind.toLowerCase()} ${targetOf(server)} -o yaml` }
           : withChartRepair(facts, message, { option: '--set-string', text: values });
       findings.push({ check, severity: 'warning', subject: `${kind} ${objectKey(server)}`, ...cause });
     }

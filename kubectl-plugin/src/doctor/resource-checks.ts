@@ -28,7 +28,7 @@ import { checkPods, checkRequiredPlugins } from './pod-checks.ts';
 import { checkAutoBinding, checkTemplatePolicies, isActiveAndUnowned } from './template-checks.ts';
 import { checkExceptions } from './exception-checks.ts';
 import { checkWaiting } from './waiting-check.ts';
-import { KUBECTL, PLUGIN } from '../base/programs.ts';
+import { kubectlPrefix, pluginPrefix } from '../base/programs.ts';
 
 /** Checks the policies and proposals, and the pods and workloads that use them. */
 export function checkResources(facts: ClusterFacts): readonly Finding[] {
@@ -56,7 +56,7 @@ export function checkResources(facts: ClusterFacts): readonly Finding[] {
 function checkReadable({ unreadablePolicies }: ClusterFacts): readonly Finding[] {
   return [...unreadablePolicies].map(([key, message]) => {
     const [namespace = '', name = ''] = key.split('/');
-    const repair = `${KUBECTL} edit workloadpolicy ${name} -n ${namespace}`;
+    const repair = `${kubectlPrefix()} edit workloadpolicy ${name} -n ${namespace}`;
     return { check: 'policies', severity: 'error', subject: `WorkloadPolicy ${key}`, message, repair };
   });
 }
@@ -77,7 +77,7 @@ function checkWorkloadLabels({ workloads }: ClusterFacts): readonly Finding[] {
     const cause = isJob
       ? {
           message: `${message} and recreate the Job`,
-          repair: `${KUBECTL} get ${workload} -n ${namespace} -o yaml`,
+          repair: `${kubectlPrefix()} get ${workload} -n ${namespace} -o yaml`,
         }
       : adviseOnBinding(message, { resource, object }, label);
     return [{ check: 'misplaced-labels', severity: 'error', subject, ...cause }];
@@ -139,7 +139,7 @@ function adviseOnUnused(
       resource.kind === (target?.kind ?? resource.kind),
   );
   if (found === undefined)
-    return { message, repair: `${KUBECTL} delete workloadpolicy ${name} -n ${namespace}` };
+    return { message, repair: `${kubectlPrefix()} delete workloadpolicy ${name} -n ${namespace}` };
   const { resource, object } = found;
   const workload = `${resource.kind} ${object.metadata.name}`;
   const other = templatePolicy(object, resource);
@@ -153,7 +153,7 @@ function adviseOnBinding(problem: string, { resource, object }: KnownWorkload, p
   const workload = { operand: `${resource.singular}/${name}`, tool: findTool(object) };
   const { command, inGit } = findBindingStep(workload, { name: policy, namespace });
   const message = inGit === undefined ? problem : `${problem}; ${inGit}`;
-  return { message, repair: `${PLUGIN} ${command.join(' ')}` };
+  return { message, repair: `${pluginPrefix()} ${command.join(' ')}` };
 }
 
 /** Includes templates, because a CronJob or a workload scaled to zero may have no pods. */
@@ -174,7 +174,7 @@ function checkProposals({ proposals }: ClusterFacts): readonly Finding[] {
     if (failed === undefined) return [];
     const subject = `WorkloadPolicyProposal ${objectKey(proposal)}`;
     const message = `promotion failed: ${failed.message}`;
-    const repair = `${KUBECTL} describe workloadpolicyproposal ${targetOf(proposal)}`;
+    const repair = `${kubectlPrefix()} describe workloadpolicyproposal ${targetOf(proposal)}`;
     return [{ check: 'promotions', severity: 'error', subject, message, repair }];
   });
 }
@@ -192,7 +192,7 @@ function checkLearning({ proposals, workloads }: ClusterFacts): readonly Finding
     if (!proposal.ok) return [];
     const { namespace, name, ownerReferences } = proposal.value.metadata;
     const subject = `WorkloadPolicyProposal ${namespace}/${name}`;
-    const repair = `${PLUGIN} proposal review ${name} -n ${namespace}`;
+    const repair = `${pluginPrefix()} proposal review ${name} -n ${namespace}`;
     return learningCoverage(proposal.value, podSpecs.get(ownerReferences[0]?.uid ?? '')).flatMap(
       (container): Finding[] => {
         const gaps = describeGaps(container);

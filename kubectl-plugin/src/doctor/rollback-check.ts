@@ -29,7 +29,7 @@ import { ignoreMissingKind } from './gather-facts.ts';
 import { FIELD_VERSIONS } from './gen/field-versions.ts';
 import { findRefusedEntries, pruneCommand } from './rollback-entries.ts';
 import { findDeniedFiles } from './rollback-files.ts';
-import { KUBECTL } from '../base/programs.ts';
+import { kubectlPrefix } from '../base/programs.ts';
 
 /** A field or value that the first release does not have. The path `spec` stands for a whole kind. */
 export interface NewField {
@@ -96,7 +96,7 @@ export function findUnreadable(object: KubeObject): Finding | undefined {
     severity: 'error',
     subject: `${kind} ${objectKey(object)}`,
     message: unreadable.cause,
-    repair: `${KUBECTL} edit ${kubectlTarget(kind, object)}`,
+    repair: `${kubectlPrefix()} edit ${kubectlTarget(kind, object)}`,
   };
 }
 
@@ -190,7 +190,7 @@ export function findStatusLoss(policy: KubeObject, version: string): Finding | u
     check: 'rollback',
     severity: 'warning',
     subject: `${WORKLOAD_POLICY_KIND} ${objectKey(policy)}`,
-    repair: `${KUBECTL} get workloadpolicy ${name} -n ${namespace} -o yaml > ${namespace}.${name}.yaml`,
+    repair: `${kubectlPrefix()} get workloadpolicy ${name} -n ${namespace} -o yaml > ${namespace}.${name}.yaml`,
   } as const;
   if (unknown !== undefined) {
     const lost = `${counted(violationCount, 'occurrence')} and ${counted(acknowledgedViolations.length, 'acknowledgement')}`;
@@ -232,11 +232,15 @@ export function findNewFields(object: KubeObject, fields: readonly NewField[]): 
     subject: `${first.kind} ${objectKey(object)}`,
   } as const;
   if (first.path === 'spec')
-    return { ...base, message: `this kind needs ${first.since}`, repair: `${KUBECTL} delete ${target}` };
+    return {
+      ...base,
+      message: `this kind needs ${first.since}`,
+      repair: `${kubectlPrefix()} delete ${target}`,
+    };
   const message = [...Map.groupBy(used, ({ since }) => since)]
     .map(([since, group]) => `needs ${since} for ${group.map(describeField).join(', ')}`)
     .join('; ');
-  return { ...base, message, repair: `${KUBECTL} edit ${target}` };
+  return { ...base, message, repair: `${kubectlPrefix()} edit ${target}` };
 }
 
 function describeField({ path, value }: NewField): string {

@@ -16,14 +16,14 @@ import { CLUSTER_POLICIES } from '../cluster/objects.ts';
 import type { Finding } from './facts.ts';
 import { FIELD_VERSIONS } from './gen/field-versions.ts';
 import { isOfException, kubectlTarget, valuesAt } from './field-paths.ts';
-import { KUBECTL, PLUGIN } from '../base/programs.ts';
+import { kubectlPrefix, pluginPrefix } from '../base/programs.ts';
 
 /** Earlier releases lack the field. */
 const RELEASE = '0.4.0';
 const ENTRY_FIELDS = FIELD_VERSIONS.fields.filter(({ path }) => path.endsWith('.allowedShellCommands'));
 
 export function pruneCommand(version: string): string {
-  return `${PLUGIN} policy prune --rollback-to ${version}`;
+  return `${pluginPrefix()} policy prune --rollback-to ${version}`;
 }
 
 /** Whether a release lacks `allowedShellCommands`, or refuses this entry. */
@@ -36,7 +36,7 @@ export function isRefusedEntry(entry: string, version: string): boolean {
 /** One finding for each such entry of an object, and one if the other entries exceed the limits of the release. */
 export function findRefusedEntries(object: KubeObject, version: string): Finding[] {
   if (version.replace(/^v/, '') !== RELEASE) return [];
-  const edit = `${KUBECTL} edit ${kubectlTarget(object.kind ?? '', object)}`;
+  const edit = `${kubectlPrefix()} edit ${kubectlTarget(object.kind ?? '', object)}`;
   const prune = pruneCommand(version);
   const findings: Finding[] = [];
   const add = (message: string, repair: string): void => {

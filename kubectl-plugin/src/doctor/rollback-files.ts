@@ -29,7 +29,7 @@ import { type CheckedContainer, fetchCheckedContainers } from '../views/exceptio
 import type { Finding } from './facts.ts';
 import { valuesAt } from './field-paths.ts';
 import { FIELD_VERSIONS } from './gen/field-versions.ts';
-import { PLUGIN } from '../base/programs.ts';
+import { pluginPrefix } from '../base/programs.ts';
 
 /** Earlier releases deny the same, but only the rollback to this one is prepared. */
 const RELEASE = '0.5.0';
@@ -181,5 +181,5 @@ export function policyCommand(
   if (scope?.workload !== undefined) words.push('--workload', workloadOperand(scope.workload));
   if (scope?.image !== undefined) words.push('--image', scope.image);
   words.push(...options, '-n', policy.metadata.namespace);
-  return `${PLUGIN} ${words.map(shellWord).join(' ')}`;
+  return `${pluginPrefix()} ${words.map(shellWord).join(' ')}`;
 }

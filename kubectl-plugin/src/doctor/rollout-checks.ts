@@ -16,7 +16,7 @@ import { type ClusterFacts, type Finding, itemsOf } from './facts.ts';
 import { logsOf } from './installation-checks.ts';
 import { CHANGE_GRACE_MS, isJoining, isLeaving, isRecent, servedNodes } from './progress.ts';
 import { groupsOf } from '../base/groups.ts';
-import { KUBECTL, PLUGIN } from '../base/programs.ts';
+import { kubectlPrefix, pluginPrefix } from '../base/programs.ts';
 
 const SHOWN_NODES = 3;
 
@@ -124,7 +124,7 @@ function isOverdue({ metadata }: WorkloadPolicy, { nowMs }: ClusterFacts): boole
 }
 
 export function aboutPolicy({ metadata: { namespace, name } }: WorkloadPolicy, message: string): Finding {
-  const repair = `${PLUGIN} policy show ${name} -n ${namespace}`;
+  const repair = `${pluginPrefix()} policy show ${name} -n ${namespace}`;
   const subject = `WorkloadPolicy ${namespace}/${name}`;
   return { check: 'policies', severity: 'error', subject, message, repair };
 }
@@ -138,10 +138,15 @@ export function checkClusterPolicies(facts: ClusterFacts): readonly Finding[] {
     if (!parsed.ok) {
       const message = parsed.errors.slice(0, 1).map(formatFieldError).join('');
       return [
-        { ...base, severity: 'error', message, repair: `${KUBECTL} edit clusterworkloadpolicy ${name}` },
+        {
+          ...base,
+          severity: 'error',
+          message,
+          repair: `${kubectlPrefix()} edit clusterworkloadpolicy ${name}`,
+        },
       ];
     }
-    const repair = `${KUBECTL} describe clusterworkloadpolicy ${name}`;
+    const repair = `${kubectlPrefix()} describe clusterworkloadpolicy ${name}`;
     const { status } = parsed.value;
     if (status?.observedGeneration === undefined) {
       const isNew = isRecent(object.metadata['creationTimestamp'], CHANGE_GRACE_MS, facts);

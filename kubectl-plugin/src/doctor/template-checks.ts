@@ -13,7 +13,7 @@ import { formatClusterCommand } from '../output/shell-word.ts';
 import { findReplacement } from '../views/binding-step.ts';
 import { toWorkloadObject } from '../views/workload-pods.ts';
 import { type Cause, type ClusterFacts, type Finding, itemsOf, type KnownWorkload } from './facts.ts';
-import { PLUGIN } from '../base/programs.ts';
+import { pluginPrefix } from '../base/programs.ts';
 
 /** The chart installs this admission policy where it cannot bind pods. */
 const NO_AUTO_BIND = '-no-auto-bind';
@@ -51,7 +51,7 @@ function adviseOnMissing({ resource, object }: KnownWorkload, policy: string): C
     };
   // The template of a Job cannot be changed.
   if (resource.kind === 'Job') return { message: `${problem}; create the policy` };
-  const repair = `${PLUGIN} unbind ${resource.singular}/${name} -n ${namespace}`;
+  const repair = `${pluginPrefix()} unbind ${resource.singular}/${name} -n ${namespace}`;
   return { message: `${problem}; create the policy, or else remove the label`, repair };
 }
 

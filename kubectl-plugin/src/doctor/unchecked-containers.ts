@@ -10,7 +10,7 @@ import { counted, shortList } from '../output/named.ts';
 import { parseMetrics } from './agent-checks.ts';
 import { type ClusterFacts, type Finding, itemsOf, targetOf } from './facts.ts';
 import { logsOf } from './installation-checks.ts';
-import { KUBECTL } from '../base/programs.ts';
+import { kubectlPrefix } from '../base/programs.ts';
 
 const CHECK = 'unchecked-containers';
 
@@ -46,7 +46,7 @@ export function checkUncheckedContainers(facts: ClusterFacts): readonly Finding[
   if (first === undefined) return findings;
   const they = unseen.length === 1 ? 'it' : 'they';
   const message = `${they} started while the agent of the node was not running, and may run unchecked until the agent is back`;
-  const repair = `${KUBECTL} describe pod ${targetOf(first.agent)}`;
+  const repair = `${kubectlPrefix()} describe pod ${targetOf(first.agent)}`;
   return [...findings, { check: CHECK, severity: 'warning', subject: subjectOf(unseen), message, repair }];
 }
 

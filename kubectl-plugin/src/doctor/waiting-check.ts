@@ -1,7 +1,7 @@
 // The one finding about the workloads that `protect --ready-after` has left in monitor mode.
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
-import { PLUGIN } from '../base/programs.ts';
+import { pluginPrefix } from '../base/programs.ts';
 import { counted, shortList } from '../output/named.ts';
 import { CAUSE_NAMES } from '../output/readiness.ts';
 import {
@@ -32,7 +32,7 @@ export async function fetchWaiting(
 }
 
 export function checkWaiting({ waiting }: ClusterFacts): readonly Finding[] {
-  const finding = { check: 'waiting', severity: 'note', repair: `${PLUGIN} ${LISTING}` } as const;
+  const finding = { check: 'waiting', severity: 'note', repair: `${pluginPrefix()} ${LISTING}` } as const;
   if (waiting?.ok === false)
     return [{ ...finding, subject: 'waiting workloads', message: `cannot be checked: ${waiting.why}` }];
   if (waiting === undefined || waiting.value.length === 0) return [];

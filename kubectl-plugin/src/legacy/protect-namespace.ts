@@ -19,7 +19,7 @@ import {
   planVolumes,
   withVolumePlan,
 } from '../plans/protect/namespace-policy.ts';
-import { PLUGIN } from '../base/programs.ts';
+import { pluginPrefix } from '../base/programs.ts';
 import { saying, toWarnings } from '../plans/plan.ts';
 import {
   listPreviewed,
@@ -88,7 +88,7 @@ export const protectNamespace = createWriteCommand(DEFAULTS, async (context, [op
       offersShells: false,
     }),
     ...(await previewRefusals(client, [preview], productNamespaces)),
-    `A pod that names another policy escapes this one. To cover all pods: ${PLUGIN} protect namespace ${namespace} --convert`,
+    `A pod that names another policy escapes this one. To cover all pods: ${pluginPrefix()} protect namespace ${namespace} --convert`,
     ...(previous?.spec.mode === 'monitor' && mode === 'protect'
       ? [...warnOfRecordings([policy]), ...previewDenials([[previous, policy.spec]])]
       : []),
@@ -111,9 +111,9 @@ export const protectNamespace = createWriteCommand(DEFAULTS, async (context, [op
     awaitPolicy(target),
     { check: listViolations },
   ];
-  const next = [`To watch for violations: ${PLUGIN} violations -w -n ${namespace}`];
+  const next = [`To watch for violations: ${pluginPrefix()} violations -w -n ${namespace}`];
   if (policy.spec.mode === 'monitor')
-    next.push(`To deny them: ${PLUGIN} policy protect ${target.name} -n ${namespace}`);
+    next.push(`To deny them: ${pluginPrefix()} policy protect ${target.name} -n ${namespace}`);
   return { notes, steps, next };
 });
 
@@ -132,7 +132,7 @@ function findOwnPolicy({ objects, policies }: NamespaceState): KubeObject | unde
   if (spec.binding.allPods === true) {
     throw new PluginError(
       `${named('WorkloadPolicy', metadata)} was converted, and applies to all pods`,
-      `change it with: ${PLUGIN} protect namespace ${metadata.namespace}`,
+      `change it with: ${pluginPrefix()} protect namespace ${metadata.namespace}`,
     );
   }
   if (hasImageFiles(spec.defaultRules)) return own;

@@ -1,5 +1,5 @@
 import { quote } from '@runtime-enforcer/api/schema/field-error';
-import { CLUSTER_OPTIONS } from '../base/programs.ts';
+import { currentClusterOptions } from '../base/programs.ts';
 
 /** For sentences: `WorkloadPolicy "web" in namespace "shop"`. */
 export function named(kind: string, { namespace, name }: Record<'namespace' | 'name', string>): string {
@@ -26,6 +26,6 @@ const SHOWN_NAMES = 5;
 export function shortList(names: readonly string[], listing?: string): string {
   const more = names.length - SHOWN_NAMES;
   if (more <= 0 || listing === undefined) return names.join(', ');
-  const command = [listing, ...CLUSTER_OPTIONS.kubectl].join(' ');
+  const command = [listing, ...currentClusterOptions().kubectl].join(' ');
   return `${names.slice(0, SHOWN_NAMES).join(', ')} and ${more} more (see "${command}")`;
 }

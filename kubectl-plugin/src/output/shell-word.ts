@@ -1,6 +1,6 @@
 // Writes printed commands for the user's shell. Their arguments carry texts of workloads, and administrators paste them into a shell.
 import type { ExecFacts } from '@runtime-enforcer/api/resources/violation';
-import { CLUSTER_OPTIONS } from '../base/programs.ts';
+import { currentClusterOptions } from '../base/programs.ts';
 
 /** zsh expands a word that begins with `=`. */
 const PLAIN = /^[\w@%+:,./-][\w@%+=:,./-]*$/;
@@ -28,7 +28,7 @@ export function shellWord(text: string): string {
 
 /** A command of kubectl, or the arguments of the plugin, with the options that chose the cluster. Empty without words. */
 export function formatClusterCommand(words: readonly string[]): string {
-  return words.length === 0 ? '' : [...words.map(shellWord), ...CLUSTER_OPTIONS.kubectl].join(' ');
+  return words.length === 0 ? '' : [...words.map(shellWord), ...currentClusterOptions().kubectl].join(' ');
 }
 
 /** One line that runs `second` if `first` succeeds. Before 7, PowerShell has no `&&`. */

@@ -46,7 +46,7 @@ it('is not reached through a command line, by the page or by another command', (
 });
 
 it.each(Object.keys(OLDER))('has no hint or example that names the older command %s', (path) => {
-  const before = String.raw`(runtime-enforcer |PLUGIN} |\[\s*['"])`;
+  const before = String.raw`(runtime-enforcer |pluginPrefix\(\)} |\[\s*['"])`;
   expect(
     filesWith(new RegExp(`${before}${path.replaceAll(' ', "(?: |', ')")}[ '\`]`)).filter(
       (file) => file !== 'cli/tiers.ts',

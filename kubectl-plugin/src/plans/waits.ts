@@ -34,11 +34,11 @@ import { groupByWorkload } from '../views/workload-pods.ts';
 import { areCopiesInForce, type Coverage, isInForce, listLateNodes } from './late-nodes.ts';
 import { findCurrentCopies } from './managed-copies.ts';
 import type { Wait, Progress } from './plan.ts';
-import { KUBECTL, PLUGIN } from '../base/programs.ts';
+import { kubectlPrefix, pluginPrefix } from '../base/programs.ts';
 
 /** The error for a wait that only the controller can end. */
 export function createControllerTimeout(message: string): PluginError {
-  return new PluginError(message, `check the controller: ${PLUGIN} doctor`);
+  return new PluginError(message, `check the controller: ${pluginPrefix()} doctor`);
 }
 const CHANGE_SOURCE =
   'an operator or a tool that applies it from git may have done that; make the change there';
@@ -63,7 +63,7 @@ export function awaitPolicy(
   { client, namespace, name, title, get }: ObjectHandle,
   { change, isQuiet = false, ...coverage }: AwaitedChange = {},
 ): Wait {
-  const remedy = `see the nodes: ${PLUGIN} policy show ${name} -n ${namespace}`;
+  const remedy = `see the nodes: ${pluginPrefix()} policy show ${name} -n ${namespace}`;
   const timeout = new PluginError(`${title} was changed, and is not in force on all nodes yet`, remedy);
   return {
     async check({ isLast }) {
@@ -136,7 +136,7 @@ export function awaitClusterPolicy({ client, name, title, get }: ObjectHandle, c
         pending: `${readyNamespaces} of ${counted(total, 'namespace')} ready`,
         timeout: new PluginError(
           message,
-          `see its status: ${KUBECTL} describe clusterworkloadpolicy ${name}`,
+          `see its status: ${kubectlPrefix()} describe clusterworkloadpolicy ${name}`,
         ),
       };
     },
@@ -193,7 +193,7 @@ export function awaitPods(
   policy: string | undefined,
 ): Wait {
   const { namespace, title, get } = objectAt(connection, resource, name);
-  const remedy = `the pod template is changed; see: ${KUBECTL} rollout status ${resource.singular}/${name} -n ${namespace}`;
+  const remedy = `the pod template is changed; see: ${kubectlPrefix()} rollout status ${resource.singular}/${name} -n ${namespace}`;
   const timeout = new PluginError(`${title}: timed out waiting for the rollout`, remedy);
   let hadFailed = false;
   let isRecent = false;

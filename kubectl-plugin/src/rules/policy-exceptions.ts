@@ -28,7 +28,7 @@ import {
 } from '../cluster/objects.ts';
 import type { RuleChange } from './rule-edits.ts';
 import { clusterNowMs } from '../base/cluster-clock.ts';
-import { PLUGIN } from '../base/programs.ts';
+import { pluginPrefix } from '../base/programs.ts';
 
 /** The value of `--workload` for the workload of an exception. */
 export function workloadOperand(written: WorkloadReference): string {
@@ -116,7 +116,7 @@ function withExceptionsStored(
   if (temporary.length > MAX_EXCEPTIONS || Buffer.byteLength(stored?.text ?? '') > MAX_TEMPORARY_BYTES)
     throw new PluginError(
       `policy ${quote(object.metadata.name)} has no room for more temporary exceptions: the limits are ${MAX_EXCEPTIONS} entries and ${MAX_TEMPORARY_BYTES} bytes`,
-      `end some with --for 0, and open a namespace instead of its workloads; "${PLUGIN} policy exceptions -A" lists them. "unprotect --mode monitor" needs no room`,
+      `end some with --for 0, and open a namespace instead of its workloads; "${pluginPrefix()} policy exceptions -A" lists them. "unprotect --mode monitor" needs no room`,
     );
   return { ...edited, metadata: withStoredExceptions(edited.metadata, stored) };
 }

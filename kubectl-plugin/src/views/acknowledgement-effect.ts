@@ -15,7 +15,7 @@ import { shellWord } from '../output/shell-word.ts';
 import { formatParagraphs } from '../output/paragraphs.ts';
 import { adviseOnRecording } from './next-steps.ts';
 import { adviseNow } from './violation-remedies.ts';
-import { PLUGIN } from '../base/programs.ts';
+import { pluginPrefix } from '../base/programs.ts';
 
 const UNSEEN: Readonly<Record<UnseenPart, string>> = {
   program: 'the programs are unknown',
@@ -53,7 +53,7 @@ export function describeAcknowledgementEffect(
     const words = ['violations', '--policy', name, '-n', namespace, '-o', 'wide'];
     notes.push(
       `The alert on ${listPrograms(remaining)} continues for ${counted(remaining.length, 'other violation')}: ${ids}. To list them:`,
-      `  ${PLUGIN} ${words.map(shellWord).join(' ')}`,
+      `  ${pluginPrefix()} ${words.map(shellWord).join(' ')}`,
     );
   }
   return notes;

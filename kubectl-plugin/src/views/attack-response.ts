@@ -8,7 +8,7 @@ import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation'
 import { isFinished, labelsOf, type Pod } from '../base/kube-types.ts';
 import type { Paragraph } from '../output/paragraphs.ts';
 import { shellWord } from '../output/shell-word.ts';
-import { KUBECTL, PLUGIN } from '../base/programs.ts';
+import { kubectlPrefix, pluginPrefix } from '../base/programs.ts';
 
 /** By name. Undefined if the user may not list them. */
 export type NamespacePods = ReadonlyMap<string, Pod> | undefined;
@@ -28,7 +28,7 @@ export function adviseOnAttack(
   const kubectl = (...words: string[]) => toCommand(policy.metadata.namespace, words);
   const sign =
     suspicion === undefined ? [] : [{ text: `${records[0]?.executablePath ?? ''}: ${suspicion.why}.` }];
-  const save = `${PLUGIN} violations -n ${shellWord(policy.metadata.namespace)} -o json > violations.json`;
+  const save = `${pluginPrefix()} violations -n ${shellWord(policy.metadata.namespace)} -o json > violations.json`;
   const existing = records.filter(({ podName }) => pods?.has(podName) ?? true);
   if (existing.length === 0) {
     const text =
@@ -82,5 +82,5 @@ function adviseOnCopy({ policy, policies, nowMs }: Advice, record: ViolationReco
 }
 
 function toCommand(namespace: string, words: readonly string[]): string {
-  return `${KUBECTL} ${[...words, '-n', namespace].map(shellWord).join(' ')}`;
+  return `${kubectlPrefix()} ${[...words, '-n', namespace].map(shellWord).join(' ')}`;
 }

@@ -30,7 +30,7 @@ import type { ViolationRow } from './violation-table.ts';
 import { adviseOnViolations, findGravest, type StoredAdvice, withoutBlocked } from './next-steps.ts';
 import { adviseOnRecordingEnd, describeOffers, findShellOffers, type ShellOffer } from './shell-offer.ts';
 import { adviseNow, policyOperand } from './violation-remedies.ts';
-import { PLUGIN } from '../base/programs.ts';
+import { pluginPrefix } from '../base/programs.ts';
 
 /** Advice is printed for this many policies, those with the newest violations. */
 const MAX_ADVISED_POLICIES = 5;
@@ -127,7 +127,7 @@ function guideGravest(groups: readonly Group[]): StoredAdvice | undefined {
 
 function ackCommand({ policy, records }: Group): string {
   const ids = records.map(({ id }) => id).join(' ');
-  return `${PLUGIN} policy ack ${policyOperand(policy)} ${ids} -n ${policy.metadata.namespace}`;
+  return `${pluginPrefix()} policy ack ${policyOperand(policy)} ${ids} -n ${policy.metadata.namespace}`;
 }
 
 function describeUnadvised(groups: readonly Group[]): Line[] {
@@ -140,7 +140,9 @@ function describeUnadvised(groups: readonly Group[]): Line[] {
   const names = groups.map(({ policy: { metadata } }) => `${metadata.namespace}/${metadata.name}`);
   const { name, namespace } = first.policy.metadata;
   const text = `Advice is left out for ${violations}, of: ${names.join(', ')}. To see it, list one policy at a time:`;
-  return formatParagraphs([{ text, commands: [`${PLUGIN} violations --policy ${name} -n ${namespace}`] }]);
+  return formatParagraphs([
+    { text, commands: [`${pluginPrefix()} violations --policy ${name} -n ${namespace}`] },
+  ]);
 }
 
 /** The column POLICY has a name that the user did not choose. */
@@ -183,7 +185,7 @@ function adviseOnAllWorkloads(offers: readonly ShellOffer[]): Paragraph[] {
   const commands: string[] = [];
   for (const [manager, own] of Map.groupBy(served, ({ policy }) => managerOf(policy)))
     if (manager !== undefined && own.length > 1)
-      commands.push(`${PLUGIN} policy allow ${manager} --from-violations -A --dry-run`);
+      commands.push(`${pluginPrefix()} policy allow ${manager} --from-violations -A --dry-run`);
   return commands.length === 0
     ? []
     : [{ text: 'To see what one command would grant to all workloads:', commands }];
@@ -228,5 +230,5 @@ export function explainCommand(
   const subject = isLasting ? `${type}/${workloadName}` : podName;
   const library = loadedAs === 'Library' ? ['--library'] : [];
   const words = [subject, executablePath, ...library, '-c', containerName, '-n', namespace];
-  return `${PLUGIN} explain ${words.map(shellWord).join(' ')}`;
+  return `${pluginPrefix()} explain ${words.map(shellWord).join(' ')}`;
 }

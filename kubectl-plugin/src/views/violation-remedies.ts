@@ -35,7 +35,7 @@ import { clusterNowMs } from '../base/cluster-clock.ts';
 import { shellWord } from '../output/shell-word.ts';
 import { workloadOperand } from '../rules/policy-exceptions.ts';
 import type { RuleChange } from '../rules/rule-edits.ts';
-import { KUBECTL, PLUGIN } from '../base/programs.ts';
+import { kubectlPrefix, pluginPrefix } from '../base/programs.ts';
 
 const NEEDED = 'needed by the workload';
 /** An entry that this many containers need goes into `defaultRules`. */
@@ -183,12 +183,12 @@ export function remedyCommand(
   if (isEverywhere) words.push('-A');
   else words.push('-n', metadata.namespace);
   if (rulesOf(spec, container) === undefined) words.push('--add-container');
-  return `${PLUGIN} ${words.map(shellWord).join(' ')}`;
+  return `${pluginPrefix()} ${words.map(shellWord).join(' ')}`;
 }
 
 /** The command that starts or ends the recording of arguments in all namespaces of a cluster policy. */
 export function clusterRecordingCommand(name: string, value: 'Record' | 'Omit'): string {
-  return `${PLUGIN} policy set ${name} ${shellWord(OTHER_CONTAINERS)} violationArguments=${value} -A`;
+  return `${pluginPrefix()} policy set ${name} ${shellWord(OTHER_CONTAINERS)} violationArguments=${value} -A`;
 }
 
 /**
@@ -269,7 +269,7 @@ export function fromViolationsCommand(
   flags.push('-n', metadata.namespace);
   if (records.some((record) => scopeFor(policy, record) !== undefined))
     flags.push('--reason', shellWord(NEEDED));
-  return `${PLUGIN} policy allow ${policyOperand(policy)} ${flags.join(' ')}`;
+  return `${pluginPrefix()} policy allow ${policyOperand(policy)} ${flags.join(' ')}`;
 }
 
 /** How to get a shell beside a container in which `kubectl exec` is denied. The lines are not escaped. */
@@ -285,7 +285,7 @@ export function describeDebugAccess(
   const words = [podName, '-n', namespace, '--image=busybox', `--target=${container}`];
   const advice =
     'Instead of kubectl exec, use a debug container. That needs permission to patch pods/ephemeralcontainers:';
-  const debug = `  ${KUBECTL} debug -it ${words.map(shellWord).join(' ')}`;
+  const debug = `  ${kubectlPrefix()} debug -it ${words.map(shellWord).join(' ')}`;
   if (access.kind !== 'named') return [advice, debug];
   return [
     advice,

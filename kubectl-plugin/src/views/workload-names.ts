@@ -29,7 +29,7 @@ import {
   toWorkloadObject,
   type NamespaceWorkloads,
 } from './workload-pods.ts';
-import { PLUGIN } from '../base/programs.ts';
+import { pluginPrefix } from '../base/programs.ts';
 
 /** A pod or a pod template, with its workload. */
 export interface WorkloadPod {
@@ -122,7 +122,7 @@ export function workloadNotFound({ kind, name }: WorkloadReference, namespace: s
   if (builtIn !== undefined) return notFound(builtIn, { namespace, name });
   return new PluginError(
     `${kind.toLowerCase()} ${quote(name)} not found in namespace ${quote(namespace)}`,
-    `list the workloads with: ${PLUGIN} workloads -n ${namespace}`,
+    `list the workloads with: ${pluginPrefix()} workloads -n ${namespace}`,
   );
 }
 

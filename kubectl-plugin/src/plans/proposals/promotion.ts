@@ -54,7 +54,7 @@ import { findBindingStep } from '../../views/binding-step.ts';
 import { type Amendments, coverageNotes, hasVaried } from '../../views/proposal-findings.ts';
 import { type Plan, saying, toWarnings, type Wait } from '../plan.ts';
 import type { Note } from '../../base/terminal.ts';
-import { KUBECTL, PLUGIN } from '../../base/programs.ts';
+import { kubectlPrefix, pluginPrefix } from '../../base/programs.ts';
 
 /** How long the controller may take to replace the failure of a previous attempt. */
 const RETRY_MS = 2_000;
@@ -206,7 +206,7 @@ function describeReview(proposal: WorkloadPolicyProposal): readonly string[] {
   const { name, namespace } = proposal.metadata;
   const { warnings, paths } = reviewProposal(proposal);
   if (warnings === 0) return [];
-  const command = `${PLUGIN} proposal review ${name} -n ${namespace}`;
+  const command = `${pluginPrefix()} proposal review ${name} -n ${namespace}`;
   return [`Review ${warnings} of ${counted(paths.length, 'path')}: ${command}`];
 }
 
@@ -230,7 +230,7 @@ function describeUnusualPaths(
         return reason === undefined ? [] : `${path.executablePath} (${reason})`;
       });
     if (unusual.length === 0) continue;
-    const command = `${PLUGIN} policy set ${metadata.name} ${shellWord(container)} allowed-=PATH -n ${metadata.namespace}`;
+    const command = `${pluginPrefix()} policy set ${metadata.name} ${shellWord(container)} allowed-=PATH -n ${metadata.namespace}`;
     lines.push({
       text: `Container ${container} may start ${unusual.join(', ')}. To remove a path that it does not need:`,
       command,
@@ -252,7 +252,7 @@ function describeNextStep(
     return [`Next, create the workload again with the pod label ${POLICY_LABEL}=${metadata.name}.`];
   const operand = `${workload.kind.toLowerCase()}/${workload.name}`;
   const { command, inGit } = findBindingStep({ operand, tool }, metadata);
-  const typed = `${PLUGIN} ${command.map(shellWord).join(' ')}`;
+  const typed = `${pluginPrefix()} ${command.map(shellWord).join(' ')}`;
   if (inGit === undefined) return [`Next, bind the workload: ${typed}`];
   const { name, namespace } = metadata;
   const handover = toHandoverCommand({ metadata: { name, namespace } });
@@ -277,12 +277,12 @@ function awaitPromotion(connection: Connection, promotion: Promotion, before: st
       if (failure !== undefined && (failure !== before || isLast || waitedMs >= RETRY_MS)) {
         throw new PluginError(
           `policy promotion failed: ${failure}`,
-          `see the events: ${KUBECTL} describe wpp ${name} -n ${namespace}`,
+          `see the events: ${kubectlPrefix()} describe wpp ${name} -n ${namespace}`,
         );
       }
       const timeout = new PluginError(
         'policy promotion did not complete successfully: timed out waiting for the WorkloadPolicy',
-        `the label remains set; check that the controller is running: ${PLUGIN} doctor`,
+        `the label remains set; check that the controller is running: ${pluginPrefix()} doctor`,
       );
       return { pending: `the controller has not created WorkloadPolicy ${quote(name)} yet`, timeout };
     },
@@ -320,17 +320,17 @@ function verify(policy: WorkloadPolicy, { mode, restricts, deniesDrift }: Promot
   if (mode !== undefined && mode !== spec.mode)
     throw new PluginError(
       `${title} is in "${spec.mode}" mode`,
-      `${PLUGIN} policy ${mode} ${metadata.name} ${where}`,
+      `${pluginPrefix()} policy ${mode} ${metadata.name} ${where}`,
     );
   if (restricts && !spec.rulesByContainer.values().some(({ executables }) => hasConditions(executables))) {
     const workload = spec.binding.workload ?? workloadOfProposal(metadata.name);
     const operand = workload && shellWord(`${workload.kind.toLowerCase()}/${workload.name}`);
-    const remedy = operand && `to add them: ${PLUGIN} protect ${operand} --restrict ${where}`;
+    const remedy = operand && `to add them: ${pluginPrefix()} protect ${operand} --restrict ${where}`;
     throw new PluginError(`${title} was promoted without conditions`, remedy);
   }
   const container = deniesDrift ? findOverwritable(policy) : undefined;
   if (container !== undefined) {
-    const remedy = `${PLUGIN} policy set ${metadata.name} ${container} drift=Deny ${where}`;
+    const remedy = `${pluginPrefix()} policy set ${metadata.name} ${container} drift=Deny ${where}`;
     throw new PluginError(`${title} was promoted without drift: Deny`, remedy);
   }
 }

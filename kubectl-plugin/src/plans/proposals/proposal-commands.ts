@@ -13,7 +13,7 @@ import { PluginError, UsageError } from '../../base/plugin-error.ts';
 import type { Connection } from '../../cluster/connection.ts';
 import { objectAt, proposalOf, PROPOSALS, withReadStatus } from '../../cluster/objects.ts';
 import { parseChange } from '../../rules/setting-text.ts';
-import { PLUGIN } from '../../base/programs.ts';
+import { pluginPrefix } from '../../base/programs.ts';
 import { type Plan, reporting } from '../plan.ts';
 
 /** As in `PROGRAM -c -- TEXT`, the longest form that learning records. */
@@ -62,7 +62,7 @@ export async function planChosenCommands(
   ) {
     throw new PluginError(
       `in ${title}, the application of container ${quote(container)} has not started ${path}`,
-      `see who starts what: ${PLUGIN} proposal review ${name} -n ${namespace}`,
+      `see who starts what: ${pluginPrefix()} proposal review ${name} -n ${namespace}`,
     );
   }
   function change(object: KubeObject): KubeObject {

@@ -13,7 +13,7 @@ import { ignoreForbidden, POLICIES } from '../../cluster/objects.ts';
 import { formatCompactParagraphs } from '../../output/paragraphs.ts';
 import { remedyCommand } from '../../views/violation-remedies.ts';
 import { clusterScope, hasImageFiles, IMAGE_SETTINGS } from './namespace-policy.ts';
-import { PLUGIN } from '../../base/programs.ts';
+import { pluginPrefix } from '../../base/programs.ts';
 
 export const INIT_FILES = { initFiles: 'Allow' } as const;
 export const INIT_FILES_EFFECT =
@@ -78,7 +78,7 @@ export function describeImageSettings(settings: Settings | undefined): string {
 export function initFilesCommand(policy: WorkloadPolicy): string {
   const manager = managerOf(policy);
   if (manager === undefined) return remedyCommand(policy, OTHER_CONTAINERS, INIT_FILES);
-  return `${PLUGIN} protect ${clusterScope(manager)} --init-files`;
+  return `${pluginPrefix()} protect ${clusterScope(manager)} --init-files`;
 }
 
 /** For a new policy that cannot have the setting. */

@@ -18,7 +18,7 @@ import { shellWord } from '../../output/shell-word.ts';
 import { findAgents } from '../../views/protection-facts.ts';
 import { groupByWorkload, parseWorkloadKey } from '../../views/workload-pods.ts';
 import { clusterScope } from './namespace-policy.ts';
-import { PLUGIN } from '../../base/programs.ts';
+import { pluginPrefix } from '../../base/programs.ts';
 import type { NamespaceState } from './protection-writes.ts';
 
 /** The chart recognises OpenShift by the same group. */
@@ -51,7 +51,7 @@ export async function previewPlatform(
   const selector = withoutNamespaces(spec.namespaceSelector, names);
   const advice = {
     text: 'To leave these namespaces out, with all of their pods:',
-    commands: [`${PLUGIN} protect ${clusterScope(metadata.name)} -l ${shellWord(selector)}`],
+    commands: [`${pluginPrefix()} protect ${clusterScope(metadata.name)} -l ${shellWord(selector)}`],
   };
   return [
     {

@@ -11,7 +11,7 @@ import type { Connection } from '../../cluster/connection.ts';
 import { withoutMarks } from '../../cluster/git-managers.ts';
 import { CLUSTER_POLICIES, POLICIES } from '../../cluster/objects.ts';
 import { hasImageFiles } from './namespace-policy.ts';
-import { PLUGIN } from '../../base/programs.ts';
+import { pluginPrefix } from '../../base/programs.ts';
 import { type Plan, saying, type Write } from '../plan.ts';
 import { reportRound } from './protection-round.ts';
 import { previewSurvey, type Survey, surveyDraft } from './protection-survey.ts';
@@ -113,7 +113,7 @@ async function planWrites(
   const next = [...draft.describeNextSteps(writes)];
   if (readyAfter !== undefined && waiting?.size !== 0)
     next.unshift(
-      `To protect those that have become ready, repeat: ${PLUGIN} protect ${draft.scope} --mode protect --ready-after ${readyAfter.text}`,
+      `To protect those that have become ready, repeat: ${pluginPrefix()} protect ${draft.scope} --mode protect --ready-after ${readyAfter.text}`,
     );
   return { ...preview, steps, next };
 }

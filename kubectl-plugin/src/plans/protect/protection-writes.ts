@@ -16,7 +16,7 @@ import {
 import type { ClusterRequest } from '../../rules/cluster-trial.ts';
 import { listWorkloads, type NamespaceWorkloads } from '../../views/workload-pods.ts';
 import type { InitFilesObstacle } from './init-files.ts';
-import { PLUGIN } from '../../base/programs.ts';
+import { pluginPrefix } from '../../base/programs.ts';
 import { reporting, type Wait, type Write } from '../plan.ts';
 import { describeUnknownDenials, type PreviewTarget } from './protection-preview.ts';
 import type { ReadyAfter, Round } from './protection-round.ts';
@@ -132,10 +132,10 @@ export function reportPolicy(verb: PolicyWrite['verb'], title: string, mode: Pol
 /** The steps after `protect SCOPE` has reached a mode. `where` selects its violations. */
 export function describeNext(mode: PolicyMode, scope: string, where: string): readonly string[] {
   return [
-    `To watch for violations: ${PLUGIN} violations -w ${where}`,
+    `To watch for violations: ${pluginPrefix()} violations -w ${where}`,
     mode === 'monitor'
-      ? `To deny them: ${PLUGIN} protect ${scope} --mode protect`
-      : `To stop denying: ${PLUGIN} unprotect ${scope} --mode monitor`,
+      ? `To deny them: ${pluginPrefix()} protect ${scope} --mode protect`
+      : `To stop denying: ${pluginPrefix()} unprotect ${scope} --mode monitor`,
   ];
 }
 

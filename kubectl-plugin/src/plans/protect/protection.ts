@@ -73,7 +73,7 @@ import { planDraft } from './protection-plan.ts';
 import { toRoundEdit, toRoundRefusal } from './protection-round.ts';
 import { awaitClusterPolicy } from '../waits.ts';
 import type { Note } from '../../base/terminal.ts';
-import { KUBECTL, PLUGIN } from '../../base/programs.ts';
+import { kubectlPrefix, pluginPrefix } from '../../base/programs.ts';
 
 /** What one kind of change does to the rules, and what the user reads about that. */
 interface RuleEdit {
@@ -125,7 +125,7 @@ export async function planClusterProtection(
   if (hasTrial && protection.readyAfter !== undefined)
     throw toRoundRefusal(
       `${handle.title} has a trial, and a waiting workload would lose the enforced rules too`,
-      `adopt the trial without --ready-after, or drop it: ${PLUGIN} unprotect ${scope} --trial`,
+      `adopt the trial without --ready-after, or drop it: ${pluginPrefix()} unprotect ${scope} --trial`,
     );
   const needsRules = hasTrial || addsInitFiles || namespaceSelector !== undefined;
   if (existing && cause !== undefined && !needsRules && isOnlyProtectMode(protection)) {
@@ -280,7 +280,7 @@ function adoptTrial(trial: Trial, untried: Settings | undefined, { additions }: 
   if (exceptions.length > 0)
     notes.push('These exceptions of the trial will apply to all rules:', ...exceptions);
   notes.push(
-    `Adoption deletes the violations of the trial. To save them, first run: ${PLUGIN} violations -A -o yaml`,
+    `Adoption deletes the violations of the trial. To save them, first run: ${pluginPrefix()} violations -A -o yaml`,
   );
   return {
     apply: (object) => withEnforcedRules(withAdoption(object, trial), untried),
@@ -301,15 +301,15 @@ function refuseUntriedModes(name: string, trial: Trial): void {
     trial.executables.shells === 'Deny' ? ', or replace it with "executables: {shells: Allow}"' : '';
   throw new PluginError(
     `the trial cannot be adopted: it sets a mode for ${scopes.join(', ')}, which was not tried and would apply to all rules`,
-    `remove "mode" from spec.trial.exceptions${instead}: ${KUBECTL} edit clusterworkloadpolicy ${name}`,
+    `remove "mode" from spec.trial.exceptions${instead}: ${kubectlPrefix()} edit clusterworkloadpolicy ${name}`,
   );
 }
 
 function describeTrialSteps(scope: string): readonly string[] {
   return [
-    `To watch for violations: ${PLUGIN} violations -w -A`,
-    `To adopt the trial: ${PLUGIN} protect ${scope} --mode protect`,
-    `To drop it: ${PLUGIN} unprotect ${scope} --trial`,
+    `To watch for violations: ${pluginPrefix()} violations -w -A`,
+    `To adopt the trial: ${pluginPrefix()} protect ${scope} --mode protect`,
+    `To drop it: ${pluginPrefix()} unprotect ${scope} --trial`,
   ];
 }
 

@@ -8,7 +8,7 @@ import { describeGap } from '@runtime-enforcer/api/status/violations/evidence-ga
 import { READINESS_CAUSES, type ReadinessCause } from '@runtime-enforcer/api/status/workloads/readiness';
 import { formatAge } from '../../base/duration.ts';
 import { indentLine, type Line } from '../../base/line.ts';
-import { PLUGIN } from '../../base/programs.ts';
+import { pluginPrefix } from '../../base/programs.ts';
 import type { Note } from '../../base/terminal.ts';
 import { type Paragraph, formatParagraphs, joinEqualParagraphs } from '../../output/paragraphs.ts';
 import { counted } from '../../output/named.ts';
@@ -119,7 +119,7 @@ function listProtectCommands(judged: PreviewedWorkload, waiting: Waiting): strin
     if (workload !== undefined) words.push('--workload', workloadOperand(workload));
     if (image !== undefined) words.push('--image', image);
     if (container !== undefined) words.push('--container', container);
-    return `${PLUGIN} ${[...words, '-n', namespace].map(shellWord).join(' ')}`;
+    return `${pluginPrefix()} ${[...words, '-n', namespace].map(shellWord).join(' ')}`;
   });
 }
 
@@ -142,13 +142,13 @@ function adviseOnCause(
         first?.source === 'learning'
           ? `proposal review ${first.proposal}`
           : `violations --workload ${operand}`;
-      const commands = [`${PLUGIN} ${words} -n ${workload.namespace}`];
+      const commands = [`${pluginPrefix()} ${words} -n ${workload.namespace}`];
       return [{ text: `${lead}To see the evidence:`, commands }];
     }
     case 'file': {
       const text =
         'Check each file before you allow it. To see all files, with their causes and the cost of each command:';
-      return [{ text, commands: [`${PLUGIN} protect ${scopeOf(policy)} --dry-run`] }];
+      return [{ text, commands: [`${pluginPrefix()} protect ${scopeOf(policy)} --dry-run`] }];
     }
     case 'shell':
       return context.offersShells ? [] : [adviseOnShell(workload)];
@@ -156,7 +156,7 @@ function adviseOnCause(
       return [
         {
           text: 'An edit takes a few seconds, and a pod that ran unchecked needs a new start. To check the nodes:',
-          commands: [`${PLUGIN} doctor`],
+          commands: [`${pluginPrefix()} doctor`],
         },
       ];
     case 'lostEvidence':
@@ -185,10 +185,10 @@ function adviseOnShell(workload: PreviewedWorkload): Paragraph {
   if (manager === undefined)
     return {
       text: 'To see how to allow their commands:',
-      commands: [`${PLUGIN} violations -n ${namespace}`],
+      commands: [`${pluginPrefix()} violations -n ${namespace}`],
     };
   if (hasActiveCommand(workload)) {
-    const commands = [`${PLUGIN} policy allow ${manager} --from-violations -A`];
+    const commands = [`${pluginPrefix()} policy allow ${manager} --from-violations -A`];
     return { text: 'To review the recorded commands, and allow them:', commands };
   }
   if (denied.some(({ exec }) => exec.arguments !== undefined))

@@ -15,7 +15,7 @@ import { shellWord } from '../../output/shell-word.ts';
 import { workloadOperand } from '../../rules/policy-exceptions.ts';
 import { findAgents, findContainerEvents, listPolicies } from '../../views/protection-facts.ts';
 import { listWorkloads, ownersIn } from '../../views/workload-pods.ts';
-import { PLUGIN } from '../../base/programs.ts';
+import { pluginPrefix } from '../../base/programs.ts';
 import { listPreviewed, type PreviewTarget } from './protection-preview.ts';
 
 const RUNTIME_CLASSES = { group: 'node.k8s.io', version: 'v1', plural: 'runtimeclasses' };
@@ -54,7 +54,10 @@ export async function previewRefusals(
       if (cause === undefined) continue;
       warnings.push({
         warning: `${title}: protect mode refuses to start its pods (${cause}). To let them start unchecked, run:`,
-        details: Array.from(scopes, (scope) => `  ${PLUGIN} policy monitor ${name} ${scope} -n ${namespace}`),
+        details: Array.from(
+          scopes,
+          (scope) => `  ${pluginPrefix()} policy monitor ${name} ${scope} -n ${namespace}`,
+        ),
       });
     }
   }

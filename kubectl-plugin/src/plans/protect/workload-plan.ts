@@ -27,7 +27,7 @@ import { type Column, formatTable } from '../../output/table.ts';
 import { fetchWorkloadFacts } from '../../views/protection-facts.ts';
 import { describeWorkloads, type WorkloadDetails } from '../../views/workload-rows.ts';
 import { changeTemplate, describeRebinding, LOWERS } from './binding.ts';
-import { PLUGIN } from '../../base/programs.ts';
+import { pluginPrefix } from '../../base/programs.ts';
 import { type Batch, CONTINUE, type Plan, type PlanStep, toWarnings, type Task } from '../plan.ts';
 import { planPromotion } from '../proposals/promotion.ts';
 import { previewDenials } from './protection-preview.ts';
@@ -336,7 +336,7 @@ function describeRemedy(entry: Entry): string {
   const remedy = 'resolve the error, and run the same command again to continue';
   if (!has(entry, 'bind', 'wait') || wantedLabel(entry) === undefined) return remedy;
   const { row: workload } = entry.workload;
-  return `${remedy}; to unbind it: ${PLUGIN} unprotect ${operandOf(workload)} -n ${workload.namespace}`;
+  return `${remedy}; to unbind it: ${pluginPrefix()} unprotect ${operandOf(workload)} -n ${workload.namespace}`;
 }
 
 /** The policy that the pod template names after the step. */

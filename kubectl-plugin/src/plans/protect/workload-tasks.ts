@@ -20,7 +20,7 @@ import { findFindings, type Finding } from '../../views/workload-findings.ts';
 import type { WorkloadObject } from '../../views/workload-pods.ts';
 import { imageReasonOf } from '../../views/lasting-scope.ts';
 import { INIT_FILES, initFilesCommand } from './init-files.ts';
-import { PLUGIN } from '../../base/programs.ts';
+import { pluginPrefix } from '../../base/programs.ts';
 import type { PreviewTarget } from './protection-preview.ts';
 
 /** For each workload. The next preview shows the further ones. */
@@ -191,7 +191,10 @@ function describeAdvice(finding: Finding, step: Advice): Paragraph[] {
     // `explain` knows a file only from its violations.
     const text =
       'Monitor mode reports its next start, and the preview then shows more. To see what was learned:';
-    return [...signs, { text, commands: [`${PLUGIN} proposal review ${finding.proposal} -n ${namespace}`] }];
+    return [
+      ...signs,
+      { text, commands: [`${pluginPrefix()} proposal review ${finding.proposal} -n ${namespace}`] },
+    ];
   }
   const commands = [explainCommand(namespace, finding.exec)];
   return [...signs, { text: 'To see why it is a violation, and what would allow it:', commands }];

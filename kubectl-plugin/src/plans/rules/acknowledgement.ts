@@ -9,7 +9,7 @@ import type { Connection } from '../../cluster/connection.ts';
 import { getObject, type NamespacedName, objectAt, POLICIES, policyStatusOf } from '../../cluster/objects.ts';
 import { describePolicy } from '../../cluster/policy-lookup.ts';
 import { describeAcknowledgementEffect } from '../../views/acknowledgement-effect.ts';
-import { PLUGIN } from '../../base/programs.ts';
+import { pluginPrefix } from '../../base/programs.ts';
 import { type Plan, saying, type PlanStep } from '../plan.ts';
 import { createControllerTimeout } from '../waits.ts';
 
@@ -30,7 +30,7 @@ export function selectViolations(
   const findViolation = (id: number): ViolationRecord => {
     const violation = violations.find((each) => each.id === id);
     if (violation !== undefined) return violation;
-    const remedy = `list the ids: ${PLUGIN} violations --policy ${place.name} -n ${place.namespace}`;
+    const remedy = `list the ids: ${pluginPrefix()} violations --policy ${place.name} -n ${place.namespace}`;
     throw new PluginError(`violation id ${id} not found in status.violations`, remedy);
   };
   const records = typeof wanted === 'function' ? violations.filter(wanted) : wanted.map(findViolation);

@@ -21,7 +21,7 @@ import {
 } from '../../views/exception-coverage.ts';
 import { findImageReason, IMAGE_REASONS, readWorkloadOrigin } from '../../views/lasting-scope.ts';
 import { remedyCommand } from '../../views/violation-remedies.ts';
-import { PLUGIN } from '../../base/programs.ts';
+import { pluginPrefix } from '../../base/programs.ts';
 import type { Note } from '../../base/terminal.ts';
 import { clusterNowMs } from '../../base/cluster-clock.ts';
 
@@ -43,7 +43,7 @@ export async function describeCoverage(
     const narrower = (workload ?? image) === undefined ? '; --workload or --image narrows it' : '';
     lines.push(`The exception covers ${describeScope(exception)}${end}${count}${narrower}.`);
     if (covered?.length === 0 && !(await fitsTemplate(client, exception))) {
-      const list = `${PLUGIN} workloads ${namespace === undefined ? '-A' : `-n ${namespace}`}`;
+      const list = `${pluginPrefix()} workloads ${namespace === undefined ? '-A' : `-n ${namespace}`}`;
       const names =
         image === undefined ? 'Check its names' : 'The image must be the one in the spec of the pod. See';
       lines.push({ warning: `no container fits this exception now. ${names}: ${list}` });

@@ -33,7 +33,7 @@ import { shellWord } from '../../output/shell-word.ts';
 import { workloadOperand } from '../../rules/policy-exceptions.ts';
 import { IMAGE_REASONS, withImageReasons } from '../../views/lasting-scope.ts';
 import type { RuleChange } from '../../rules/rule-edits.ts';
-import { PLUGIN } from '../../base/programs.ts';
+import { pluginPrefix } from '../../base/programs.ts';
 import { toWarnings } from '../plan.ts';
 import type { RequestContext, RuleUpdate } from './rule-update.ts';
 import type { Note } from '../../base/terminal.ts';
@@ -409,7 +409,7 @@ function whyRestricted(
   return {
     why: `${start}: under shells: Deny, an application starts a shell only with a listed command, or as a listed caller`,
     exec,
-    remedy: `after the application has tried to start it, allow what the violation has recorded: ${PLUGIN} policy allow ${words.map(shellWord).join(' ')}`,
+    remedy: `after the application has tried to start it, allow what the violation has recorded: ${pluginPrefix()} policy allow ${words.map(shellWord).join(' ')}`,
   };
 }
 

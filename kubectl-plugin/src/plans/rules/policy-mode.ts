@@ -20,7 +20,7 @@ import {
 } from '../../cluster/objects.ts';
 import { toExceptionChange } from '../../rules/policy-exceptions.ts';
 import { awaitEdit } from '../exception-waits.ts';
-import { PLUGIN } from '../../base/programs.ts';
+import { pluginPrefix } from '../../base/programs.ts';
 import { type Plan, reporting, saying, type Write } from '../plan.ts';
 import { describeUnknownDenials, previewDenials } from '../protect/protection-preview.ts';
 import { clusterScope } from '../protect/namespace-policy.ts';
@@ -48,7 +48,7 @@ export async function planMode(
       container !== undefined || ['', mode].includes(textOf(rules?.mode))
         ? []
         : {
-            warning: `container ${quote(each)} stays in ${quote(textOf(rules?.mode))} mode; change it with: ${PLUGIN} policy ${mode} ${name} --container ${each} -n ${target.namespace}`,
+            warning: `container ${quote(each)} stays in ${quote(textOf(rules?.mode))} mode; change it with: ${pluginPrefix()} policy ${mode} ${name} --container ${each} -n ${target.namespace}`,
           },
   );
   const wait = awaitPolicy(target, { change });
@@ -144,11 +144,11 @@ function refuseManaged(policy: KubeObject, mode: PolicyMode): void {
   const manager = storedManagerOf(policy);
   if (manager === undefined) return;
   const message = `the mode of ClusterWorkloadPolicy ${quote(manager)} cannot be set for one namespace`;
-  const command = `${PLUGIN} ${mode === 'protect' ? '' : 'un'}protect ${clusterScope(manager)} --mode ${mode}`;
+  const command = `${pluginPrefix()} ${mode === 'protect' ? '' : 'un'}protect ${clusterScope(manager)} --mode ${mode}`;
   throw new PluginError(
     message,
     mode === 'protect'
       ? `an administrator can add an exception with that mode, or switch all namespaces: ${command}`
-      : `an administrator can open it for a time: ${PLUGIN} unprotect namespace ${policy.metadata.namespace ?? ''} --for 1h --reason TEXT; or switch all namespaces: ${command}`,
+      : `an administrator can open it for a time: ${pluginPrefix()} unprotect namespace ${policy.metadata.namespace ?? ''} --for 1h --reason TEXT; or switch all namespaces: ${command}`,
   );
 }

@@ -37,7 +37,7 @@ import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-po
 import { describeException } from '@runtime-enforcer/api/policy/setting-texts';
 import { fetchCheckedContainers } from '../../views/exception-coverage.ts';
 import { describeDenials } from './rollback-denials.ts';
-import { PLUGIN } from '../../base/programs.ts';
+import { pluginPrefix } from '../../base/programs.ts';
 
 /**
  * Removes each exception that an earlier release would not read as it is. The definitions of that release drop unknown
@@ -67,7 +67,7 @@ export async function planRollback(
     const other = findings.find(({ repair }) => repair !== pruneCommand(version));
     if (other !== undefined)
       warnings.push(
-        `${other.subject} needs an edit that this command does not make; run: ${PLUGIN} doctor --rollback-to ${version}`,
+        `${other.subject} needs an edit that this command does not make; run: ${pluginPrefix()} doctor --rollback-to ${version}`,
       );
     if (removed.length === 0 && refused.length === 0) continue;
     const { namespace, name } = object.metadata;

@@ -11,7 +11,7 @@ import {
 } from '../../cluster/applied-fields.ts';
 import { findTool, isOfHelm, toFileText } from '../../cluster/git-managers.ts';
 import type { ObjectHandle } from '../../cluster/objects.ts';
-import { PLUGIN } from '../../base/programs.ts';
+import { pluginPrefix } from '../../base/programs.ts';
 import type { Plan } from '../plan.ts';
 import { withRulesSince } from '../protect/unseen-starts.ts';
 import { clusterNow } from '../../base/cluster-clock.ts';
@@ -52,7 +52,7 @@ export function describeNextApply(
   if (findChangedRules(before, after).length === 0) return [];
   const operands = before.metadata.namespace === undefined ? '-A' : `${name} -n ${namespace}`;
   return [
-    `the next apply of its file removes these rules from ${title}. To get the new file: ${PLUGIN} export ${operands}`,
+    `the next apply of its file removes these rules from ${title}. To get the new file: ${pluginPrefix()} export ${operands}`,
   ];
 }
 

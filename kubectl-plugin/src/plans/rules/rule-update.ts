@@ -46,7 +46,7 @@ import { readRuleSource, type RuleSource, toChangedPolicy } from './rule-source.
 import { describeWithdrawn, type Withdrawal, withdrawing } from './withdrawal.ts';
 import { clusterNowMs } from '../../base/cluster-clock.ts';
 import { listCopies } from '../../views/protection-facts.ts';
-import { KUBECTL, PLUGIN } from '../../base/programs.ts';
+import { kubectlPrefix, pluginPrefix } from '../../base/programs.ts';
 
 const DIFFERENCE_VERBS = new Map<RuleChange['verb'], string>([
   ['allow', 'add'],
@@ -233,7 +233,7 @@ function onlyAdds({ handle, target }: RuleSource): PluginError {
   if (handle === target) return new PluginError('an exception can only add to the rules');
   return new PluginError(
     `an exception can only add to the rules of ${handle.title}`,
-    `${KUBECTL} edit clusterworkloadpolicy ${handle.name}`,
+    `${kubectlPrefix()} edit clusterworkloadpolicy ${handle.name}`,
   );
 }
 
@@ -293,7 +293,7 @@ function refuseFutileWithdrawal(
   )
     throw onlyAdds(source);
   const { allowed } = executables;
-  const list = `list the exceptions with: ${PLUGIN} policy exceptions -n ${source.target.namespace}`;
+  const list = `list the exceptions with: ${pluginPrefix()} policy exceptions -n ${source.target.namespace}`;
   if (allowed === undefined || first.reach === 'same') throw new PluginError(missing, list);
   const denial = remedyCommand(source.policy, container, { denied: allowed }, scope);
   throw new PluginError(missing, `${list}. To deny ${allowed.join(', ')}: ${denial}`);

@@ -23,7 +23,7 @@ import { adviseOnRecording } from '../../views/next-steps.ts';
 import { listPolicies } from '../../views/protection-facts.ts';
 import { describeCovered, findShellOffers, type ShellOffer } from '../../views/shell-offer.ts';
 import { adviseNow } from '../../views/violation-remedies.ts';
-import { PLUGIN } from '../../base/programs.ts';
+import { pluginPrefix } from '../../base/programs.ts';
 import { type Plan, reporting, saying, toWarnings } from '../plan.ts';
 import { awaitClusterPolicy } from '../waits.ts';
 
@@ -166,7 +166,8 @@ function describeLeft(grants: readonly Grant[], copies: readonly WorkloadPolicy[
     notes.push(
       `Left out, because this command grants only shell commands: ${counted(others, 'other violation')}.`,
     );
-  if (notes.length > 0) notes.push({ text: 'To see what was left out:', command: `${PLUGIN} violations -A` });
+  if (notes.length > 0)
+    notes.push({ text: 'To see what was left out:', command: `${pluginPrefix()} violations -A` });
   return [...notes, ...formatParagraphs(adviseOnRecording(steps, '--from-violations -A'))];
 }
 

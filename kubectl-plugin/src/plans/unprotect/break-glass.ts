@@ -8,7 +8,7 @@ import { findComponents, GUARD_BINDINGS, PRODUCT_SELECTOR } from '../../cluster/
 import { ignoreForbidden, listObjects } from '../../cluster/objects.ts';
 import { shellWord } from '../../output/shell-word.ts';
 import type { Plan, PlanStep } from '../plan.ts';
-import { KUBECTL } from '../../base/programs.ts';
+import { kubectlPrefix } from '../../base/programs.ts';
 
 const GUARD_SUFFIX = '-managed-policy';
 
@@ -52,8 +52,8 @@ export function failWithManualSwitch(client: ApiClient, name: string): PlanStep 
     const commands = [
       ...guards
         .filter((each) => each.endsWith(GUARD_SUFFIX))
-        .map((each) => `${KUBECTL} delete validatingadmissionpolicybinding ${each}`),
-      `${KUBECTL} get workloadpolicies -A -l ${CLUSTER_POLICY_LABEL}=${name} -o yaml | ${KUBECTL} patch -f - --type merge -p ${shellWord('{"spec":{"mode":"monitor"}}')}`,
+        .map((each) => `${kubectlPrefix()} delete validatingadmissionpolicybinding ${each}`),
+      `${kubectlPrefix()} get workloadpolicies -A -l ${CLUSTER_POLICY_LABEL}=${name} -o yaml | ${kubectlPrefix()} patch -f - --type merge -p ${shellWord('{"spec":{"mode":"monitor"}}')}`,
     ];
     throw new PluginError(
       `ClusterWorkloadPolicy ${quote(name)} still denies: no controller is ready to change its copies in the namespaces`,

@@ -27,7 +27,7 @@ import { awaitClusterPolicy, createControllerTimeout } from '../waits.ts';
 import type { Note } from '../../base/terminal.ts';
 import { describeDenying } from './unprotection.ts';
 import { listPolicies, listCopies } from '../../views/protection-facts.ts';
-import { KUBECTL, PLUGIN } from '../../base/programs.ts';
+import { kubectlPrefix, pluginPrefix } from '../../base/programs.ts';
 
 /** How long a deletion waits for the nodes to confirm that the policy denies nothing. */
 const CONFIRMATION_MS = 30_000;
@@ -78,7 +78,7 @@ async function planClusterMonitoring({ target, existing, outage }: ClusterReleas
   if (denying.length > 0) {
     const namespaces = new Set(denying.map(({ namespace }) => textOf(namespace) || 'all namespaces'));
     warnings.push(
-      `exceptions keep protect mode in ${shortList([...namespaces])}; change them with: ${KUBECTL} edit clusterworkloadpolicy ${name}`,
+      `exceptions keep protect mode in ${shortList([...namespaces])}; change them with: ${kubectlPrefix()} edit clusterworkloadpolicy ${name}`,
     );
   }
   if (spec.trial !== undefined) warnings.push('this drops its trial, with its exceptions and violations');
@@ -91,7 +91,7 @@ async function planClusterMonitoring({ target, existing, outage }: ClusterReleas
         ? [`This stops the denials of ${title} in all its namespaces.`, ...CONTINUE]
         : undefined,
     steps: [{ write, ...reportMode(title, 'monitor') }, ...confirmation],
-    next: [`To deny again: ${PLUGIN} protect ${clusterScope(name)} --mode protect`],
+    next: [`To deny again: ${pluginPrefix()} protect ${clusterScope(name)} --mode protect`],
   };
 }
 
@@ -195,7 +195,9 @@ function stopDenials(target: ObjectHandle, { spec, status }: KubeObject): readon
     return {
       done: [],
       notes: [
-        { warning: `not all nodes have confirmed it, and those may still deny; see: ${PLUGIN} doctor` },
+        {
+          warning: `not all nodes have confirmed it, and those may still deny; see: ${pluginPrefix()} doctor`,
+        },
       ],
     };
   }

@@ -36,7 +36,7 @@ import {
 } from '../../cluster/objects.ts';
 import { placedExceptions, toTemporaryChange, workloadOperand } from '../../rules/policy-exceptions.ts';
 import { awaitEdit } from '../exception-waits.ts';
-import { PLUGIN } from '../../base/programs.ts';
+import { pluginPrefix } from '../../base/programs.ts';
 import { saying, toWarnings, type Plan, type Wait, type Write, SKIPPED, reporting } from '../plan.ts';
 import { isDenying } from './unprotection.ts';
 import { isReadable } from '@runtime-enforcer/api/resources/policy-outline';
@@ -135,7 +135,9 @@ export function planOpening(
       ...parts.map((part) => part.planWait()),
       { findFailure },
     ],
-    next: isClosing ? [] : [`It closes by itself. To close it now: ${PLUGIN} unprotect ${scope} --for 0`],
+    next: isClosing
+      ? []
+      : [`It closes by itself. To close it now: ${pluginPrefix()} unprotect ${scope} --for 0`],
   };
 }
 
@@ -152,7 +154,7 @@ function describeOther(other: PolicyException, wanted: OpenedScope & Opening): s
   const text = `${describeScope(other)} stays open until ${until}`;
   if ((container ?? image) !== undefined) return text;
   const operand = workload ? `${workloadOperand(workload)} -n ${namespace}` : `namespace ${namespace}`;
-  return `${text}. To close it: ${PLUGIN} unprotect ${operand} --for 0`;
+  return `${text}. To close it: ${pluginPrefix()} unprotect ${operand} --for 0`;
 }
 
 /** The opening of one place in one policy. Its later steps depend on the outcome of its write. */

@@ -22,7 +22,7 @@ import { shortList } from '../../output/named.ts';
 import { listPolicies } from '../../views/protection-facts.ts';
 import { describeLost, findLost, type LostViolation } from '../rules/lost-violations.ts';
 import { clusterScope, IMAGE_POLICY, NAMESPACE_POLICY } from '../protect/namespace-policy.ts';
-import { PLUGIN } from '../../base/programs.ts';
+import { pluginPrefix } from '../../base/programs.ts';
 import { CONTINUE, type Plan, reporting, saying, type PlanStep } from '../plan.ts';
 import { planMode } from '../rules/policy-mode.ts';
 import { awaitPolicy } from '../waits.ts';
@@ -108,7 +108,7 @@ function describeRemaining(policy: Stored): string | undefined {
   const { name, namespace = '' } = policy.metadata;
   const { allPods, namespaceDefault } = bindingOf(policy);
   const remaining = `WorkloadPolicy ${quote(name)} still applies. To end it`;
-  if (allPods === true) return `${remaining}: ${PLUGIN} unprotect namespace ${namespace}`;
+  if (allPods === true) return `${remaining}: ${pluginPrefix()} unprotect namespace ${namespace}`;
   return namespaceDefault === true
     ? `${remaining}, remove its field spec.binding.namespaceDefault.`
     : undefined;
@@ -146,8 +146,8 @@ export async function planNamespaceMonitoring(
       ...describeDenying(lists.flat().filter((each) => !isOwn(each))),
       ...denying.map(({ metadata: { name, namespace }, spec }) =>
         spec.binding.allPods === true
-          ? `To deny again: ${PLUGIN} protect namespace ${namespace} --mode protect`
-          : `To deny again: ${PLUGIN} policy protect ${name} -n ${namespace}`,
+          ? `To deny again: ${pluginPrefix()} protect namespace ${namespace} --mode protect`
+          : `To deny again: ${pluginPrefix()} policy protect ${name} -n ${namespace}`,
       ),
     ],
   };
@@ -163,7 +163,8 @@ export function describeDenying(policies: Iterable<WorkloadPolicy>): readonly st
   });
   return Array.from(groups, ([scope, group]) => {
     const names = [...new Set(group.map(({ metadata }) => metadata.namespace))];
-    const stop = (operands: string) => `To stop that too: ${PLUGIN} unprotect ${operands} --mode monitor`;
+    const stop = (operands: string) =>
+      `To stop that too: ${pluginPrefix()} unprotect ${operands} --mode monitor`;
     if (scope === 'namespace')
       return `A policy for all pods still denies in ${shortList(names)}. ${stop(`namespace ${names.join(' ')}`)}`;
     if (scope !== 'workloads') return `A cluster policy still denies in ${shortList(names)}. ${stop(scope)}`;

@@ -6,7 +6,7 @@ import type { Action, Outcome, Permission, Progress } from '../server/actions.ts
 import type { Frame, WorkloadList } from '../server/views.ts';
 import { type Route, toQuery } from '../server/route.ts';
 import { observeServerTime } from '../../base/cluster-clock.ts';
-import { PLUGIN, setClusterOptions } from '../../base/programs.ts';
+import { pluginPrefix, setClusterOptions } from '../../base/programs.ts';
 
 const TOKEN = 'token';
 const RETRY_MS = 1_000;
@@ -26,7 +26,7 @@ async function request<Result>(path: string, init: RequestInit): Promise<Result>
   const headers = { authorization: `Bearer ${localStorage.getItem(TOKEN) ?? ''}` };
   const sentMs = performance.now();
   const response = await fetch(`/api/${path}`, { ...init, headers }).catch((cause: unknown) => {
-    throw new Error(`The plugin does not respond. Start it again with "${PLUGIN} ui"`, {
+    throw new Error(`The plugin does not respond. Start it again with "${pluginPrefix()} ui"`, {
       cause,
     });
   });

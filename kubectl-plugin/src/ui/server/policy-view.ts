@@ -35,10 +35,10 @@ import { describeEffects, describeSwitches } from './rule-effects.ts';
 import type { ViolationGroup } from './violation-groups.ts';
 import { reportingOf, toViolationPage } from './violation-view.ts';
 import { clusterNowMs } from '../../base/cluster-clock.ts';
-import { PLUGIN } from '../../base/programs.ts';
+import { pluginPrefix } from '../../base/programs.ts';
 
 function describeUnreported(): string {
-  return `No node has reported this policy yet. If that lasts, run ${PLUGIN} doctor.`;
+  return `No node has reported this policy yet. If that lasts, run ${pluginPrefix()} doctor.`;
 }
 
 /** A cluster policy has no namespace, and the sums of its managed policies. */

@@ -28,7 +28,7 @@ import type { Place } from './actions.ts';
 import { matching, toPaged } from './paging.ts';
 import type { Route } from './route.ts';
 import { memoize } from '../../base/memoize.ts';
-import { PLUGIN } from '../../base/programs.ts';
+import { pluginPrefix } from '../../base/programs.ts';
 
 export interface LearnedEntry {
   readonly executable: string;
@@ -72,7 +72,8 @@ export function toProposalView(proposal: WorkloadPolicyProposal, { workloads }: 
         gaps: describeGaps(coverage),
         /** Apart from the gaps, because the preview of a promotion has them already. */
         volumeGaps: volumeGaps([coverage]).map(
-          (gap) => `${gap}: ${PLUGIN} proposal review ${metadata.name} -n ${metadata.namespace} --add-draft`,
+          (gap) =>
+            `${gap}: ${pluginPrefix()} proposal review ${metadata.name} -n ${metadata.namespace} --add-draft`,
         ),
         /** Empty if no callers were learned. */
         tree: tree.some(({ programs }) => programs.length > 0) ? tree : [],

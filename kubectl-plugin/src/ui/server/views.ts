@@ -29,7 +29,7 @@ import { judgeInNamespace } from '../../views/workload-rows.ts';
 import { formatCsv } from '../../output/csv.ts';
 import { CSV_COLUMNS, STATES } from '../../output/workload-row.ts';
 import { describeRecentlyDisplaced } from '../../views/displaced-violations.ts';
-import { CLUSTER_OPTIONS, PLUGIN } from '../../base/programs.ts';
+import { currentClusterOptions, pluginPrefix } from '../../base/programs.ts';
 
 /** The violations on the overview. */
 const SUMMARY_ROWS = 8;
@@ -53,7 +53,7 @@ export function toFrame(snapshot: ClusterSnapshot, route: Route, session: Sessio
   return {
     ...session,
     /** For the commands that the page itself words. */
-    clusterOptions: CLUSTER_OPTIONS,
+    clusterOptions: currentClusterOptions(),
     revision,
     failure,
     /** What the view lacks, such as resources that the user may not read. */
@@ -72,7 +72,7 @@ function selectNamespaces({ namespaces = [] }: ClusterSnapshot, route: Route): r
 
 function* noticesOf({ namespaces, clusterPolicies, forbidden, outage }: ClusterSnapshot): Generator<string> {
   if (namespaces === undefined) return;
-  if (outage !== undefined) yield `Not confirmed: ${outage}. Run ${PLUGIN} doctor.`;
+  if (outage !== undefined) yield `Not confirmed: ${outage}. Run ${pluginPrefix()} doctor.`;
   if (forbidden.length > 0) yield `You may not watch ${forbidden.join(', ')}, so this page is incomplete.`;
   const unreadable = [
     ...clusterPolicies.filter((each) => each instanceof Error),
@@ -80,14 +80,16 @@ function* noticesOf({ namespaces, clusterPolicies, forbidden, outage }: ClusterS
   ];
   for (const { message } of unreadable.slice(0, SHOWN_ERRORS)) yield message;
   if (unreadable.length > SHOWN_ERRORS)
-    yield `${counted(unreadable.length - SHOWN_ERRORS, 'more object')} cannot be read; ${PLUGIN} workloads -A names them.`;
+    yield `${counted(unreadable.length - SHOWN_ERRORS, 'more object')} cannot be read; ${pluginPrefix()} workloads -A names them.`;
 }
 
 function noticesOfDisplaced(models: readonly NamespaceModel[]): string[] {
   const gaps = describeRecentlyDisplaced(models.flatMap(({ policies }) => policies));
   const notices = gaps.slice(0, SHOWN_ERRORS).map((gap) => `Incomplete: ${gap}`);
   if (gaps.length > SHOWN_ERRORS)
-    notices.push(`The same holds for ${gaps.length - SHOWN_ERRORS} more; ${PLUGIN} workloads -A names them.`);
+    notices.push(
+      `The same holds for ${gaps.length - SHOWN_ERRORS} more; ${pluginPrefix()} workloads -A names them.`,
+    );
   return notices;
 }
 

@@ -1,4 +1,4 @@
-import { PLUGIN } from '../../../base/programs.ts';
+import { pluginPrefix } from '../../../base/programs.ts';
 import { counted } from '../../../output/named.ts';
 import { VERDICT_NAMES, VERDICTS } from '../../../output/readiness.ts';
 import { ALLOW_LIST_STAGES } from '../../../output/words.ts';
@@ -111,7 +111,7 @@ function AbsentWaiting({ lines: { rows, total } }: { lines: ViewOf<'overview'>['
         {rows.map((line) => (
           <li key={line}>{line}</li>
         ))}
-        {total > rows.length && <li>{`${total - rows.length} more: see ${PLUGIN} workloads -A`}</li>}
+        {total > rows.length && <li>{`${total - rows.length} more: see ${pluginPrefix()} workloads -A`}</li>}
       </ul>
     </Card>
   );

@@ -29,7 +29,7 @@ import { NextProposal } from './proposal.tsx';
 import type { ViewOf } from '../../server/views.ts';
 import type { ExceptionRow } from '../../server/policy-view.ts';
 import { toHref } from '../routing.ts';
-import { PLUGIN } from '../../../base/programs.ts';
+import { pluginPrefix } from '../../../base/programs.ts';
 
 export function Policies({ view }: { view: ViewOf<'policies'> }) {
   return (
@@ -71,7 +71,7 @@ export function Policy({ view }: { view: ViewOf<'policy'> }) {
               paged={view.workloads}
               empty={
                 policy.role === 'named'
-                  ? `No workload uses this policy. Bind one with: ${PLUGIN} bind KIND/NAME ${policy.name} -n ${policy.namespace}`
+                  ? `No workload uses this policy. Bind one with: ${pluginPrefix()} bind KIND/NAME ${policy.name} -n ${policy.namespace}`
                   : 'It applies to no workload yet. New pods of the namespace get it without a label.'
               }
             />

@@ -23,7 +23,7 @@ import { Filters, Search, Table } from '../components/lists.tsx';
 import { SelectionBar, useSelection } from '../components/selection.tsx';
 import { describeWorkload, ProtectWorkloads } from '../components/workloads.tsx';
 import { currentRoute, toHref } from '../routing.ts';
-import { PLUGIN } from '../../../base/programs.ts';
+import { pluginPrefix } from '../../../base/programs.ts';
 
 type Edit = Extract<Action, { kind: 'editProposal' }>;
 
@@ -251,7 +251,7 @@ export function Proposals({ view: { proposals, total, toReview } }: { view: View
           empty={
             <>
               No proposal awaits review. Agents learn from pods without a policy of their own; if none
-              appears, run <code>{PLUGIN} doctor</code>.
+              appears, run <code>{pluginPrefix()} doctor</code>.
             </>
           }
           columns={{
