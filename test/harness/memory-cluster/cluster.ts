@@ -8,7 +8,7 @@ import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { collectionPath, EVENTS, LEASES, NAMESPACES, objectPath } from '@runtime-enforcer/kube/resource-path';
 import { createMemoryApi, type MemoryApi } from '@runtime-enforcer/kube/testing/memory-api';
 import { onTestFinished } from 'vitest';
-import { CLUSTER_POLICIES, POLICIES } from '../../../kubectl-plugin/src/cluster/objects.ts';
+import { CLUSTER_POLICIES, POLICIES, PROPOSALS } from '../../../kubectl-plugin/src/cluster/objects.ts';
 import { NAMESPACE, type PluginResult } from '../../../kubectl-plugin/src/testing/run-plugin.ts';
 import { applyObject } from './apply-object.ts';
 import { type ClusterParts, formatLogLine, type LogLine } from './cluster-parts.ts';
@@ -23,7 +23,7 @@ import type { ObjectLoop } from './object-loop.ts';
 import { Replacements } from './replacements.ts';
 import { SeededRandom } from './seeded-random.ts';
 import { type DeployOptions, toManifest } from './workload-manifest.ts';
-import { listPods, WORKLOAD_RESOURCES } from './workload-objects.ts';
+import { CLAIMS, listPods, pathOf, REPLICA_SETS, WORKLOAD_RESOURCES } from './workload-objects.ts';
 
 /** Longer than any delay between a cause and its effect, apart from the status interval and from backoffs. */
 const QUIET_MS = 8_000;
@@ -198,6 +198,25 @@ export class MemoryCluster {
     if (this.api.get(path) !== undefined) return;
     const metadata = { labels: { 'kubernetes.io/metadata.name': name, ...labels } };
     this.api.put(path, { apiVersion: 'v1', kind: 'Namespace', metadata, status: { phase: 'Active' } });
+  }
+
+  /** As `kubectl delete namespace`. Resolves when its workloads, its policies and the namespace itself are removed. */
+  async deleteNamespace(name: string): Promise<void> {
+    const path = objectPath({ resource: NAMESPACES, name });
+    await this.request({ method: 'DELETE', path });
+    for (const resource of [
+      ...Object.values(WORKLOAD_RESOURCES),
+      REPLICA_SETS,
+      CLAIMS,
+      POLICIES,
+      PROPOSALS,
+      EVENTS,
+    ]) {
+      for (const object of this.api.list(collectionPath(resource, name)))
+        this.api.remove(pathOf(resource, object));
+    }
+    await this.advance('1s');
+    this.api.remove(path);
   }
 
   /** All pods of a namespace, also those that a test has created with `request`. */

@@ -7,6 +7,7 @@ import type { MemoryApi } from '@runtime-enforcer/kube/testing/memory-api';
 import { terminatePod } from './workload-controllers.ts';
 import { toReadyCondition, toTimestamp } from './cluster-parts.ts';
 import { type ExecFacts, toExecAttempt } from './exec-attempt.ts';
+import { SCHEDULED_ANNOTATION } from './job-controllers.ts';
 import type { KernelDecision, Verdict } from './memory-kernel.ts';
 import type { MemoryNode } from './memory-node.ts';
 import type { RunningContainer } from './memory-runtime.ts';
@@ -153,7 +154,7 @@ export class MemoryWorkload {
       between.filter((each) => ownerUidOf(each) === uid).map(({ metadata }) => metadata.uid),
     ).add(uid);
     return listPods(api, this.namespace)
-      .filter((pod) => !isDeleting(pod) && owners.has(ownerUidOf(pod) ?? pod.metadata.uid))
+      .filter((pod) => !isDeleting(pod) && (owners.has(ownerUidOf(pod)) || pod.metadata.uid === uid))
       .map((pod) => new MemoryPod(this.#cluster, pod));
   }
 
@@ -161,24 +162,33 @@ export class MemoryWorkload {
   async rollOut(): Promise<void> {
     const previous = this.pods;
     const annotations = { 'kubectl.kubernetes.io/restartedAt': new Date().toISOString() };
-    const body = { spec: { template: { metadata: { annotations } } } };
-    await this.#cluster.request({
-      method: 'PATCH',
-      path: this.#path,
-      patchType: 'application/merge-patch+json',
-      body,
-    });
+    await this.#patch({ spec: { template: { metadata: { annotations } } } });
     await this.untilStarted(previous);
   }
 
-  /** Starts a Job of a CronJob. Returns its pod, which runs until `finish`. */
-  async trigger(): Promise<MemoryPod> {
+  /** As `kubectl scale`, or as an autoscaler. */
+  async scale(replicas: number): Promise<void> {
+    const surplus = this.pods.slice(replicas);
+    await this.#patch({ spec: { replicas } });
+    await this.untilStarted(surplus);
+  }
+
+  /**
+   * Starts a Job of a CronJob. Returns its pod, which runs until `finish`.
+   *
+   * @param cause `manual` is `kubectl create job --from`, which leaves the CronJob's `lastScheduleTime` as it is
+   */
+  async trigger(cause: 'schedule' | 'manual' = 'schedule'): Promise<MemoryPod> {
     const cronJob = this.#cluster.api.get(this.#path);
     if (cronJob?.kind !== 'CronJob') throw new Error(`${this.namespace}/${this.name} is no CronJob`);
     this.#lastMinute = Math.max(this.#lastMinute + 1, Math.floor(Date.now() / 60_000));
     const name = `${this.name}-${this.#lastMinute}`;
     const { jobTemplate } = cronJob['spec'] as { readonly jobTemplate: object };
-    const metadata = { name, ownerReferences: [toOwnerReference(cronJob)] };
+    const annotations =
+      cause === 'schedule'
+        ? { [SCHEDULED_ANNOTATION]: toTimestamp(Date.now()) }
+        : { 'cronjob.kubernetes.io/instantiate': 'manual' };
+    const metadata = { name, annotations, ownerReferences: [toOwnerReference(cronJob)] };
     const body = { ...jobTemplate, apiVersion: 'batch/v1', kind: 'Job', metadata };
     await this.#cluster.request({
       method: 'POST',
@@ -217,5 +227,14 @@ export class MemoryWorkload {
   /** {@link MemoryPod.exec} in `pod`. */
   exec(path: string, exec: Exec = {}): Verdict {
     return this.pod.exec(path, exec);
+  }
+
+  async #patch(body: object): Promise<void> {
+    await this.#cluster.request({
+      method: 'PATCH',
+      path: this.#path,
+      patchType: 'application/merge-patch+json',
+      body,
+    });
   }
 }

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { type MemoryCluster, startCluster } from './cluster.ts';
-import { isReady, WORKLOAD_RESOURCES, type WorkloadKind } from './workload-objects.ts';
+import { isReady, MESH_LABEL, WORKLOAD_RESOURCES, type WorkloadKind } from './workload-objects.ts';
 
 const KINDS = Object.keys(WORKLOAD_RESOURCES) as WorkloadKind[];
 
@@ -38,6 +38,53 @@ it('keeps pods that are pending, not ready or finished', async () => {
     ['Running', true, false],
     ['Succeeded', false, false],
   ]);
+});
+
+it('keeps the times of a CronJob after its Jobs have expired', async () => {
+  const cluster = await startCluster();
+  const report = await cluster.deploy('report', {
+    kind: 'CronJob',
+    jobSpec: { ttlSecondsAfterFinished: 60 },
+  });
+  const status = () => cluster.api.get('/apis/batch/v1/namespaces/shop/cronjobs/report')?.['status'];
+  const pod = await report.trigger();
+  await cluster.advance('10s');
+  expect(status()).toMatchObject({ active: [{ kind: 'Job' }] });
+  await pod.finish();
+  await cluster.advance('10s');
+  await (await report.trigger('manual')).finish('Failed');
+  expect(cluster.pods()).toHaveLength(2);
+  await cluster.advance('61s');
+  expect(cluster.pods()).toEqual([]);
+  expect(status()).toEqual({
+    lastScheduleTime: '2026-03-01T08:00:01Z',
+    lastSuccessfulTime: '2026-03-01T08:00:11Z',
+  });
+});
+
+it.each(['Pod', 'Job'] as const)('reports a %s under the object of its operator', async (kind) => {
+  const cluster = await startMonitored();
+  const owner = { apiVersion: 'k8up.io/v1', kind: 'Backup', name: 'nightly-1' };
+  const run = await cluster.deploy('run', { kind, owner });
+  await cluster.untilQuiet();
+  run.exec('/tmp/x', { fileState: 'Created' });
+  await cluster.untilQuiet();
+  expect(cluster.policy('cluster-policy')?.['status']).toMatchObject({
+    violations: [{ workloadKind: 'Backup', workloadName: 'nightly-1' }],
+  });
+});
+
+it('injects a sidecar, scales, and deletes a namespace with its objects', async () => {
+  const cluster = await startMonitored();
+  const web = await cluster.deploy('web', { labels: { [MESH_LABEL]: 'true' } });
+  await web.scale(2);
+  expect(web.pods.map((pod) => pod.exec('/bin/ls', { container: 'istio-proxy' }))).toEqual([
+    'allowed',
+    'allowed',
+  ]);
+  await cluster.deleteNamespace('shop');
+  await cluster.untilQuiet();
+  expect([cluster.pods(), cluster.policy('cluster-policy')]).toEqual([[], undefined]);
 });
 
 it('rolls out many workloads at once', async () => {

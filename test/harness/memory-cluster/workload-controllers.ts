@@ -9,6 +9,7 @@ import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { collectionPath, NODES, PODS } from '@runtime-enforcer/kube/resource-path';
 import type { MemoryApi } from '@runtime-enforcer/kube/testing/memory-api';
 import { type ClusterParts, createLogger, toTimestamp } from './cluster-parts.ts';
+import { removeExpiredJobs, syncCronJobs } from './job-controllers.ts';
 import { type ObjectLoop, startObjectLoop } from './object-loop.ts';
 import {
   CLAIMS,
@@ -16,6 +17,8 @@ import {
   isDeleting,
   isReady,
   listPods,
+  MESH_LABEL,
+  MESH_SIDECAR,
   ownerUidOf,
   pathOf,
   type PodObject,
@@ -76,7 +79,10 @@ class WorkloadControllers {
     this.#client = client;
   }
 
-  async reconcile(): Promise<undefined> {
+  /** Returns the milliseconds until the next Job expires. */
+  async reconcile(): Promise<number | undefined> {
+    syncCronJobs(this.#api);
+    const expiryMs = removeExpiredJobs(this.#api);
     this.#collectGarbage();
     this.#pods = Map.groupBy(listPods(this.#api), ownerUidOf);
     this.#replicaSets = Map.groupBy(this.#api.list(collectionPath(REPLICA_SETS)), ownerUidOf);
@@ -88,7 +94,7 @@ class WorkloadControllers {
     ]);
     schedule(this.#api);
     for (const result of results) if (result.status === 'rejected') throw result.reason;
-    return undefined;
+    return expiryMs;
   }
 
   /** An object that a test has written without a selector gets no pods. A Job needs none. */
@@ -172,7 +178,9 @@ class WorkloadControllers {
       labels: { ...template.metadata.labels, ...labels },
       ownerReferences: [toOwnerReference(owner)],
     };
-    const body = { apiVersion: 'v1', kind: 'Pod', metadata, spec: { ...template.spec, ...spec } };
+    const containers = [...template.spec.containers];
+    if (metadata.labels[MESH_LABEL] === 'true') containers.push(MESH_SIDECAR);
+    const body = { apiVersion: 'v1', kind: 'Pod', metadata, spec: { ...template.spec, containers, ...spec } };
     await this.#client.request({
       method: 'POST',
       path: collectionPath(PODS, owner.metadata.namespace),
@@ -223,13 +231,13 @@ function toReplicaStatus(owner: Owner, pods: readonly PodObject[], current: read
 }
 
 function toJobStatus(pod: PodObject): object {
-  if (!hasFinished(pod)) return { active: 1 };
-  if (pod.status?.phase === 'Failed') return { failed: 1, conditions: [{ type: 'Failed', status: 'True' }] };
-  return {
-    succeeded: 1,
-    completionTime: toTimestamp(Date.now()),
-    conditions: [{ type: 'Complete', status: 'True' }],
-  };
+  const startTime = pod.metadata['creationTimestamp'];
+  if (!hasFinished(pod)) return { startTime, active: 1 };
+  const now = toTimestamp(Date.now());
+  const condition = { status: 'True', lastTransitionTime: now };
+  if (pod.status?.phase === 'Failed')
+    return { startTime, failed: 1, conditions: [{ type: 'Failed', ...condition }] };
+  return { startTime, succeeded: 1, completionTime: now, conditions: [{ type: 'Complete', ...condition }] };
 }
 
 function ensureReplicaSet(api: MemoryApi, deployment: Owner): Owner {

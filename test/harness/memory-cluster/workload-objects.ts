@@ -21,6 +21,10 @@ export type WorkloadKind = keyof typeof WORKLOAD_RESOURCES;
 /** The first program of a container whose spec has no command. */
 export const SERVER = '/app/server';
 
+/** With the value `true` in a pod template, each pod gets {@link MESH_SIDECAR}, which the template lacks. */
+export const MESH_LABEL = 'sidecar.istio.io/inject';
+export const MESH_SIDECAR: ContainerSpec = { name: 'istio-proxy', image: 'istio/proxyv2:1' };
+
 export interface ContainerSpec {
   readonly name: string;
   readonly image: string;
