@@ -2,7 +2,8 @@
 // `workloads`, these include the runs that have ended, because the next run will meet the same policy.
 import { isProductPod } from '@runtime-enforcer/api/policy/applied-policies';
 import { type ExceptionScope, exceptionsFor } from '@runtime-enforcer/api/policy/exceptions/exceptions';
-import { isPerRunKind, repositoryOfRecord } from '@runtime-enforcer/api/resources/pod-workload';
+import { type Naming, namingOf } from '@runtime-enforcer/api/policy/exceptions/narrow-scope';
+import { repositoryOfRecord } from '@runtime-enforcer/api/resources/pod-workload';
 import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
 import {
   fromExceptedWorkload,
@@ -14,6 +15,7 @@ import { imagesOf } from '@runtime-enforcer/api/status/workloads/pod-containers'
 import { labelsOf, type Pod } from '../base/kube-types.ts';
 import { findWorkloadOf } from '../cluster/pod-owners.ts';
 import { WORKLOADS } from '../cluster/workloads.ts';
+import { WorkloadOrigins } from './lasting-scope.ts';
 import {
   type NamespaceWorkloads,
   ownersIn,
@@ -29,6 +31,7 @@ export interface WorkloadTraces {
   readonly key: WorkloadKey;
   /** The name is empty for runs of which only the image is known. */
   readonly workload: PodWorkload;
+  readonly naming: Naming;
   readonly object: WorkloadObject | undefined;
   /** Includes the finished ones. */
   readonly pods: readonly Pod[];
@@ -59,6 +62,7 @@ export function listTraces(sources: Sources, allRecords: readonly ViolationRecor
     return keys.has(key) ? key : (keysByPod.get(podName) ?? key);
   });
 
+  const origins = new WorkloadOrigins(sources);
   const traces: WorkloadTraces[] = [];
   for (const key of new Set([...keys, ...recordsOf.keys()])) {
     const object = objects.get(key);
@@ -68,7 +72,8 @@ export function listTraces(sources: Sources, allRecords: readonly ViolationRecor
     const labels = labelsOf(specs[0] ?? {});
     if (isProductPod({ namespace: sources.name, labels }, sources.productNamespaces)) continue;
     const workload = pods[0] === undefined ? parseWorkloadKey(key) : findWorkloadOf(pods[0], owners);
-    traces.push({ key, workload, object, pods, records, containers: listContainers(specs, records) });
+    const naming = namingOf(origins.of(workload, records));
+    traces.push({ key, workload, naming, object, pods, records, containers: listContainers(specs, records) });
   }
   return traces;
 }
@@ -79,6 +84,7 @@ export function toAbsentTraces({ workload, image = '', container = '' }: Excepti
   return {
     key: `${reference.kind}/${reference.name}`,
     workload: reference,
+    naming: namingOf(reference),
     object: undefined,
     pods: [],
     records: [],
@@ -95,10 +101,29 @@ export function exceptionsOf(spec: WorkloadPolicySpec, { workload, containers }:
   ];
 }
 
-/** Whether its kind is one that the plugin lists, and the list lacks it. A Job returns under another name. */
-export function isDeleted({ workload, object, pods }: WorkloadTraces): boolean {
+/** Whether its kind is one that the plugin lists, and the list lacks it. A run or a revision returns under another name. */
+export function isDeleted({ workload, naming, object, pods }: WorkloadTraces): boolean {
   if (object !== undefined || pods.length > 0 || isTruncatedName(workload.name)) return false;
-  return !isPerRunKind(workload.kind) && WORKLOADS.some(({ kind }) => kind === workload.kind);
+  return naming === 'lasting' && WORKLOADS.some(({ kind }) => kind === workload.kind);
+}
+
+/** Whether it is a run or a revision that has all of these containers, each with the same image. */
+export function isOfFamily({ naming, containers }: WorkloadTraces, wanted: readonly ContainerImage[]): boolean {
+  const has = ([name, image]: ContainerImage): boolean =>
+    containers.some((each) => each[0] === name && each[1] === image);
+  return naming !== 'lasting' && wanted.every(has);
+}
+
+/**
+ * The workload, and the other runs or revisions that stand for it. A run never stands for a revision, nor the reverse, but
+ * both stand for an image of which nothing else is known.
+ */
+export function familyOf(traces: WorkloadTraces, all: readonly WorkloadTraces[]): WorkloadTraces[] {
+  const { workload, naming, containers } = traces;
+  if (naming === 'lasting' || containers.some(([, image]) => image === '')) return [traces];
+  const isRelative = (each: WorkloadTraces): boolean =>
+    each !== traces && (each.naming === naming || workload.name === '') && isOfFamily(each, containers);
+  return [traces, ...all.filter(isRelative)];
 }
 
 function keyOfItsPods({ key, owner }: WorkloadObject): WorkloadKey {

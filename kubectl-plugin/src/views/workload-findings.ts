@@ -13,7 +13,7 @@ import type { WorkloadPolicyProposal } from '@runtime-enforcer/api/resources/wor
 import { imagesOf } from '@runtime-enforcer/api/status/workloads/pod-containers';
 import type { PlacedContainer } from '@runtime-enforcer/api/policy/exceptions/narrow-scope';
 import { labelsOf, type Pod } from '../base/kube-types.ts';
-import { imageReasonOf } from './lasting-scope.ts';
+import { WorkloadOrigins } from './lasting-scope.ts';
 import { findInitFilling, type InitFilling, kernelPaths, mountOf } from './pod-volumes.ts';
 import { findSpecStarts } from './spec-starts.ts';
 import {
@@ -68,6 +68,7 @@ export function findFindings(
 ): ReadonlyMap<WorkloadKey, readonly Finding[]> {
   const { namespace } = sources.policy.metadata;
   const groups = groupByWorkload(sources);
+  const origins = new WorkloadOrigins(sources);
   const violations = Map.groupBy(sources.violations, workloadOfViolation);
   const acknowledged = Map.groupBy(sources.acknowledged, workloadOfViolation);
   const proposals = new Map(sources.proposals.map((each) => [workloadKeyOf(each), each]));
@@ -81,14 +82,15 @@ export function findFindings(
       [...(acknowledged.get(key) ?? []), ...records.filter(isIntendedDenial)].map(fileKey),
     );
     const seen = [
-      ...findReported(sources.policy, subject, records),
+      ...findReported(sources.policy, records),
       ...findLearned(sources.policy, subject, proposals.get(key)),
     ];
     const own = withoutRepeats([
       ...pods.flatMap((pod) => findInSpec(sources, subject, pod)),
       ...seen.filter(({ exec }) => !settled.has(fileKey(exec))),
     ]);
-    if (own.length > 0) findings.set(key, own);
+    const placed = own.map((finding) => ({ ...finding, exec: origins.place(finding.exec) }));
+    if (placed.length > 0) findings.set(key, placed);
   }
   return findings;
 }
@@ -135,7 +137,7 @@ function decide({ spec }: WorkloadPolicy, exec: PlacedExec) {
   return decideRecorded(rulesForRecord(spec, exec, AFTER_ALL_ENDS), exec);
 }
 
-/** What exceptions look at, and what decides their narrowest scope. */
+/** What exceptions look at. */
 function placeOf(subject: Subject, pod: Pod | undefined, containerName: string) {
   const { kind, name } = parseWorkloadKey(subject.key);
   return {
@@ -144,7 +146,6 @@ function placeOf(subject: Subject, pod: Pod | undefined, containerName: string) 
     workloadName: name,
     podName: subject.pods[0]?.metadata.name ?? '',
     image: new Map(imagesOf(pod ?? {})).get(containerName) ?? '',
-    imageReason: imageReasonOf(subject.object, containerName),
   };
 }
 
@@ -187,7 +188,6 @@ function withFilling(exec: PlacedExec, filling: InitFilling | undefined): Placed
 
 function findReported(
   policy: WorkloadPolicy,
-  subject: Subject,
   records: readonly ViolationRecord[],
 ): Finding[] {
   return records
@@ -195,7 +195,7 @@ function findReported(
     .filter((record) => decide(policy, record).outcome === 'violation')
     .map((record) => ({
       source: 'violation',
-      exec: { ...record, imageReason: imageReasonOf(subject.object, record.containerName) },
+      exec: record,
     }));
 }
 

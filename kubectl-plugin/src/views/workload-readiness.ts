@@ -8,7 +8,6 @@ import { recordsOf } from '@runtime-enforcer/api/policy/links';
 import { endWaiting, isWaiting, toWaitingScopes } from '@runtime-enforcer/api/policy/exceptions/waiting';
 import { EVIDENCE_ANNOTATION } from '@runtime-enforcer/api/resources/api-names';
 import type { ObjectMeta } from '@runtime-enforcer/api/resources/object-meta';
-import { isPerRunKind } from '@runtime-enforcer/api/resources/pod-workload';
 import type { PolicyException } from '@runtime-enforcer/api/resources/policy-exception';
 import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
 import type { WorkloadPolicy, WorkloadPolicySpec } from '@runtime-enforcer/api/resources/workload-policy';
@@ -34,7 +33,9 @@ import type { Pod } from '../base/kube-types.ts';
 import {
   type ContainerImage,
   exceptionsOf,
+  familyOf,
   isDeleted,
+  isOfFamily,
   listTraces,
   toAbsentTraces,
   type WorkloadTraces,
@@ -134,7 +135,7 @@ class NamespaceEvidence {
       if (scope.workload === undefined && scope.image === undefined) continue;
       const absent = toAbsentTraces(scope);
       const isSame = (each: WorkloadTraces): boolean =>
-        scope.workload === undefined ? isRunOf(each, absent.containers) : each.key === absent.key;
+        scope.workload === undefined ? isOfFamily(each, absent.containers) : each.key === absent.key;
       const verdict = judged.some(isSame) ? undefined : this.#judge(absent);
       if (verdict !== undefined && isRelevant(verdict)) judged.push(verdict);
     }
@@ -179,22 +180,21 @@ class NamespaceEvidence {
       waiting: exceptionsOf(this.#waiting, traces),
       scopes: isDeleted(traces)
         ? []
-        : toWaitingScopes({ namespace, workload, containers: affected, isWhole }),
+        : toWaitingScopes({ namespace, workload, naming: traces.naming, containers: affected, isWhole }),
       rulesSinceMs,
     };
   }
 
   /** A run that has ended never starts again, so the other runs with its images stand for it. */
-  #listWitnessPods({ workload, pods, containers }: WorkloadTraces): readonly Pod[] {
-    const hasImages = containers.every(([, image]) => image !== '');
-    if (!isPerRunKind(workload.kind) || !hasImages || pods.some(isRunning)) return pods;
-    return this.#traces.filter((each) => isRunOf(each, containers)).flatMap((each) => each.pods);
+  #listWitnessPods(traces: WorkloadTraces): readonly Pod[] {
+    if (traces.pods.some(isRunning)) return traces.pods;
+    return familyOf(traces, this.#traces).flatMap((each) => each.pods);
   }
 
   /** The object of a custom kind is not read, so the oldest of its traces counts. */
-  #findCreation({ key, workload, object, records }: WorkloadTraces, pods: readonly Pod[]): number {
+  #findCreation({ key, naming, object, records }: WorkloadTraces, pods: readonly Pod[]): number {
     // Each run is new, and one that has succeeded has done all of its tasks.
-    if (isPerRunKind(workload.kind) && pods.some(({ status }) => status?.phase === 'Succeeded')) return 0;
+    if (naming === 'run' && pods.some(({ status }) => status?.phase === 'Succeeded')) return 0;
     if (object !== undefined) return toMs(object.creationTimestamp);
     const times = [
       ...pods.map(({ metadata }) => metadata.creationTimestamp),
@@ -237,18 +237,11 @@ class NamespaceEvidence {
 
 /** A workload without an object and without pods matters only for what it has left. */
 function isRelevant(judged: JudgedWorkload): boolean {
-  const { workload, object, pods, records, waiting, denied, gaps } = judged;
+  const { naming, object, pods, records, waiting, denied, gaps } = judged;
   if (object !== undefined || pods.length > 0 || denied.length > 0) return true;
   if (waiting.length > 0 && records.length === 0) return true;
   if (isDeleted(judged)) return false;
-  return !isPerRunKind(workload.kind) || gaps.some(({ isBlocking }) => isBlocking);
-}
-
-/** Whether it is a Job or a bare pod that has all of these containers. */
-function isRunOf({ workload, containers }: WorkloadTraces, wanted: readonly ContainerImage[]): boolean {
-  const has = ([name, image]: ContainerImage): boolean =>
-    containers.some((each) => each[0] === name && each[1] === image);
-  return isPerRunKind(workload.kind) && wanted.every(has);
+  return naming === 'lasting' || gaps.some(({ isBlocking }) => isBlocking);
 }
 
 function findEntered(pods: readonly Pod[]): ReadonlySet<string> {

@@ -85,7 +85,7 @@ function describeWorkload(workload: PreviewedWorkload, waiting: Waiting, context
 
 /** Only for a workload that the advice of its group does not serve, because advice takes time to compute. */
 function describeRemedy(workload: PreviewedWorkload, waiting: Waiting, context: TaskContext): Line[] {
-  const { obstacle, denied, object, target, records, scopes } = workload;
+  const { obstacle, denied, target, records, scopes } = workload;
   const cause = obstacle?.cause;
   if (waiting.has(workload) && (cause === 'intrusion' || isLeftOver(workload)))
     return listProtectCommands(workload, waiting).map((verbatim) => ({ verbatim }));
@@ -97,7 +97,7 @@ function describeRemedy(workload: PreviewedWorkload, waiting: Waiting, context: 
     finding = context.offersShells ? undefined : denied.find(({ exec }) => exec.arguments !== undefined);
   }
   if (finding === undefined || scopes.length === 0) return [];
-  return findFirstCommand(finding, object, target, context).map((verbatim) => ({ verbatim }));
+  return findFirstCommand(finding, target, context).map((verbatim) => ({ verbatim }));
 }
 
 /** `violations` and `policy allow --from-violations` offer entries only for the active violations. */

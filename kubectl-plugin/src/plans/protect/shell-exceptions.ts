@@ -23,10 +23,10 @@ import { confirm, type Note } from '../../base/terminal.ts';
 import { hasAgentArgument } from '../../cluster/components.ts';
 import type { Connection } from '../../cluster/connection.ts';
 import { counted } from '../../output/named.ts';
-import { imageReasonOf } from '../../views/lasting-scope.ts';
+import { WorkloadOrigins } from '../../views/lasting-scope.ts';
 import { findAgents } from '../../views/protection-facts.ts';
 import { groupByWorkload, parseWorkloadKey } from '../../views/workload-pods.ts';
-import { workloadKeyOf, workloadOfViolation } from '../../views/workload-rows.ts';
+import { workloadKeyOf } from '../../views/workload-rows.ts';
 import type { Plan } from '../plan.ts';
 import {
   findNodeWorkloads,
@@ -134,11 +134,12 @@ export async function offerShellExceptions(
 
 function findLearned(target: PreviewTarget, proposals: readonly WorkloadPolicyProposal[]): Evidence[] {
   const groups = groupByWorkload(target);
+  const origins = new WorkloadOrigins(target);
   const evidence: Evidence[] = [];
   for (const proposal of proposals) {
     const key = workloadKeyOf(proposal);
     const workload = proposalWorkload(proposal) && parseWorkloadKey(key);
-    const { template, pods = [], object } = groups.get(key) ?? {};
+    const { template, pods = [] } = groups.get(key) ?? {};
     for (const container of proposal.spec.rulesByContainer.keys()) {
       const observations = proposal.status?.observations.filter((each) => each.containerName === container);
       const image = observations?.flatMap(({ images = [] }) => images).at(-1);
@@ -146,10 +147,9 @@ function findLearned(target: PreviewTarget, proposals: readonly WorkloadPolicyPr
         workloadKind: workload?.kind ?? '',
         workloadName: workload?.name ?? '',
         image: image ?? '',
-        imageReason: imageReasonOf(object, container),
       };
       for (const start of findLearnedStarts(proposal, container, (template ?? pods[0])?.spec))
-        evidence.push({ ...start, ...place, isLearned: true });
+        evidence.push({ ...origins.place({ ...start, ...place }), isLearned: true });
     }
   }
   return evidence;
@@ -161,12 +161,9 @@ function findReported(target: PreviewTarget): Evidence[] {
   const witness =
     policies.find(isTrial) ?? policies.find(({ metadata }) => metadata.name === policy.metadata.name);
   if (witness === undefined) return [];
-  const groups = groupByWorkload(target);
+  const origins = new WorkloadOrigins(target);
   const reported = (witness.status?.violations ?? []).filter(({ action }) => action === 'monitor');
-  return reported.map((record) => {
-    const imageReason = imageReasonOf(groups.get(workloadOfViolation(record))?.object, record.containerName);
-    return { ...record, ...toReportedStart(record, witness.status?.violations ?? []), imageReason };
-  });
+  return reported.map((record) => origins.place({ ...record, ...toReportedStart(record, witness.status?.violations ?? []) }));
 }
 
 /** Workloads with the same sidecar need one exception. It must outlast the temporary ones. */

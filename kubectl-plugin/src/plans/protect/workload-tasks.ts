@@ -17,8 +17,7 @@ import { type InitFilling, MAX_INIT_MOUNTS } from '../../views/pod-volumes.ts';
 import { explainCommand } from '../../views/violation-list-steps.ts';
 import { followsDefault, grantCommand, adviseNow, rulesFor } from '../../views/violation-remedies.ts';
 import { findFindings, type Finding } from '../../views/workload-findings.ts';
-import type { WorkloadObject } from '../../views/workload-pods.ts';
-import { imageReasonOf } from '../../views/lasting-scope.ts';
+import { WorkloadOrigins } from '../../views/lasting-scope.ts';
 import { INIT_FILES, initFilesCommand } from './init-files.ts';
 import { pluginPrefix } from '../../base/programs.ts';
 import type { PreviewTarget } from './protection-preview.ts';
@@ -76,11 +75,10 @@ export function previewTasks(targets: readonly PreviewTarget[], context: TaskCon
 /** The command that allows the file, or else one that shows more of it. None if no command helps. */
 export function findFirstCommand(
   finding: Finding,
-  object: WorkloadObject | undefined,
   target: PreviewTarget,
   context: TaskContext,
 ): string[] {
-  const exec = { ...finding.exec, imageReason: imageReasonOf(object, finding.exec.containerName) };
+  const exec = new WorkloadOrigins(target).place(finding.exec);
   const advice = adviseOn(
     { ...finding, exec },
     withLastingExceptions(target.policy),

@@ -3,10 +3,11 @@
 import { resolveRules } from '@runtime-enforcer/api/policy/effective-rules';
 import { containsScope, grantsOf } from '@runtime-enforcer/api/policy/exceptions/exception-edits';
 import { describeScope, hasEnded } from '@runtime-enforcer/api/policy/exceptions/exceptions';
+import { findImageReason, type WorkloadOrigin } from '@runtime-enforcer/api/policy/exceptions/narrow-scope';
 import { OTHER_CONTAINERS } from '@runtime-enforcer/api/policy/changes/rule-changes';
 import type { PolicyException } from '@runtime-enforcer/api/resources/policy-exception';
 import { type Settings, splitSettings, hasNoSettings } from '@runtime-enforcer/api/resources/rule-settings';
-import { fromExceptedWorkload } from '@runtime-enforcer/api/resources/workload';
+import { fromExceptedWorkload, type WorkloadReference } from '@runtime-enforcer/api/resources/workload';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { repositoryOf } from '@runtime-enforcer/api/schema/image-reference';
 import { formatSettings } from '@runtime-enforcer/api/policy/setting-texts';
@@ -19,7 +20,7 @@ import {
   fetchCheckedContainers,
   findCovered,
 } from '../../views/exception-coverage.ts';
-import { findImageReason, IMAGE_REASONS, readWorkloadOrigin } from '../../views/lasting-scope.ts';
+import { IMAGE_REASONS, readOrigins } from '../../views/lasting-scope.ts';
 import { remedyCommand } from '../../views/violation-remedies.ts';
 import { pluginPrefix } from '../../base/programs.ts';
 import type { Note } from '../../base/terminal.ts';
@@ -53,14 +54,19 @@ export async function describeCoverage(
   return lines;
 }
 
+async function readOrigin(client: ApiClient, namespace: string, written: WorkloadReference): Promise<WorkloadOrigin> {
+  const workload = fromExceptedWorkload(written);
+  return (await readOrigins(client, namespace, [workload])).of(workload);
+}
+
 /** Whether the exception names a workload that exists, such as a CronJob between its runs. */
 async function fitsTemplate(
   client: ApiClient,
   { namespace, workload, image, container }: PolicyException,
 ): Promise<boolean> {
   if (namespace === undefined || workload === undefined || image !== undefined) return false;
-  const origin = await readWorkloadOrigin(client, namespace, fromExceptedWorkload(workload));
-  return origin !== undefined && (container === undefined || origin.containers.includes(container));
+  const origin = await readOrigin(client, namespace, workload);
+  return origin.containers !== undefined && (container === undefined || origin.containers.includes(container));
 }
 
 /** Suggests an exception for the image, if this one names a workload that will not last. */
@@ -70,9 +76,9 @@ async function offerImage(
   example: CheckedContainer,
 ): Promise<string[]> {
   if (namespace === undefined || workload === undefined || image !== undefined || !example.image) return [];
-  const origin = await readWorkloadOrigin(client, namespace, fromExceptedWorkload(workload));
-  const reason = findImageReason(origin, container ?? origin?.containers[0] ?? '');
-  if (reason === undefined) return [];
+  const origin = await readOrigin(client, namespace, workload);
+  const reason = findImageReason(origin, container ?? origin.containers?.[0] ?? '') ?? 'none';
+  if (reason === 'none') return [];
   const option = `--image ${repositoryOf(example.image)}`;
   return [
     `For container ${example.container}, ${option} lasts longer than --workload: ${IMAGE_REASONS[reason]}.`,

@@ -254,11 +254,11 @@ function describeImageScopes(
   execs: readonly (ViolationRecord & PlacedContainer)[],
   changes: readonly RuleChange[],
 ): string[] {
-  return execs.flatMap(({ containerName, imageReason, image = '' }) => {
+  return execs.flatMap(({ containerName, imageReason = 'none', image = '' }) => {
     const isUsed = changes.some(
       (each) => each.container === containerName && each.scope?.image === repositoryOf(image),
     );
-    if (imageReason === undefined || !isUsed) return [];
+    if (imageReason === 'none' || !isUsed) return [];
     return [`The exception for container ${containerName} names its image: ${IMAGE_REASONS[imageReason]}.`];
   });
 }

@@ -29,8 +29,17 @@ const HIDDEN_FROM_CHARACTERS: ReadonlyMap<string, number> = new Map([
 /** The end of a generated pod name. */
 const RANDOM_SUFFIX = /-?[a-z0-9]{5}$/;
 
-/** The kinds whose names change with each run: those of Kubernetes, Argo Workflows, Tekton and GitHub's runners. */
-const PER_RUN_KINDS: ReadonlySet<string> = new Set(['Job', 'Pod', 'Workflow', 'TaskRun', 'EphemeralRunner']);
+/** The kinds that are known to have one object for each run. */
+const PER_RUN_KINDS: ReadonlySet<string> = new Set([
+  'Job',
+  'Pod',
+  'Workflow', // Argo Workflows
+  'TaskRun', // Tekton
+  'EphemeralRunner', // GitHub's runners
+  'SparkApplication',
+  'Backup', // K8up
+  'PerconaXtraDBClusterBackup',
+]);
 /** An image without a name is reported by its ID. */
 const IMAGE_ID = /^(?:sha256:)?[0-9a-f]{64}$/;
 
@@ -126,7 +135,10 @@ export function workloadOfRecord(
   return isDerived ? workload : withAlias(workload, { kind: 'Pod', name: podName });
 }
 
-/** Whether the next run of such a workload has another name, so that only its image identifies it. */
+/**
+ * Whether the next run of such a workload is known to have another name, so that only its image identifies it. This serves
+ * where only a record is at hand. `namingOf` also recognises the runs of other operators, by their pods.
+ */
 export function isPerRunKind(kind: string): boolean {
   return PER_RUN_KINDS.has(kind);
 }

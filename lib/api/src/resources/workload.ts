@@ -46,6 +46,11 @@ export interface PodWorkload extends WorkloadReference {
 /** The name of any kind, without its group. */
 export const KIND_NAME = /^[A-Z][A-Za-z0-9]{0,62}$/;
 
+/** Whether an operator defines the kind of workload, and not Kubernetes. */
+export function isCustomKind(kind: string): boolean {
+  return KIND_NAME.test(kind) && !Object.hasOwn(SHORT_KINDS, kind);
+}
+
 /** One of {@link OWNER_KINDS}, or a custom kind with its group, such as `Rollout.argoproj.io`. */
 export const REFERENCE_KIND = new RegExp(`^(${OWNER_KINDS.join('|')}|[A-Z][A-Za-z0-9]*([.][a-z0-9-]+){2,})$`);
 

@@ -2,13 +2,13 @@
 // release enforces alike. Only its reason shows that a later round of `protect --ready-after` may withdraw it.
 import { isDeepStrictEqual } from 'node:util';
 import type { Steps } from '../../base/steps.ts';
-import { isPerRunKind } from '../../resources/pod-workload.ts';
 import { clusterException, type PolicyException } from '../../resources/policy-exception.ts';
 import { hasNoSettings, splitSettings, withoutServerDefault } from '../../resources/rule-settings.ts';
 import { toExceptedWorkload, type WorkloadReference } from '../../resources/workload.ts';
 import { parseWith } from '../../schema/validators.ts';
 import type { WrittenRules } from '../effective-rules.ts';
 import { exceptionKey, type ExceptionScope, listExceptionKeys } from './exceptions.ts';
+import type { Naming } from './narrow-scope.ts';
 
 /** Stored policies have this text, so it never changes. */
 export const WAITING_REASON = 'waits until it is ready for protect mode';
@@ -21,22 +21,27 @@ export function isWaiting({ mode, until, reason, workload, image }: PolicyExcept
 interface WaitingWorkload {
   readonly namespace: string;
   readonly workload: WorkloadReference;
+  readonly naming: Naming;
   /** Those that would begin to deny, each with its repository. */
   readonly containers: readonly (readonly [container: string, image: string])[];
   /** False if another of its containers denies already, and must continue to. */
   readonly isWhole: boolean;
 }
 
-/** The next run of a Job or a bare pod has another name, so it waits by image and container. */
+/**
+ * A run or a revision waits by image and container, as its grants do. A workload whose name lasts waits by that name, also
+ * with its injected sidecars: their image would keep the sidecars of all neighbours in monitor mode.
+ */
 export function toWaitingScopes({
   namespace,
   workload,
+  naming,
   containers,
   isWhole,
 }: WaitingWorkload): ExceptionScope[] {
   const byImage = containers.map(([container, image]) => ({ namespace, image, container }));
   // A tenant can write any text as an image, and one invalid exception would stop the switch of the whole cluster.
-  if (isPerRunKind(workload.kind) && byImage.every((scope) => parseWith(clusterException, scope).ok))
+  if (naming !== 'lasting' && byImage.every((scope) => parseWith(clusterException, scope).ok))
     return byImage;
   const byName = { namespace, workload: toExceptedWorkload(workload) };
   return isWhole ? [byName] : containers.map(([container]) => ({ ...byName, container }));
@@ -85,6 +90,7 @@ export function* isRoundOfSwitch(before: SwitchedSpec, after: SwitchedSpec): Ste
   const hasDenied = parts.some((each) => each?.mode === 'protect');
   const laterKeys = yield* listExceptionKeys(hasDenied ? later : endWaiting(later));
   const kept = new Set(laterKeys);
+  // This caches the keys in steps, so that `exceptionKey` below does not block the event loop.
   yield* listExceptionKeys(earlier);
   const expected = endWaiting(earlier, (each) => !kept.has(exceptionKey(each)));
   return isDeepStrictEqual(yield* listExceptionKeys(expected), laterKeys);
