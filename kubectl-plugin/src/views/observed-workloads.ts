@@ -108,7 +108,10 @@ export function isDeleted({ workload, naming, object, pods }: WorkloadTraces): b
 }
 
 /** Whether it is a run or a revision that has all of these containers, each with the same image. */
-export function isOfFamily({ naming, containers }: WorkloadTraces, wanted: readonly ContainerImage[]): boolean {
+export function isOfFamily(
+  { naming, containers }: WorkloadTraces,
+  wanted: readonly ContainerImage[],
+): boolean {
   const has = ([name, image]: ContainerImage): boolean =>
     containers.some((each) => each[0] === name && each[1] === image);
   return naming !== 'lasting' && wanted.every(has);

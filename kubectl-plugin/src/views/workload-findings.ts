@@ -186,10 +186,7 @@ function withFilling(exec: PlacedExec, filling: InitFilling | undefined): Placed
   return filling?.kind === 'left' ? { ...exec, initFile: 'Left' } : exec;
 }
 
-function findReported(
-  policy: WorkloadPolicy,
-  records: readonly ViolationRecord[],
-): Finding[] {
+function findReported(policy: WorkloadPolicy, records: readonly ViolationRecord[]): Finding[] {
   return records
     .filter((record) => record.executablePath !== '' && record.loadedAs !== 'Script')
     .filter((record) => decide(policy, record).outcome === 'violation')

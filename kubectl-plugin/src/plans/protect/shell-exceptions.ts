@@ -163,7 +163,9 @@ function findReported(target: PreviewTarget): Evidence[] {
   if (witness === undefined) return [];
   const origins = new WorkloadOrigins(target);
   const reported = (witness.status?.violations ?? []).filter(({ action }) => action === 'monitor');
-  return reported.map((record) => origins.place({ ...record, ...toReportedStart(record, witness.status?.violations ?? []) }));
+  return reported.map((record) =>
+    origins.place({ ...record, ...toReportedStart(record, witness.status?.violations ?? []) }),
+  );
 }
 
 /** Workloads with the same sidecar need one exception. It must outlast the temporary ones. */

@@ -73,11 +73,7 @@ export function previewTasks(targets: readonly PreviewTarget[], context: TaskCon
 }
 
 /** The command that allows the file, or else one that shows more of it. None if no command helps. */
-export function findFirstCommand(
-  finding: Finding,
-  target: PreviewTarget,
-  context: TaskContext,
-): string[] {
+export function findFirstCommand(finding: Finding, target: PreviewTarget, context: TaskContext): string[] {
   const exec = new WorkloadOrigins(target).place(finding.exec);
   const advice = adviseOn(
     { ...finding, exec },

@@ -54,7 +54,11 @@ export async function describeCoverage(
   return lines;
 }
 
-async function readOrigin(client: ApiClient, namespace: string, written: WorkloadReference): Promise<WorkloadOrigin> {
+async function readOrigin(
+  client: ApiClient,
+  namespace: string,
+  written: WorkloadReference,
+): Promise<WorkloadOrigin> {
   const workload = fromExceptedWorkload(written);
   return (await readOrigins(client, namespace, [workload])).of(workload);
 }
@@ -66,7 +70,9 @@ async function fitsTemplate(
 ): Promise<boolean> {
   if (namespace === undefined || workload === undefined || image !== undefined) return false;
   const origin = await readOrigin(client, namespace, workload);
-  return origin.containers !== undefined && (container === undefined || origin.containers.includes(container));
+  return (
+    origin.containers !== undefined && (container === undefined || origin.containers.includes(container))
+  );
 }
 
 /** Suggests an exception for the image, if this one names a workload that will not last. */

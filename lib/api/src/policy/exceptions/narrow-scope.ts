@@ -63,7 +63,10 @@ export function narrowestScope(container: PlacedContainer): NarrowScope | undefi
   return ofImage ?? toWorkloadScope(container);
 }
 
-function toWorkloadScope({ workloadKind: kind = '', workloadName: name }: PlacedContainer): NarrowScope | undefined {
+function toWorkloadScope({
+  workloadKind: kind = '',
+  workloadName: name,
+}: PlacedContainer): NarrowScope | undefined {
   return name && KIND_NAME.test(kind) ? { workload: toExceptedWorkload({ kind, name }) } : undefined;
 }
 

@@ -41,8 +41,7 @@ export function toWaitingScopes({
 }: WaitingWorkload): ExceptionScope[] {
   const byImage = containers.map(([container, image]) => ({ namespace, image, container }));
   // A tenant can write any text as an image, and one invalid exception would stop the switch of the whole cluster.
-  if (naming !== 'lasting' && byImage.every((scope) => parseWith(clusterException, scope).ok))
-    return byImage;
+  if (naming !== 'lasting' && byImage.every((scope) => parseWith(clusterException, scope).ok)) return byImage;
   const byName = { namespace, workload: toExceptedWorkload(workload) };
   return isWhole ? [byName] : containers.map(([container]) => ({ ...byName, container }));
 }
