@@ -36,7 +36,7 @@ export interface ContainerFacts {
   readonly image: string;
   /** The variable `PATH`, if the runtime reports it. */
   readonly searchPath?: string;
-  /** Undefined if it has none. `unknown` until the runtime has reported the container's environment to this agent. */
+  /** Undefined if it has none. `unknown` until the runtime has reported the container's environment, or if that is too large. */
   readonly credentials?: ContainerCredentials | 'unknown' | undefined;
   /** This agent bound it before its entrypoint ran. */
   readonly boundAtStart?: true;

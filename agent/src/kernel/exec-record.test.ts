@@ -1,9 +1,9 @@
 import { ContainerCredentials } from '@runtime-enforcer/api/credentials/container-credentials';
-import { describe, expect, it, vi } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import type { BoundContainer, ContainerPolicy } from '../base/bound-container.ts';
 import { fakeContainer, fakeReporting } from '../testing/fake-kernel.ts';
 import { createBootClock } from './boot-clock.ts';
-import { decodeExecEvents, readExecEvents, seenEntryAt } from './exec-record.ts';
+import { decodeExecEvents, handleBatch, readExecEvents, seenEntryAt } from './exec-record.ts';
 import {
   CALL_LAYOUT,
   Caller,
@@ -239,9 +239,7 @@ describe('readExecEvents', () => {
   });
 
   it('counts the arguments that it withholds, or cannot search for every credential', async () => {
-    const many = new ContainerCredentials(
-      Array.from({ length: 99 }, (_, index) => Buffer.from(`TOKEN=Secret-${index}`)),
-    );
+    const many = new ContainerCredentials([Buffer.from('TOKEN=Secret-0')], { isComplete: false });
     expect(await readShellCommands(['a Secret-0'], 'unknown')).toEqual({
       slices: [[undefined]],
       failures: ['arguments_withheld'],
@@ -250,6 +248,42 @@ describe('readExecEvents', () => {
       slices: [['a \\{redacted:env}']],
       failures: ['credentials_over_limit'],
     });
+  });
+
+  const createTokens = (length: number): ContainerCredentials =>
+    new ContainerCredentials(Array.from({ length }, (_, index) => Buffer.from(`TOKEN=Secret-${index}`)));
+
+  it('withholds the arguments of a container with more than 256 credentials', async () => {
+    expect(await readShellCommands(['a Secret-255'], createTokens(256))).toEqual({
+      slices: [['a \\{redacted:env}']],
+      failures: [],
+    });
+    expect(await readShellCommands(['a Secret-256'], createTokens(257))).toEqual({
+      slices: [[undefined]],
+      failures: ['arguments_withheld'],
+    });
+  });
+
+  it('pauses the search of an environment, for which the records of both ring buffers wait', async () => {
+    let nowMs = 0;
+    const slowClock = vi.spyOn(performance, 'now').mockImplementation(() => (nowMs += 10));
+    onTestFinished(() => slowClock.mockRestore());
+    const credentials = createTokens(10);
+    const readings = [1, 2].map(() => readShellCommands(['a Secret-9'], credentials));
+    await new Promise((resolve) => setImmediate(resolve));
+    expect(credentials.isSearched).toBe(false);
+    for (const { slices } of await Promise.all(readings)) expect(slices).toEqual([['a \\{redacted:env}']]);
+  });
+
+  it('searches no environment for a record without arguments', async () => {
+    const credentials = createTokens(1);
+    const data = record();
+    const handlers = { violation: vi.fn(), learned: vi.fn(), failed: vi.fn() };
+    const lookup = (): BoundContainer => fakeContainer({ credentials });
+    const parts = { clock, lookup, handlers, log: fakeReporting().log, countFailure: vi.fn() };
+    await handleBatch({ data, offsets: Uint32Array.of(0, data.length) }, parts);
+    expect(handlers.violation).toHaveBeenCalledWith([expect.objectContaining({ kind: 'violation' })]);
+    expect(credentials.isSearched).toBe(false);
   });
 
   it('counts the records that a handler fails on, and delivers the next batch by kind', () => {

@@ -1,6 +1,7 @@
 // Reads the records that the BPF program writes to its ring buffers, and decodes them. bpf/abi.h defines their layout.
 
 import type { Writable } from '@runtime-enforcer/api/base/writable';
+import type { ContainerCredentials } from '@runtime-enforcer/api/credentials/container-credentials';
 import { redactArguments } from '@runtime-enforcer/api/credentials/redaction';
 import { displayExecutable } from '@runtime-enforcer/api/paths/executable-path';
 import { FIRST_PROGRAM, RUNTIME } from '@runtime-enforcer/api/resources/exec-origin';
@@ -95,7 +96,10 @@ export function readExecEvents(
   );
 }
 
-/** Decodes and delivers a batch. One with many arguments takes several turns of the event loop. Never rejects. */
+/**
+ * Decodes and delivers a batch, in order. Many arguments take several turns of the event loop, and so does the search of a
+ * container's environment, for which its first record with arguments waits. Never rejects.
+ */
 export async function handleBatch(
   batch: RecordBatch,
   parts: {
@@ -107,8 +111,10 @@ export async function handleBatch(
   },
 ): Promise<void> {
   const { clock, lookup, handlers, log, countFailure } = parts;
-  await forEachPaced(splitByArguments(batch), (slice) => {
+  await forEachPaced(splitByArguments(batch), async (slice) => {
     try {
+      const unsearched = findUnsearched(slice, lookup);
+      if (unsearched.length > 0) await forEachPaced(untilSearched(unsearched), (each) => each.searchNext());
       deliverExecEvents(decodeExecEvents(slice, clock, lookup, countFailure), handlers);
     } catch (error) {
       countFailure('event_handler');
@@ -116,6 +122,24 @@ export async function handleBatch(
       log.error({ err: error }, 'failed to handle a batch of exec records');
     }
   });
+}
+
+function findUnsearched({ data, offsets }: RecordBatch, lookup: ContainerLookup): ContainerCredentials[] {
+  const view = viewOf(data);
+  const unsearched: ContainerCredentials[] = [];
+  for (let next = 1; next < offsets.length; next++) {
+    const start = offsets[next - 1] ?? 0;
+    if (countArgumentBytes(view, start, Math.min(offsets[next] ?? 0, data.length)) === 0) continue;
+    const slot = view.getUint32(start + EVENT.slot, true);
+    const credentials = lookup(slot, view.getUint32(start + EVENT.generation, true))?.credentials;
+    if (credentials !== 'unknown' && credentials?.isSearched === false) unsearched.push(credentials);
+  }
+  return unsearched;
+}
+
+/** Repeats each until its search has ended. */
+function* untilSearched(all: readonly ContainerCredentials[]): Generator<ContainerCredentials> {
+  for (const credentials of all) while (!credentials.isSearched) yield credentials;
 }
 
 function* splitByArguments({ data, offsets }: RecordBatch): Generator<RecordBatch> {
@@ -258,14 +282,15 @@ function decodeCall(
   const isCut = view.getUint8(start + CALL.is_cut) !== 0;
   if (isCut) call.argumentsTruncated = true;
   if (argumentsBytes === 0) return call;
-  const known = container?.credentials;
+  const credentials = container?.credentials;
   const redacted = redactArguments(bytesAt(view, callerStart + callerBytes, argumentsBytes), {
     executablePath: displayExecutable(path, 'file'),
     isCut,
-    known,
+    known: credentials === 'unknown' ? credentials : credentials?.toKnown(),
   });
   if (redacted.arguments === undefined) countFailure('arguments_withheld');
-  else if (known !== 'unknown' && known?.isComplete === false) countFailure('credentials_over_limit');
+  else if (credentials !== 'unknown' && credentials?.isComplete === false)
+    countFailure('credentials_over_limit');
   return { ...call, ...redacted };
 }
 

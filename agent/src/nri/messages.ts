@@ -1,8 +1,9 @@
 // Encodes and decodes the NRI messages that the agent uses, and converts them to pods and containers.
 
 import type { Writable } from '@runtime-enforcer/api/base/writable';
-import { ContainerCredentials } from '@runtime-enforcer/api/credentials/container-credentials';
+import type { ContainerCredentials } from '@runtime-enforcer/api/credentials/container-credentials';
 import protobuf from 'protobufjs/light.js';
+import { EnvironmentReader, readEnvironment, toBuffer } from './environment.ts';
 import { descriptor, type Messages } from './gen/descriptor.ts';
 
 /** A pod as the runtime describes it; labels are those the sandbox was created with. */
@@ -31,9 +32,9 @@ export interface NriContainer {
   labels: ReadonlyMap<string, string>;
   annotations: ReadonlyMap<string, string>;
   args: readonly string[];
-  /** The variable `PATH`. Of the other variables, only the credentials are kept. */
+  /** The variable `PATH`. Of the other variables, only those that can hold a credential are kept. */
   searchPath?: string;
-  /** Undefined if it has none. `unknown` for a container that a scan has found. */
+  /** Undefined if it has none. `unknown` for a container that a scan has found, or whose environment is too large. */
   credentials?: ContainerCredentials | 'unknown' | undefined;
   /** `slice:prefix:name` (systemd driver) or an absolute path (cgroupfs driver). */
   cgroupsPath: string;
@@ -59,9 +60,6 @@ export const EVENT_REMOVE_CONTAINER = 11;
 export function eventMask(...events: readonly number[]): number {
   return events.reduce((mask, event) => mask | (1 << (event - 1)), 0);
 }
-
-const PATH_PREFIX = Buffer.from('PATH=');
-const MAX_PATH_VARIABLE_BYTES = 4_096;
 
 /** Field 1 of StateChangeEvent, a varint. */
 const EVENT_TAG = 8;
@@ -91,11 +89,12 @@ function createCodecs() {
   generateCode(root);
   const codec = <Name extends keyof Messages>(name: Name): Codec<Messages[Name]> => {
     const type = root.lookupType(name);
+    const hasContainer = type.fieldsArray.some((field) => field.type === 'Container');
     return {
       encode: (message) => type.encode(type.fromObject(message)).finish(),
       decode(bytes) {
         try {
-          const message = type.decode(bytes);
+          const message = type.decode(hasContainer ? new EnvironmentReader(toBuffer(bytes)) : bytes);
           return type.toObject(message, { defaults: true, arrays: true, longs: Number }) as Messages[Name];
         } catch (error) {
           throw new Error(`bytes are not a valid ${type.name} message`, { cause: error });
@@ -164,13 +163,10 @@ export function podFromMessage(message: Messages['PodSandbox']): NriPodSandbox {
  */
 const IMAGE_ANNOTATIONS = ['io.kubernetes.cri-o.ImageName', 'io.kubernetes.cri.image-name'];
 
+/** @param message as a codec has decoded it */
 export function containerFromMessage(message: Messages['Container']): NriContainer {
   const { id, podSandboxId, name, args, pid } = message;
-  const path = message.env.findLast((variable) =>
-    PATH_PREFIX.every((byte, index) => variable[index] === byte),
-  );
   const annotations = mapFromEntries(message.annotations);
-  const hasPath = path !== undefined && path.length <= MAX_PATH_VARIABLE_BYTES;
   const container: Writable<NriContainer> = {
     id,
     podSandboxId,
@@ -183,9 +179,9 @@ export function containerFromMessage(message: Messages['Container']): NriContain
     cgroupsPath: message.linux?.cgroupsPath ?? '',
     image: [message.image?.name, ...IMAGE_ANNOTATIONS.map((key) => annotations.get(key))].find(Boolean) ?? '',
   };
-  const credentials = new ContainerCredentials(message.env);
-  if (!credentials.isEmpty || !credentials.isComplete) container.credentials = credentials;
-  if (hasPath) container.searchPath = Buffer.from(path).toString('utf8', PATH_PREFIX.length);
+  const { credentials, searchPath } = readEnvironment(message.env);
+  if (credentials !== undefined) container.credentials = credentials;
+  if (searchPath !== undefined) container.searchPath = searchPath;
   if (isOnHostNetwork(message.linux?.namespaces)) container.hostNetwork = true;
   return container;
 }

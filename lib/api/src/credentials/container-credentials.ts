@@ -1,68 +1,72 @@
-// The credentials in the environment of one container, by which redaction finds them wherever they stand. The agent
-// collects them while the runtime waits, from a tenant's variables, so the work and the memory are bounded.
+// The credentials in the environment of one container, by which redaction finds them wherever they stand. The search of
+// one variable can take milliseconds, so it begins only when a record needs it, and can pause after each variable.
 import { isCredentialName } from '../shell/credential-names.ts';
 import { isCredentialValue, mayHoldCredential, type Span } from './credential-places.ts';
 import { findCredentialsIn, type KnownValues } from './redaction.ts';
 
-/** The kubelet puts the variables of Services after the container's own. */
-const MAX_VARIABLES = 4096;
-const MAX_VALUES = 64;
+/** Each value is looked for in every recorded argument. */
+const MAX_VALUES = 256;
 /** The kernel reports no more of all arguments together. */
 const MAX_VALUE_BYTES = 1024;
 const MAX_NAME_BYTES = 256;
-/** Of the variables that have no credential's name, and may hold a URL or options. */
-const MAX_SEARCHED_BYTES = 8 * 1024;
+/** The rest of a variable is not searched. */
+export const MAX_VARIABLE_BYTES = MAX_NAME_BYTES + MAX_VALUE_BYTES;
 
-/** A shorter value could be an ordinary word, and so could a slightly longer one of only small letters, as `postgres`. */
-const ORDINARY_WORD = /^(?:.{0,7}|[a-z]{0,9})$/s;
+/** A shorter value could be an ordinary word. */
+export const MIN_VALUE_BYTES = 8;
+/** So could a slightly longer one of only small letters, as `postgres`. */
+const SHORT_WORD = /^[a-z]{0,9}$/;
 /** A shorter end of a cut argument matches the start of a value by chance. */
 const MIN_CUT_BYTES = 3;
-/** The address of a Service, of which a namespace can have hundreds. */
+/** As `https://auth.example.org:8443/token`. */
 const URL_WITHOUT_CREDENTIAL = /^\w+:\/\/[\w.:/[\]-]*$/;
-/** It lists only directories, but its colons would trigger the search at every container start. */
-const SEARCH_PATH = 'PATH=';
 
 export class ContainerCredentials implements KnownValues {
-  /** False if the environment exceeds a limit, so that some credentials may be found only by their place. */
+  /** False if the container has further variables, whose credentials are found only by their place. */
   readonly isComplete: boolean;
-  /** One character for each byte. The field is private, so that no log and no JSON can show it. */
-  readonly #values: readonly string[];
+  /** One character for each byte. The fields are private, so that no log and no JSON can show them. */
+  readonly #values = new Set<string>();
+  /** Undefined once the search has ended. */
+  #unsearched: Iterator<Uint8Array, unknown> | undefined;
 
-  /** @param environment each is `NAME=VALUE` */
-  constructor(environment: readonly Uint8Array[]) {
-    const named: string[] = [];
-    const embedded: string[] = [];
-    let searchedBytes = 0;
-    for (const bytes of environment.slice(0, MAX_VARIABLES)) {
-      const variable = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
-      const text = variable.toString('latin1', 0, MAX_NAME_BYTES + MAX_VALUE_BYTES);
-      if (text.startsWith(SEARCH_PATH)) continue;
-      const valueAt = text.indexOf('=') + 1;
-      // A Secret that was made from a file often ends with a line break, which applications remove.
-      const value = text.slice(valueAt, valueAt + MAX_VALUE_BYTES).replace(/\r?\n$/, '');
-      if (ORDINARY_WORD.test(value)) continue;
-      if (isCredentialName(text.slice(0, valueAt - 1)) && isCredentialValue(value)) named.push(value);
-      if (named.length > MAX_VALUES) break;
-      if (searchedBytes > MAX_SEARCHED_BYTES || !/[=: ]/.test(value)) continue;
-      if (URL_WITHOUT_CREDENTIAL.test(value) || !mayHoldCredential(value)) continue;
-      searchedBytes += value.length;
-      embedded.push(...findCredentialsIn(value).flatMap(withDecoded));
-    }
-    const values = [...new Set([...named, ...embedded])].filter((value) => !ORDINARY_WORD.test(value));
-    this.#values = values.slice(0, MAX_VALUES);
-    this.isComplete =
-      environment.length <= MAX_VARIABLES &&
-      searchedBytes <= MAX_SEARCHED_BYTES &&
-      Math.max(named.length, values.length) <= MAX_VALUES;
+  /** @param variables each is `NAME=VALUE`. They are read later, by the search. */
+  constructor(variables: Iterable<Uint8Array>, { isComplete } = { isComplete: true }) {
+    this.#unsearched = variables[Symbol.iterator]();
+    this.isComplete = isComplete;
   }
 
-  get isEmpty(): boolean {
-    return this.#values.length === 0;
+  get isSearched(): boolean {
+    return this.#unsearched === undefined;
+  }
+
+  /** Searches one more variable. Several callers can take turns. */
+  searchNext(): void {
+    const next = this.#unsearched?.next();
+    if (next === undefined || next.done === true || this.#values.size > MAX_VALUES) {
+      this.#unsearched = undefined;
+      return;
+    }
+    for (const value of findInVariable(next.value)) if (!isOrdinaryWord(value)) this.#values.add(value);
+  }
+
+  /**
+   * What `redactArguments` needs: undefined without a credential, and `unknown` with too many. Like `findIn`, it never
+   * answers from a part of the search, but runs the rest without a pause. To avoid that, call `searchNext` first.
+   */
+  toKnown(): KnownValues | 'unknown' | undefined {
+    const { size } = this.#finishSearch();
+    if (size > MAX_VALUES) return 'unknown';
+    return size === 0 ? undefined : this;
+  }
+
+  #finishSearch(): ReadonlySet<string> {
+    while (!this.isSearched) this.searchNext();
+    return this.#values;
   }
 
   findIn(text: string, { isCut }: { readonly isCut: boolean }): Span[] {
     const spans: Span[] = [];
-    for (const value of this.#values) {
+    for (const value of this.#finishSearch()) {
       if (value.length > text.length && !isCut) continue;
       for (let at = text.indexOf(value); at >= 0; at = text.indexOf(value, at + value.length))
         spans.push({ start: at, end: at + value.length });
@@ -71,6 +75,21 @@ export class ContainerCredentials implements KnownValues {
     }
     return spans;
   }
+}
+
+/** The value of a variable that has a credential's name, and the credentials within a URL or options. */
+function findInVariable({ buffer, byteOffset, length }: Uint8Array): string[] {
+  const text = Buffer.from(buffer, byteOffset, length).toString('latin1', 0, MAX_VARIABLE_BYTES);
+  const valueAt = text.indexOf('=') + 1;
+  // A Secret that was made from a file often ends with a line break, which applications remove.
+  const value = text.slice(valueAt, valueAt + MAX_VALUE_BYTES).replace(/\r?\n$/, '');
+  const named = isCredentialName(text.slice(0, valueAt - 1)) && isCredentialValue(value) ? [value] : [];
+  if (!/[=: ]/.test(value) || URL_WITHOUT_CREDENTIAL.test(value) || !mayHoldCredential(value)) return named;
+  return [...named, ...findCredentialsIn(value).flatMap(withDecoded)];
+}
+
+function isOrdinaryWord(value: string): boolean {
+  return value.length < MIN_VALUE_BYTES || SHORT_WORD.test(value);
 }
 
 /** Where the text ends with the start of the value. */

@@ -127,11 +127,9 @@ describe('a credential by its value', () => {
 
   it.each([
     ['values', 65, (index: number) => `TOKEN_${index}=Secret-${index}`],
-    ['variables', 4097, (index: number) => `A${index}=a`],
     ['URLs', 400, () => 'URL=https://user:Secret-1@example.org/'],
-  ])('is incomplete with too many %s, and keeps the first', (_, length, create) => {
-    const large = toKnown(`API_TOKEN=${TOKEN}`, ...Array.from({ length }, (_each, index) => create(index)));
-    expect([known.isComplete, large.isComplete]).toEqual([true, false]);
+  ])('is hidden after many %s', (_, length, create) => {
+    const large = toKnown(...Array.from({ length }, (_each, index) => create(index)), `DSN=a://b:${TOKEN}@c`);
     expectHidden(`notify «${TOKEN}»`, { known: large });
   });
 });

@@ -1,0 +1,61 @@
+// Reads the environment of a container from an NRI message. The kubelet adds seven variables for each Service to every
+// container, so one Synchronize can have a million variables. A buffer for each would take most of the runtime's deadline.
+
+import { CredentialCandidates } from '@runtime-enforcer/api/credentials/credential-candidates';
+import protobuf from 'protobufjs/light.js';
+
+/** Field 8 of Container, with a length. */
+const ENV_TAG = 0x42;
+const PATH_PREFIX = 'PATH=';
+const MAX_PATH_VARIABLE_BYTES = 4_096;
+
+/**
+ * Decodes consecutive variables as one element of `Container.env`, for {@link readEnvironment}. It suits only messages
+ * that have no other field of the type `bytes`.
+ */
+export class EnvironmentReader extends protobuf.BufferReader {
+  /** Returns each variable after its length, with a tag between two variables. */
+  override bytes(): Buffer {
+    const start = this.pos;
+    this.skip(this.uint32());
+    // The decoder sets `len` to the end of the container.
+    while (this.pos < this.len && this.buf[this.pos] === ENV_TAG) {
+      this.pos++;
+      this.skip(this.uint32());
+    }
+    return toBuffer(this.buf.subarray(start, this.pos));
+  }
+}
+
+/** What the agent keeps of an environment. It shares no memory with the message. */
+interface KeptEnvironment {
+  readonly searchPath: string | undefined;
+  readonly credentials: ReturnType<CredentialCandidates['toCredentials']>;
+}
+
+/** @param runs `Container.env`, as an {@link EnvironmentReader} has decoded it */
+export function readEnvironment(runs: readonly Uint8Array[]): KeptEnvironment {
+  const candidates = new CredentialCandidates();
+  let path = '';
+  for (const run of runs) {
+    const text = toBuffer(run).toString('latin1');
+    const reader = protobuf.Reader.create(run);
+    while (reader.pos < reader.len) {
+      const length = reader.uint32();
+      const variable = text.slice(reader.pos, reader.pos + length);
+      if (variable.startsWith(PATH_PREFIX)) path = variable;
+      candidates.add(variable);
+      // This also skips the tag of the next variable.
+      reader.pos += length + 1;
+    }
+  }
+  const hasPath = path !== '' && path.length <= MAX_PATH_VARIABLE_BYTES;
+  return {
+    searchPath: hasPath ? Buffer.from(path, 'latin1').toString('utf8', PATH_PREFIX.length) : undefined,
+    credentials: candidates.toCredentials(),
+  };
+}
+
+export function toBuffer({ buffer, byteOffset, length }: Uint8Array): Buffer {
+  return Buffer.from(buffer, byteOffset, length);
+}
