@@ -19,6 +19,27 @@ it('only warns of what a trial reports, and pages for it once the rules are adop
   expect(await cluster.alerts()).toMatchObject([{ policy_name: 'cluster-policy', severity: 'critical' }]);
 });
 
+it('pages once a denied probe keeps repeating, until that is acknowledged', async () => {
+  const cluster = await startCluster();
+  const web = await cluster.deploy('web');
+  await cluster.run('protect cluster --mode protect --yes');
+  await cluster.run('policy set only-images app imageFiles=Listed --workload deploy/web --wait');
+  const probe = async (times: number) => {
+    for (let count = 0; count < times; count++) {
+      expect(web.exec('/app/health', { caller: 'Runtime', descendsFromRuntime: true })).toBe('denied');
+      await cluster.advance('10s');
+    }
+    await cluster.advance('1m');
+    return await cluster.alerts();
+  };
+  expect(await probe(3)).toMatchObject([{ cause: 'session', severity: 'warning' }]);
+  expect(await probe(7)).toMatchObject([{ cause: 'other', severity: 'critical' }]);
+
+  await cluster.run('policy ack cluster-policy --all --reason known');
+  expect(await probe(1)).toEqual([]);
+  expect(await probe(10)).toEqual([]);
+});
+
 it("escapes and shortens a tenant's paths in every label", async () => {
   const cluster = await startCluster();
   const web = await cluster.deploy('web');

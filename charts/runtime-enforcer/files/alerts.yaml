@@ -61,7 +61,7 @@ groups:
             (reason: {{ or $labels.reason "unknown" }}).
             {{- if eq $labels.cause "droppedProgram" }} The file is in a writable place, or was changed after the container started.
             {{- else if eq $labels.cause "applicationShell" }} The application asked for a shell.
-            {{- else if eq $labels.cause "session" }} The command came from kubectl exec or kubectl debug.
+            {{- else if eq $labels.cause "session" }} The command probably came from kubectl exec or kubectl debug.
             {{- end }}
             {{- if $labels.open }} The workload was open: {{ or $labels.opened_by "an unknown user" }} opened it until {{ $labels.open_until }}.{{ end }}
             {{- with $labels.image }} This alert covers all pods of the image {{ . }} that run once.{{ end }}

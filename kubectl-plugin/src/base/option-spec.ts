@@ -57,7 +57,7 @@ export const VIOLATION_FILTERS: readonly OptionSpec[] = [
   },
   {
     flags: '--origin <origin>',
-    help: `only these origins, separated by commas: ${EXEC_ORIGINS.join(', ')}`,
+    help: 'only these origins, separated by commas: entrypoint, exec (kubectl exec, probes and hooks), snapshot, unknown; probe matches no violation',
     completes: EXEC_ORIGINS,
   },
   { flags: '--since <time>', help: 'only the violations seen within a duration, such as 10m or 2d' },

@@ -38,7 +38,7 @@ describe('selecting violations', () => {
     web: {
       violations: [
         violation(0, '/a', { origin: 'exec' }),
-        violation(1, '/b', { origin: 'probe', podName: 'web-2', action: 'protect' }),
+        violation(1, '/b', { origin: 'entrypoint', podName: 'web-2', action: 'protect' }),
       ],
     },
     db: {
@@ -57,6 +57,7 @@ describe('selecting violations', () => {
     ['--pod web-2', '1'],
     ['--action monitor', '0 7'],
     ['--origin exec,unknown', '0 7'],
+    ['--origin probe', ''],
     ['--workload web --action protect', '1'],
   ])('lists and acknowledges the same ones with %s', async (flags, ids) => {
     const cluster = createShop(statuses);

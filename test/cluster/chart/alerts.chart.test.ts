@@ -296,7 +296,7 @@ describe('the alert of a denial', () => {
       },
       'Denied /bin/a b in Deployment shop/web',
       'The container runtime tried to start /bin/a b in container app. Policy shop/cluster-policy denied it (reason: Unlisted). ' +
-        'The command came from kubectl exec or kubectl debug. To explain it, run: ' +
+        'The command probably came from kubectl exec or kubectl debug. To explain it, run: ' +
         'kubectl runtime-enforcer violations -n shop --workload web -o wide',
     ],
     [

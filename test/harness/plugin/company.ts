@@ -72,13 +72,13 @@ const VIOLATIONS: Readonly<Record<string, readonly Fields[]>> = {
     executablePath: `/usr/bin/${name}`,
     occurrences: 900 * (index + 1),
   })),
-  'catalog/db': [{ executablePath: '/usr/bin/pg_isready', origin: 'probe', occurrences: 8_640 }],
+  'catalog/db': [{ executablePath: '/usr/bin/pg_isready', origin: 'exec', occurrences: 8_640 }],
   'search/web': ['date', 'hostname', 'id', 'uname'].map((name) => ({ executablePath: `/usr/bin/${name}` })),
   'search/worker': ['tar', 'xz', 'wget'].map((name) => ({
     executablePath: `/usr/bin/${name}`,
     occurrences: 24,
   })),
-  'search/cache': [{ executablePath: '/usr/bin/redis-cli', origin: 'probe', occurrences: 4_320 }],
+  'search/cache': [{ executablePath: '/usr/bin/redis-cli', origin: 'exec', occurrences: 4_320 }],
   'shipping/gateway': ['envsubst', 'find', 'sort'].map((name) => ({
     executablePath: `/usr/bin/${name}`,
     occurrences: 4,

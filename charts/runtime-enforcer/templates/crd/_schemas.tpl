@@ -469,8 +469,8 @@ properties:
   origin:
     type: string
     description: >-
-      The origin of the latest occurrence: the container's process tree, a command run from outside,
-      or a probe or lifecycle hook.
+      The origin of the latest occurrence: entrypoint for the container's process tree, or exec for
+      kubectl exec, a probe or a lifecycle hook. No agent reports a violation with the origin probe.
     enum:
       - entrypoint
       - exec

@@ -213,7 +213,7 @@ describe('the remedy', () => {
     [SHELL, { caller: SERVER, arguments: ID }, { allowedShellCommands: ['id'] }],
     [SHELL, { caller: '/usr/bin/env' }, { allowedInScripts: ['/usr/bin/env'] }],
     ['/usr/bin/find', { caller: SHELL }, { allowed: ['/usr/bin/find'] }],
-    ['/usr/bin/find', { caller: SHELL, origin: 'probe' }, { allowedInScripts: ['/usr/bin/find'] }],
+    ['/usr/bin/find', { caller: SHELL, origin: 'exec' }, { allowedInScripts: ['/usr/bin/find'] }],
     ['/usr/bin/find', { caller: SERVER }, { allowed: ['/usr/bin/find'] }],
     ['/opt/16/postgres', { caller: SHELL }, { allowed: ['/opt/16/postgres'] }],
     ['/usr/bin/node', { caller: 'FirstProgram' }, { allowed: ['/usr/bin/node'] }],

@@ -3,7 +3,8 @@ import { report, type Check } from '../schema/validators.ts';
 
 /**
  * Where an exec came from: the container's own process tree; a command run in the container from outside
- * (`kubectl exec`); a probe or lifecycle hook of the pod; found running when learning began.
+ * (`kubectl exec`, a probe or a lifecycle hook); found running. Only learning has `probe`: it compares the program with the
+ * commands in the pod's spec.
  */
 export type ExecOrigin = (typeof EXEC_ORIGINS)[number];
 

@@ -19,7 +19,7 @@ describe('matchUsers', () => {
   const match = (
     sessions: ExecSession[],
     minute: number,
-    origin: 'exec' | 'probe' | 'entrypoint' = 'exec',
+    origin: 'exec' | 'entrypoint' = 'exec',
     createdAt = 0,
   ) =>
     matchUsers(
@@ -47,7 +47,6 @@ describe('matchUsers', () => {
 
   it("does not blame a user for the container's own processes, unless the user added the container", () => {
     expect(match([session('ann')], 1, 'entrypoint')).toEqual([]);
-    expect(match([session('ann')], 1, 'probe')).toEqual([]);
     expect(match([session('ann', 0, { kind: 'debug' })], 1, 'entrypoint')).toEqual(['ann']);
   });
 

@@ -12,6 +12,7 @@ import {
   MAX_LOST_EVIDENCE,
   type WorkloadPolicyStatus,
 } from '../../resources/workload-policy-status.ts';
+import { judgeSession } from './session-verdict.ts';
 import { causeOf, type ViolationFacts, workloadKey } from './violation-alerts.ts';
 import {
   hasFullAcknowledgements,
@@ -84,9 +85,9 @@ export function addLosses(
   return unnamed === undefined ? [...kept] : [...kept, { lostAt: unnamed.lostAt }];
 }
 
-/** The violation of a probe or a hook has the origin of a session, so only a matched user shows that it was one. */
+/** A person has started a program of the image. That record is no evidence of what the workload needs. */
 export function isKnownSession(record: ViolationFacts): boolean {
-  return causeOf(record) === 'session' && (record.matchedUsers ?? []).length > 0;
+  return causeOf(record) === 'session' && judgeSession(record) === 'session';
 }
 
 function findLostRecords(status: WorkloadPolicyStatus, { removed, spec }: Removal): ViolationRecord[] {

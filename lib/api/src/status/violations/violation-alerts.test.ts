@@ -51,7 +51,10 @@ it.each<[Partial<ViolationRecord>, string, string, string]>([
   [{ reason: 'Memfd', origin: 'exec' }, 'droppedProgram', 'critical', 'critical'],
   [{ executablePath: '/tmp/miner', origin: 'exec' }, 'droppedProgram', 'critical', 'critical'],
   [{ executablePath: '/bin/sh', caller: '/usr/bin/node' }, 'applicationShell', 'critical', 'critical'],
-  [{ executablePath: '/bin/sh', origin: 'probe' }, 'other', 'critical', 'warning'],
+  [{ executablePath: '/bin/sh', origin: 'exec', occurrences: 10 }, 'other', 'critical', 'warning'],
+  [{ origin: 'exec', occurrences: 10, matchedUsers: ['alice'] }, 'other', 'critical', 'warning'],
+  [{ origin: 'exec', occurrences: 10, fileState: 'Volume' }, 'droppedProgram', 'critical', 'critical'],
+  [{ origin: 'exec', occurrences: 9 }, 'session', 'warning', 'warning'],
   [{ executablePath: '/bin/sh', origin: 'exec' }, 'session', 'warning', 'warning'],
   [{ origin: 'exec' }, 'session', 'warning', 'warning'],
   [{ origin: 'exec', fileState: 'Image' }, 'session', 'warning', 'warning'],
@@ -65,6 +68,17 @@ it.each<[Partial<ViolationRecord>, string, string, string]>([
     { cause, outcome: 'denied', severity: ifDenied },
     { cause, outcome: 'ran', severity: ifRan },
   ]);
+});
+
+it.each<[string, Partial<ViolationRecord>, string]>([
+  ['a probe that fails three times', { occurrences: 3 }, 'critical'],
+  ['one attempt', { occurrences: 1 }, 'warning'],
+  ['three attempts of a known user', { occurrences: 3, matchedUsers: ['alice'] }, 'warning'],
+])('judges %s in each of many pods', (_, fields, severity) => {
+  const records = Array.from({ length: 20 }, (_unused, index) =>
+    record({ ...fields, origin: 'exec', podName: `web-${index}` }),
+  );
+  expect(alertsOf(policy(records))).toMatchObject([{ severity }]);
 });
 
 it('does not call a program denied that was found running', () => {

@@ -14,6 +14,7 @@ import { isPerRunKind, repositoryOfRecord, workloadOfRecord } from '../../resour
 import { fileUseOf, isConditionReason, type ViolationRecord } from '../../resources/violation.ts';
 import type { AcknowledgedViolation } from '../../resources/workload-policy-status.ts';
 import { hasShellName, isMultiCall, isShell } from '../../shell/known-programs.ts';
+import { judgeSession, keepsRepeating } from './session-verdict.ts';
 import { findAlarmSigns } from './violation-rank.ts';
 import { STATUS_LAG_MS } from './violation-rows.ts';
 
@@ -33,7 +34,7 @@ const UNLISTED_REASONS: ReadonlySet<string> = new Set(['Unlisted', 'UnlistedCont
  * What a violation means, the gravest first.
  * - `droppedProgram`: the file is not from the image, and the container could write it.
  * - `applicationShell`: the application started a shell.
- * - `session`: a person started an unlisted program of the image, with `kubectl exec` or `kubectl debug`.
+ * - `session`: an unlisted program of the image was started from outside, probably with `kubectl exec` or `kubectl debug`.
  */
 export const ALERT_CAUSES = ['droppedProgram', 'applicationShell', 'other', 'session'] as const;
 
@@ -82,15 +83,14 @@ export interface ViolationAlert {
   readonly lastMs: number;
 }
 
+/** Does not depend on the number of occurrences, so an acknowledgement also covers the first repeats. */
 export function causeOf(record: Omit<ViolationFacts, 'podName' | 'nodeName' | 'action'>): AlertCause {
   const { reason = 'Unlisted', fileState, origin, caller } = record;
   if (mayBeDropped(record)) return 'droppedProgram';
-  const signs = findAlarmSigns(record);
-  if (signs.includes('session'))
+  if (judgeSession(record) !== 'noSession')
     return UNLISTED_REASONS.has(reason) && fileState !== 'Volume' ? 'session' : 'other';
-  const isFromPodSpec =
-    origin === 'probe' || origin === 'snapshot' || caller === FIRST_PROGRAM || caller === RUNTIME;
-  return signs.includes('shell') && !isFromPodSpec ? 'applicationShell' : 'other';
+  const isFromPodSpec = origin === 'snapshot' || caller === FIRST_PROGRAM || caller === RUNTIME;
+  return findAlarmSigns(record).includes('shell') && !isFromPodSpec ? 'applicationShell' : 'other';
 }
 
 /** A program that an agent found running was not denied, whatever the mode of the policy. */
@@ -104,12 +104,19 @@ export function modeOf(record: ViolationRecord, { spec, isTrial }: PolicyViolati
   return spec === undefined ? 'protect' : rulesForRecord(spec, record, lastMsOf(record)).mode;
 }
 
-export function severityOf(record: ViolationFacts, { isTrial } = { isTrial: false }): AlertSeverity {
-  const cause = causeOf(record);
-  // A trial is expected to report what its rules would break.
-  if (isTrial || cause === 'session') return 'warning';
-  if (cause === 'other' && record.action === 'monitor') return 'warning';
-  return 'critical';
+/** The severity of an alert that has only this record. */
+export function severityOf(record: ViolationFacts): AlertSeverity {
+  return toSeverity(causeOfAlert(record, [record]), record.action);
+}
+
+/** What looks like a session and keeps repeating is probably a probe or a hook, whose denial breaks the workload. */
+function causeOfAlert(first: ViolationFacts, all: readonly ViolationFacts[]): AlertCause {
+  const cause = causeOf(first);
+  return cause === 'session' && keepsRepeating(all) ? 'other' : cause;
+}
+
+function toSeverity(cause: AlertCause, mode: PolicyMode): AlertSeverity {
+  return cause === 'session' || (cause === 'other' && mode === 'monitor') ? 'warning' : 'critical';
 }
 
 /** Whether the record is recent enough for an alert. */
@@ -165,15 +172,17 @@ export class NamespaceAlerts {
       const [record] = open;
       if (record === undefined) continue;
       const mode = modeOf(record, policy);
+      const cause = causeOfAlert(record, open);
       alerts.push({
-        key: `${policy.name}${key}`,
+        key: `${policy.name}${key}${cause}`,
         policyName: policy.name,
         workload: workloadOf(record),
         image: imageOfRun(record),
         outcome: outcomeOf(record),
         mode,
-        cause: causeOf(record),
-        severity: severityOf({ ...record, action: mode }, policy),
+        cause,
+        // A trial is expected to report what its rules would break.
+        severity: policy.isTrial ? 'warning' : toSeverity(cause, mode),
         record,
         firstMs: firstMsOf(record),
         lastMs: Math.max(...open.map(lastMsOf)),

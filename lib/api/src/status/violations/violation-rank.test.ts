@@ -15,13 +15,14 @@ const PLAIN: ViolationRecord = {
 };
 
 it.each<[Partial<ViolationRecord>, string[]]>([
-  [{ origin: 'probe', fileState: 'Volume', readOnlyVolume: true }, []],
+  [{ fileState: 'Volume', readOnlyVolume: true }, []],
   [{ fileState: 'Volume', initFile: 'Left' }, []],
   [{ fileState: 'Volume' }, ['writableFile']],
   [{ reason: 'Memfd' }, ['writableFile']],
   [{ reason: 'Changed' }, ['changedFile']],
   [{ reason: 'Unlisted', fileState: 'Created' }, ['changedFile']],
   [{ executablePath: '/usr/bin/dash', origin: 'exec' }, ['shell', 'session']],
+  [{ origin: 'exec', occurrences: 8_640 }, []],
   [{ origin: 'entrypoint', matchedUsers: ['alice'] }, ['session']],
 ])('finds in %j the alarm signs %j', (fields, signs) => {
   expect(findAlarmSigns({ ...PLAIN, ...fields })).toEqual(signs);

@@ -2,6 +2,7 @@ import { dangerOf } from '../../policy/dangerous-executables.ts';
 import { mayBeDropped, type RecordedExec } from '../../policy/recorded-exec.ts';
 import { isChanged } from '../../resources/file-state.ts';
 import type { ViolationRecord } from '../../resources/violation.ts';
+import { judgeSession, keepsRepeating } from './session-verdict.ts';
 
 /** The signs that suggest an intruder or a person, and not a gap in the allow-list. The gravest comes first. */
 const ALARM_SIGNS = ['changedFile', 'writableFile', 'shell', 'session'] as const;
@@ -10,14 +11,14 @@ export type AlarmSign = (typeof ALARM_SIGNS)[number];
 
 /** The gravest sign comes first. */
 export function findAlarmSigns(
-  record: RecordedExec & Pick<ViolationRecord, 'matchedUsers'>,
+  record: RecordedExec & Partial<Pick<ViolationRecord, 'matchedUsers' | 'occurrences'>>,
 ): readonly AlarmSign[] {
-  const { reason, fileState, executablePath, origin, matchedUsers = [] } = record;
+  const { reason, fileState, executablePath } = record;
   const signs: AlarmSign[] = [];
   if (reason === 'Changed' || isChanged(fileState)) signs.push('changedFile');
   else if (mayBeDropped(record)) signs.push('writableFile');
   if (dangerOf(executablePath)?.class === 'shell') signs.push('shell');
-  if (origin === 'exec' || matchedUsers.length > 0) signs.push('session');
+  if (judgeSession(record) !== 'noSession' && !keepsRepeating([record])) signs.push('session');
   return signs;
 }
 

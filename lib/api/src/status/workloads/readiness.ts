@@ -19,11 +19,10 @@ import {
   type EvidenceGaps,
   type EvidenceSubject,
 } from '../violations/evidence-gaps.ts';
+import { judgeSession } from '../violations/session-verdict.ts';
 
 /** A new violation normally reaches the status within 3 seconds, and the times of a pod have whole seconds. */
 const REPORT_DELAY_MS = 5_000;
-/** A probe repeats its execs more often than this, and then also fits the time of somebody's session. */
-const MAX_SESSION_REPEATS = 3;
 
 /** Why a workload is not ready, in the order of precedence. */
 export const READINESS_CAUSES = {
@@ -168,12 +167,10 @@ function isObstacle(change: ProtectionChange, known: KnownExec): boolean {
   return !hasCommands && listedTexts(executables).length === 0;
 }
 
-/** The kernel reports only that an exec has entered the container from outside. */
 function isSession({ exec }: KnownExec, enteredContainers: ReadonlySet<string>): boolean {
-  const { origin, containerName, matchedUsers = [], occurrences = 0 } = exec;
-  const hasUser = matchedUsers.length > 0;
-  if (enteredContainers.has(containerName)) return hasUser && occurrences <= MAX_SESSION_REPEATS;
-  return origin === 'exec' || (hasUser && occurrences <= MAX_SESSION_REPEATS);
+  return (
+    judgeSession(exec, { isEnteredOnlyBySessions: !enteredContainers.has(exec.containerName) }) === 'session'
+  );
 }
 
 function causeOf(
