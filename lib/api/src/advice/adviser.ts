@@ -12,7 +12,7 @@ import { isEnabled, joinSettings, type Settings } from '../resources/rule-settin
 import { isConditionReason, type ViolationRecord } from '../resources/violation.ts';
 import { hasShellName, isLauncher, isShell } from '../shell/known-programs.ts';
 import { type AdvisedExec, type Case, isSameExec, type Question, toCase } from './case.ts';
-import { describeCondition } from './condition-remedy.ts';
+import { describeCondition, describeUnrestricted } from './condition-remedy.ts';
 import { findDoubtsOnCommand, findDoubtsOnFile, isDeniedToday } from './doubts.ts';
 import type { Option, OptionKind } from './places.ts';
 import { describeRemedy, describeWritable, findHint, findDirectoryRemedy, findRemedy } from './remedy.ts';
@@ -67,7 +67,11 @@ export function advise<Exec extends AdvisedExec>(question: Question, execs: read
     const suspicion = isAllowed ? undefined : findSuspicion(exec, all, rules.executables);
     const entry = entries.get(exec);
     const found = isAllowed ? { cause: undefined, options: [] } : findCauseAndOptions(each, entry, suspicion);
-    const hint = findHint(exec) ?? describeWritable(exec, found.options[0]?.settings ?? {});
+    const remedy = found.options[0]?.settings ?? {};
+    const hint =
+      findHint(exec) ??
+      describeWritable(exec, remedy) ??
+      describeUnrestricted(exec, rules.executables, remedy);
     const isFromApplicationShell = isStartedByApplicationShell(exec, all);
     return { ...question, exec, scope, isAllowed, suspicion, isFromApplicationShell, hint, entry, ...found };
   });

@@ -59,6 +59,19 @@ function belongsToScripts(
   return !allowed.some((each) => nameOf(each) === nameOf(path));
 }
 
+/** If a remedy lists the program of a script for every caller: what that means, as a clause. */
+export function describeUnrestricted(
+  { caller = '', loadedAs }: RecordedExec,
+  rules: Settings | undefined,
+  remedy: Settings,
+): string | undefined {
+  const [entry] = remedy.allowed ?? remedy.allowedPatterns ?? [];
+  const script = parseExecutablePath(caller);
+  if (entry === undefined || loadedAs === 'Library' || isShell(entry)) return undefined;
+  if (!script.ok || !isRestrictedPath(rules, script.value)) return undefined;
+  return `once ${entry} is allowed, the application may start it too; if only scripts need it, and it does not run the application, add it to allowedInScripts with policy set`;
+}
+
 function toRestriction(text: string): { allowedInScripts: ListEntry[] }[] {
   return toMarked(text).map((entry) => ({ allowedInScripts: [entry] }));
 }
