@@ -48,7 +48,7 @@ const FILLERS = toSet('aws cp cpio curl git gsutil install mv rclone rsync scp s
 const OUTPUT = />\|?[ \t]*['"]?([^\s;&|<>()'"]+)/g;
 const PATTERN = /[*?]|\[.+\]/;
 /** Without one of these, a shell command reads no script and computes no name. */
-const MAY_CHOOSE = /sh\b|\bsource\b|\beval\b|(?<![^\s;&|('"])\.\s|[$`*[]|(?<!\}|-)\?/;
+const MAY_CHOOSE = /sh\b|\bsource\b|\beval\b|(?<![^\s;&|('"])\.\s|[$`*[]|(?<!\}|-)\?|\{(?!\})/;
 
 const usesByCommand = new Map<string, FileUses>();
 const writtenByList = new WeakMap<readonly Command[], WrittenFiles>();
@@ -70,7 +70,9 @@ export function listApplicationCommands({
  */
 export function findChosenCode(command: Command, others: readonly Command[]): string | undefined {
   const isShellCommand = command.length === 3 && command[1] === '-c';
-  if (isShellCommand && !MAY_CHOOSE.test(command[2] ?? '')) return undefined;
+  const text = command[2] ?? '';
+  // Quotes can divide a name, as in `s''h`.
+  if (isShellCommand && !MAY_CHOOSE.test(`${text} ${text.replaceAll(/['"\\]/g, '')}`)) return undefined;
   const { problem, scripts } = usesOf(command);
   if (problem !== undefined) return problem;
   const written = scripts.find((script) => writtenBy(others).has(script));
@@ -110,9 +112,12 @@ interface Surroundings {
 
 function readCommand(words: Command, uses: FileUses, around: Surroundings): void {
   if (uses.problem !== undefined) return;
-  const [program = '', ...operands] = words.slice(findProgramWords(words).at(-1));
+  const programAt = findProgramWords(words).at(-1) ?? 0;
+  const [program = '', ...operands] = words.slice(programAt);
+  // Braces yield several words, so the operand of a wrapper can hold the program, as in `timeout {5,bash} a`.
+  const isInBraces = words.slice(0, programAt + 1).some((word) => !/^\w+=/.test(word) && hasBraces(word));
   const name = basename(program);
-  if (name === 'eval' || isComputed(program, around)) {
+  if (name === 'eval' || isInBraces || isComputed(program, around)) {
     uses.problem = 'a shell computes the name of a program';
   } else if (name === '.' || name === 'source') {
     readScript(operands[0] ?? '', uses, around);
@@ -152,7 +157,8 @@ function readScript(script: string, uses: FileUses, { directory }: Surroundings)
   // A download or an archive can put any name into the working directory.
   const mayBeUnpacked = !script.startsWith('/') && uses.written.directories.size > 0;
   uses.scripts.push(path);
-  if (path.includes('$') || PATTERN.test(path)) uses.problem ??= 'a shell computes the name of its script';
+  if (path.includes('$') || PATTERN.test(path) || hasBraces(path))
+    uses.problem ??= 'a shell computes the name of its script';
   else if (isWorldWritable(path)) uses.problem ??= `a shell runs the temporary file ${quote(path)}`;
   else if (mayBeUnpacked || uses.written.has(path))
     uses.problem ??= `a shell runs ${quote(path)}, which the same shell command can write`;
@@ -164,4 +170,10 @@ function isComputed(program: string, { text }: Surroundings): boolean {
   const variables = Array.from(program.matchAll(/\$\{?(\w*)/g), ([, name = '']) => name);
   const isSet = (name: string) => text.replaceAll(`$${name}`, '').replaceAll(`\${${name}`, '').includes(name);
   return variables.some(isSet);
+}
+
+/** Whether bash may expand the word, as it does `{curl,URL}` and `{a..c}`. Placeholders and variables do not count. */
+function hasBraces(word: string): boolean {
+  const start = word.search(/(?<!\$)\{(?!\})/);
+  return start >= 0 && /,|\.\./.test(word.slice(start, word.lastIndexOf('}') + 1));
 }
