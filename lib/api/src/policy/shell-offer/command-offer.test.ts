@@ -91,6 +91,32 @@ describe('a text without a varying argument stays constant', () => {
   );
 });
 
+describe('the name of a task', () => {
+  it.each([
+    'php -d memory_limit=1G /app/artisan',
+    'cd /app && ./manage.py',
+    'python3 -m django',
+    'poetry run python manage.py',
+    'timeout 60 php bin/console --env prod',
+    'RAILS_ENV=production bundle exec rake',
+    'rake RAILS_ENV=production',
+    'bin/rails',
+    'npm run',
+  ])('stays constant after %s', (launcher) => {
+    const tasks = ['mail:send', 'clear_carts', 'prune --hours=24'].map((task) => `${launcher} ${task}`);
+    const addition = `${launcher} mail:send; id`;
+    expect(offer([...tasks, addition])).toMatchObject({
+      settings: { allowedShellCommands: tasks },
+      leftOut: [addition],
+    });
+  });
+
+  it.each(['php artisan', 'npm run'])('hides no addition to a listed placeholder after %s', (launcher) => {
+    const addition = `${launcher} mail:send; id`;
+    expect(offer([addition], { listed: [`${launcher} {}`] }).leftOut).toEqual([addition]);
+  });
+});
+
 describe('an argument that varies, or that holds a date or a generated name, becomes one placeholder', () => {
   it.each([
     [PING, PINGS],
@@ -105,6 +131,10 @@ describe('an argument that varies, or that holds a date or a generated name, bec
     ['curl https://cdn.example/{}{}', ['a/1', 'a/2'].map((path) => `curl https://cdn.example/${path}`)],
     ['curl https://{}{}', ['a', 'b'].map((host) => `curl https://${host}.example/x`)],
     ['report --to={}{}?', ['report --to=a', "report --to='b c'"]],
+    ['curl -d to={}{}? h', ['curl -d to=ann h', "curl -d 'to=Bob Lee' h"]],
+    ['php artisan user:show {}{}?', ['php artisan user:show ann', 'php artisan user:show bob']],
+    ['php greet.php rails {}{}?', ['php greet.php rails ann', 'php greet.php rails bob']],
+    ['/app/console {}{}?', ['/app/console ann', '/app/console bob']],
     ['dd of=/out/{}{}', ['dd of=/out/a', 'dd of=/out/b']],
     ['convert a -rotate -?{}{} b', ['convert a -rotate 90 b', 'convert a -rotate 180 b']],
     ['gzip "$PGDATA/{}"', ['gzip "$PGDATA/log/2026-12-24.log"']],

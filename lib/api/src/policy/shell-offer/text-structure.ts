@@ -8,6 +8,7 @@ import type { ExecFacts } from '../../resources/violation.ts';
 import { findProgramWords, isMultiCall, isShell, precedesProgram } from '../../shell/known-programs.ts';
 import { operandUseOf, toSet, toUsualName } from '../../shell/operand-use.ts';
 import { parseRecordedArgument } from '../../shell/redaction-mark.ts';
+import { findTaskWords } from './task-launchers.ts';
 
 /** A word, an operator, or the blanks between them. */
 export interface Piece {
@@ -184,6 +185,7 @@ function* findPrograms(words: readonly string[]): Generator<[index: number, kind
   for (const at of programs) yield [at, 'program'];
   const last = programs.at(-1) ?? words.length;
   const program = words[last] ?? '';
+  for (const at of findTaskWords(words.slice(last))) yield [last + at, 'subcommand'];
   const operand = findChoosingOperand(program, words.slice(last + 1));
   if (operand >= 0) yield [last + 1 + operand, operandUseOf(program) === 'script' ? 'program' : 'subcommand'];
 }

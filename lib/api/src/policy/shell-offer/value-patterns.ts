@@ -63,7 +63,10 @@ export function findPatterns(similar: readonly CommandStructure[]): (ValuePatter
     const rests = values.map((value) => value.slice(kept.length));
     const isNumber = values.every((value) => NUMBER.test(value));
     const isFreeText =
-      kept === '' && !isGenerated && !isNumber && !values.some((value) => value.includes('/'));
+      (kept === '' || kept.endsWith('=')) &&
+      !isGenerated &&
+      !isNumber &&
+      !values.some((value) => value.includes('/'));
     // After an option, a negative number is that option's value and no further option.
     const isOfOption = isNumber && !isGenerated && first.pieces[index - 2]?.kind === 'option';
     const isWholeWord = piece.kind === 'operand' && kept === '';
