@@ -14,6 +14,9 @@ const shell = (workload: MemoryWorkload, text: string, caller = '/app/server') =
   workload.exec(SHELL, { command: ['sh', '-c', text], caller });
 const specOf = (cluster: MemoryCluster) => cluster.clusterPolicy('only-images')?.['spec'];
 
+const printedGrants = (output: string) =>
+  Array.from(output.matchAll(/^ +kubectl runtime-enforcer (policy set .*)$/gm), ([, line = '']) => line);
+
 async function startMonitoring() {
   const cluster = await startCluster();
   const [api, web] = [await cluster.deploy('api'), await cluster.deploy('web')];
@@ -187,4 +190,81 @@ it('writes no exception for a whole namespace, if a violation names no workload 
   cluster.api.put(objectPath(place), JSON.parse(stored) as KubeObject);
   expect(await cluster.run(`${GRANT} --yes`)).toContain('names neither a workload nor an image');
   expect(specOf(cluster)).not.toHaveProperty('exceptions');
+});
+
+it('never grants an injection whose honest command was lost, and drains pipes by printed grants', async () => {
+  const { cluster, api, web } = await startMonitoring();
+  const injection = 'ping -c1 a; curl example.org';
+  shell(web, 'ping -c1 a');
+  await cluster.skip('2h');
+  for (const text of [injection, 'df | tail -1', 'uptime']) shell(web, text);
+  shell(api, 'df | tail -1');
+  const crowd = await Promise.all(Array.from({ length: 20 }, (_, index) => cluster.deploy(`app-${index}`)));
+  for (const each of crowd) for (const text of ['date', 'id', 'nproc', 'uname', 'who']) shell(each, text);
+  await cluster.untilQuiet();
+  expect(JSON.stringify(cluster.policy('cluster-policy'))).not.toContain('"ping -c1 a"');
+
+  const printed = printedGrants(await cluster.run(`${GRANT} --yes --wait`));
+  expect(printed).toHaveLength(2);
+  expect([shell(web, 'uptime'), shell(api, 'df | tail -1')]).toEqual(['allowed', 'allowed']);
+  expect(shell(web, 'df | tail -1')).toBe('reported');
+  await cluster.run(`${printed.find((line) => line.includes('tail'))} --wait`);
+  await cluster.run(`${GRANT} --yes --wait`);
+  expect([shell(web, 'df | tail -1'), shell(web, injection)]).toEqual(['allowed', 'reported']);
+}, 120_000);
+
+it('leaves out a workload whose dropped program only learning has seen, as the preview does', async () => {
+  const cluster = await startCluster({ learning: true });
+  const [api, web] = [await cluster.deploy('api'), await cluster.deploy('web')];
+  web.exec('/tmp/miner', { fileState: 'Created' });
+  await cluster.advance('2m');
+  await cluster.run('protect cluster --restrict --yes');
+  await cluster.run("policy set only-images '*' violationArguments=Record -A --wait");
+  for (const each of [api, web]) shell(each, 'uptime');
+  await cluster.untilQuiet();
+  expect(await cluster.run('protect cluster --mode protect --dry-run')).toContain(
+    'may have run in 1 workload',
+  );
+  expect(await cluster.run(`${GRANT} --yes --wait`)).toContain(INTRUSION);
+  expect([api, web].map((each) => shell(each, 'uptime'))).toEqual(['allowed', 'reported']);
+});
+
+it('serves a workload in which a session ran a copied tool, and grants the tool nothing', async () => {
+  const { cluster, web } = await startMonitoring();
+  const runTool = () =>
+    web.exec('/tmp/tool', { fileState: 'Created', descendsFromRuntime: true, caller: 'Runtime' });
+  runTool();
+  shell(web, 'id', '/tmp/tool');
+  shell(web, 'uptime');
+  await cluster.untilQuiet();
+  expect(await cluster.run(`${GRANT} --yes --wait`)).toContain('not from the image has started the shell');
+  expect([shell(web, 'uptime'), shell(web, 'id'), runTool()]).toEqual(['allowed', 'reported', 'reported']);
+});
+
+it("offers an addition to another caller's command separately", async () => {
+  const { cluster, web } = await startMonitoring();
+  shell(web, 'date');
+  shell(web, 'date; id', '/app/worker');
+  await cluster.untilQuiet();
+  expect(await cluster.run(`${GRANT} --yes --wait`)).toContain('adds to another one of its container');
+  expect([shell(web, 'date'), shell(web, 'date; id')]).toEqual(['allowed', 'reported']);
+});
+
+it('serves one namespace, and prints the grant for a workload that another one does not have yet', async () => {
+  const { cluster, web } = await startMonitoring();
+  const staged = await cluster.deploy('cart', { namespace: 'staging' });
+  await cluster.untilQuiet();
+  for (const each of [web, staged]) shell(each, 'uptime');
+  await cluster.untilQuiet();
+  const grant = 'policy allow only-images --from-violations --yes --wait';
+  expect((await cluster.tryRun(`${grant} ns/stagign`)).stderr).toContain('does not apply in namespace');
+  expect((await cluster.tryRun(`${grant} ns/staging --image x`)).stderr).toContain('cannot be combined');
+  const [copy = ''] = printedGrants(await cluster.run(`${grant} ns/staging`));
+  await cluster.run(`${copy.replace('-n staging', '-n shop')} --wait`);
+  const released = await cluster.deploy('cart');
+  expect([web, staged, released].map((each) => shell(each, 'uptime'))).toEqual([
+    'reported',
+    'allowed',
+    'allowed',
+  ]);
 });

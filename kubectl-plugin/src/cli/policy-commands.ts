@@ -131,7 +131,7 @@ export const POLICY_COMMANDS: CommandSpec = {
       name: 'allow',
       summary: 'Add executables to the allow-list of a container',
       details:
-        'Paths must be absolute, with all symbolic links resolved. Existing entries are kept. The container "*" stands for defaultRules. For a cluster policy, the command adds an exception. With --from-violations, that exception covers the workload of the violation, or the image of an injected sidecar or a generated Deployment. A later --for replaces the end of an exception. With --from-violations -A alone, it shows the shell commands that monitor mode has recorded, asks, and grants each workload its own.',
+        'Paths must be absolute, with all symbolic links resolved. Existing entries are kept. The container "*" stands for defaultRules. For a cluster policy, the command adds an exception. With --from-violations, that exception covers the workload of the violation, or the image of an injected sidecar or a generated Deployment. A later --for replaces the end of an exception. With --from-violations -A alone, it shows the shell commands that monitor mode has recorded, asks, and grants each workload its own. With ns/NAME in place of -A, it does so in one namespace.',
       operands: [POLICY, CONTAINER, { ...EXECUTABLE, completes: 'allowablePaths' }],
       options: [
         {
@@ -155,7 +155,7 @@ export const POLICY_COMMANDS: CommandSpec = {
           ...EVERYWHERE,
           help: `${EVERYWHERE.help}; with --from-violations alone: the shell commands of all workloads`,
         },
-        { ...YES, help: 'with --from-violations -A: skip the confirmation prompt' },
+        { ...YES, help: 'with --from-violations -A or ns/NAME: skip the confirmation prompt' },
         DRY_RUN,
         ...WAIT,
       ],

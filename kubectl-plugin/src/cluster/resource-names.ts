@@ -5,13 +5,19 @@ import { isDnsLabel, objectNameError } from '@runtime-enforcer/api/schema/kubern
 import { UsageError } from '../base/plugin-error.ts';
 import type { CommandOptions } from './command-context.ts';
 
+const NAMESPACE_PREFIX = /^(namespaces?|ns)\//;
 const POLICY_TYPES = new Set(['workloadpolicy', 'workloadpolicies', 'wp']);
 const CLUSTER_POLICY_TYPES = new Set(['clusterworkloadpolicy', 'clusterworkloadpolicies', 'cwp']);
 const PROPOSAL_TYPES = new Set(['workloadpolicyproposal', 'workloadpolicyproposals', 'wpp']);
 
+/** No container has such a name. */
+export function isNamespaceOperand(operand: string): boolean {
+  return NAMESPACE_PREFIX.test(operand);
+}
+
 /** Parses `NAME` or `ns/NAME`. Throws a UsageError. */
 export function namespaceName(operand: string): string {
-  const name = operand.replace(/^(namespaces?|ns)\//, '');
+  const name = operand.replace(NAMESPACE_PREFIX, '');
   if (!isDnsLabel(name)) throw new UsageError(`invalid namespace ${quote(operand)}`);
   return name;
 }

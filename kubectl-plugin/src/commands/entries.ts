@@ -8,7 +8,7 @@ import { UsageError } from '../base/plugin-error.ts';
 import type { CommandContext, CommandOptions, RunCommand } from '../cluster/command-context.ts';
 import { policyStatusOf } from '../cluster/objects.ts';
 import { findPolicies, inNamespaceOf } from '../cluster/policy-lookup.ts';
-import { policyName, proposalName } from '../cluster/resource-names.ts';
+import { isNamespaceOperand, namespaceName, policyName, proposalName } from '../cluster/resource-names.ts';
 import { createWriteCommand, EDITING } from '../plans/apply-plan.ts';
 import { requestAddition, requestChanges, requestRemedies } from '../plans/rules/policy-entries.ts';
 import { parseEntries, planProposalEdit, planPruning } from '../plans/proposals/proposal-entries.ts';
@@ -27,26 +27,35 @@ const SINGLE_FLAGS = ['allow-drift', 'foreign-root', 'pattern', 'library', 'add-
 /** `policy allow`: appends entries to the allow-list of a container, or applies the remedies of violations. */
 export const allow: RunCommand = async (context, operands, options) => {
   const hasScope = (options.text('workload') ?? options.text('image')) !== undefined;
-  const isForAll = options.flag('from-violations') && options.flag('all-namespaces') && !hasScope;
+  const isBulk = isNamespaceOperand(operands[1] ?? '') || (options.flag('all-namespaces') && !hasScope);
+  const isForAll = options.flag('from-violations') && isBulk;
   return await (isForAll ? allowForAllWorkloads : allowInScope)(context, operands, options);
 };
 
 const allowForAllWorkloads = createWriteCommand(
   { ...EDITING, asks: 'always' },
   async ({ connect }, [operand = '', ...others], options) => {
+    const [first = '', ...further] = others;
+    const namespace = isNamespaceOperand(first) ? namespaceName(first) : undefined;
     const extras = [
-      ...others,
+      ...(namespace === undefined ? others : further),
       ...SINGLE_FLAGS.filter((name) => options.flag(name)).map((name) => `--${name}`),
     ];
     if (options.texts('id').length > 0) extras.push('--id');
-    if (options.text('for') !== undefined) extras.push('--for');
+    for (const name of ['for', 'workload', 'image'])
+      if (options.text(name) !== undefined) extras.push(`--${name}`);
+    if (extras[0] !== undefined && namespace !== undefined)
+      throw new UsageError(
+        `${quote(extras[0])} cannot be combined with ${first}`,
+        'for a namespace, --from-violations grants only shell commands, to all of its workloads and for good',
+      );
     if (extras[0] !== undefined)
       throw new UsageError(
         `with ${quote(extras[0])}, --all-namespaces requires --image or --workload`,
         'without them, --from-violations -A grants only shell commands, to all workloads and for good',
       );
     const name = policyName(operand);
-    return await planShellGrants(await connect(), name, options.text('reason'));
+    return await planShellGrants(await connect(), { name, namespace, reason: options.text('reason') });
   },
 );
 

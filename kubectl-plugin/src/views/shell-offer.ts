@@ -111,7 +111,11 @@ export function describeOffers<Offer extends ShellOffer>(
 }
 
 /** The containers that the exception of an offer covers. */
-export function describeCovered({ policy, container, scope }: ShellOffer): string {
+export function describeCovered({
+  policy,
+  container,
+  scope,
+}: Pick<ShellOffer, 'policy' | 'container' | 'scope'>): string {
   const { namespace, name } = policy.metadata;
   return scope === undefined
     ? `container ${container} under policy ${managerOf(policy) ?? name} in namespace ${namespace}`

@@ -113,7 +113,7 @@ class NamespaceEvidence {
       after: policy.spec,
       rulesSinceMs: witness === undefined ? Infinity : Math.max(rulesSinceMs, rulesSinceOf(witness.metadata)),
       gaps: new EvidenceGaps(witness?.status, policy.spec),
-      intrusions: new Set(witness && findIntrusions(witness).map(({ record }) => record)),
+      intrusions: new Set(witness && findIntrusions({ policy: witness, policies: facts.policies })),
       leastObservedMs,
       nowMs: clusterNowMs(),
     };

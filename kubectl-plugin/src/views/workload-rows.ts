@@ -54,7 +54,11 @@ export function distinctViolations(policies: readonly WorkloadPolicy[]) {
   );
 }
 
-export function workloadOfViolation({ workloadKind, workloadName, podName }: ViolationRecord): WorkloadKey {
+export function workloadOfViolation({
+  workloadKind,
+  workloadName,
+  podName,
+}: Pick<ViolationRecord, 'workloadKind' | 'workloadName' | 'podName'>): WorkloadKey {
   return workloadKind && workloadName ? `${workloadKind}/${workloadName}` : `Pod/${podName}`;
 }
 

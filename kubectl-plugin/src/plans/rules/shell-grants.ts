@@ -1,76 +1,84 @@
 // `policy allow NAME --from-violations -A`: grants each workload of a cluster policy the shell commands that monitor mode
 // has recorded for it.
-import { type BulkGrant, findBulkGrant, type LeftCause } from '@runtime-enforcer/api/advice/bulk-grants';
-import { mapInParallel } from '@runtime-enforcer/api/base/parallel';
-import { finishSteps } from '@runtime-enforcer/api/base/steps';
+import { type BulkGrant, type LeftCause, toException } from '@runtime-enforcer/api/advice/bulk-grants';
 import { isTrial, managerOf } from '@runtime-enforcer/api/policy/applied-policies';
-import type { PolicyException } from '@runtime-enforcer/api/resources/policy-exception';
-import { findLimitError } from '@runtime-enforcer/api/resources/rule-limits';
 import { toOperand } from '@runtime-enforcer/api/resources/shell-commands';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
-import { hasShellName } from '@runtime-enforcer/api/shell/known-programs';
-import type { ApiClient } from '@runtime-enforcer/kube/api-client';
+import { quote } from '@runtime-enforcer/api/schema/field-error';
+import { PluginError } from '../../base/plugin-error.ts';
 import { escapeLine, type Line } from '../../base/line.ts';
 import { type Note, printLine } from '../../base/terminal.ts';
 import type { Connection } from '../../cluster/connection.ts';
-import { type Change, CLUSTER_POLICIES, clusterPolicyOf, objectAt } from '../../cluster/objects.ts';
-import { formatParagraphs } from '../../output/paragraphs.ts';
+import {
+  type Change,
+  CLUSTER_POLICIES,
+  clusterPolicyOf,
+  objectAt,
+  PROPOSALS,
+} from '../../cluster/objects.ts';
+import { formatParagraphs, joinEqualParagraphs } from '../../output/paragraphs.ts';
 import { counted } from '../../output/named.ts';
 import { adding, editClusterExceptions } from '../../rules/policy-exceptions.ts';
+import { adviseOnSeparate, GRANT_REASON, LEFT_CAUSES, listBulkGrants } from '../../views/bulk-grants.ts';
 import { describeDisplaced } from '../../views/displaced-violations.ts';
-import { withImageReasons } from '../../views/lasting-scope.ts';
 import { adviseOnRecording } from '../../views/next-steps.ts';
-import { listPolicies } from '../../views/protection-facts.ts';
-import { describeCovered, findShellOffers, type ShellOffer } from '../../views/shell-offer.ts';
-import { adviseNow } from '../../views/violation-remedies.ts';
+import { fetchWorkloadFacts } from '../../views/protection-facts.ts';
+import { describeCovered } from '../../views/shell-offer.ts';
+import { grantCommand } from '../../views/violation-remedies.ts';
 import { pluginPrefix } from '../../base/programs.ts';
 import { type Plan, reporting, saying, toWarnings } from '../plan.ts';
 import { awaitClusterPolicy } from '../waits.ts';
 
-/** It is constant, so that a later run adds to the same exceptions. */
-const DEFAULT_REASON = 'shell commands that monitor mode recorded';
-const PARALLEL_NAMESPACES = 8;
+const NO_PROPOSALS =
+  'you may not list proposals, so a dropped program that only learning has seen goes unnoticed';
 const READ_THEM =
   "an intruder's shell command can look like an honest one. Read each entry above; those seen once come first";
-/** In the order in which they are printed. */
-const LEFT_CAUSES: Readonly<Record<LeftCause, string>> = {
-  intrusion: 'the workload has a dropped program, or a shell command that adds to another',
-  denied: 'protect mode denies the shell command',
-  opensShell: 'together, the entries would allow any shell command',
-  notPlain: 'no plain entry lists the shell command',
-  tooLarge: 'together, the entries exceed the limits of a policy',
-  noScope: 'the violation names neither a workload nor an image',
-  noText: 'the shell command was not recorded',
-};
 
-interface Grant extends BulkGrant {
-  readonly offer: ShellOffer;
+interface GrantRequest {
+  /** Of the cluster policy. */
+  readonly name: string;
+  /** Undefined stands for all. */
+  readonly namespace: string | undefined;
+  readonly reason: string | undefined;
 }
 
 /** @throws PluginError if the cluster policy is missing or cannot be read, or if the exceptions exceed its limits */
 export async function planShellGrants(
   connection: Connection,
-  name: string,
-  reason = DEFAULT_REASON,
+  { name, namespace, reason = GRANT_REASON }: GrantRequest,
 ): Promise<Plan> {
   const { client } = connection;
   const target = objectAt(connection, CLUSTER_POLICIES, name);
-  const [stored, policies] = await Promise.all([target.get(), listPolicies(client, undefined)]);
+  const notes: Note[] = [];
+  const [stored, { namespaces, forbidden }] = await Promise.all([
+    target.get(),
+    fetchWorkloadFacts(client, namespace, (line) => notes.push(line)),
+  ]);
   const hasTrial = clusterPolicyOf(stored).spec.trial !== undefined;
-  const copies = policies.filter((policy) => managerOf(policy) === name && (hasTrial || !isTrial(policy)));
-  const neighbours = Map.groupBy(policies, ({ metadata }) => metadata.namespace);
-  const offers = await mapInParallel(
-    copies,
-    PARALLEL_NAMESPACES,
-    async (policy) => await findOffers(client, policy, neighbours.get(policy.metadata.namespace) ?? []),
+  const isCopy = (policy: WorkloadPolicy): boolean =>
+    managerOf(policy) === name && (hasTrial || !isTrial(policy));
+  const copies = namespaces.flatMap(({ policies }) => policies.filter(isCopy));
+  if (namespace !== undefined && copies.length === 0)
+    throw new PluginError(
+      `${target.title} does not apply in namespace ${quote(namespace)}`,
+      `${pluginPrefix()} policy list -A`,
+    );
+  const all = namespaces.flatMap((facts) =>
+    facts.policies.filter(isCopy).flatMap((policy) => listBulkGrants(facts, policy)),
   );
-  const all = offers.flatMap(toGrants);
   const grants = all.filter(({ entries }) => entries.length > 0);
-  const notes = [...describeLeft(all, copies), ...toWarnings(describeDisplaced(copies))];
+  const separate = joinEqualParagraphs(all.flatMap((grant) => adviseOnSeparate(grant, reason)));
+  notes.push(
+    ...formatParagraphs(separate),
+    ...describeLeft(all, copies, namespace),
+    ...toWarnings(describeDisplaced(copies)),
+  );
+  if (forbidden.includes(PROPOSALS.plural)) notes.push({ warning: NO_PROPOSALS });
   const change = toChange(grants, reason);
   if (change(stored) === undefined)
     return { notes, steps: [saying(`No shell command to grant in ${target.title}.`)] };
 
+  if (namespace !== undefined) notes.push(...adviseOnCopying(grants, reason));
   const entryCount = grants.reduce((sum, { entries }) => sum + entries.length, 0);
   const what = `${counted(entryCount, 'shell command')} in ${target.title}, by ${counted(grants.length, 'exception')}`;
   const write = async () => await target.update(change);
@@ -87,44 +95,9 @@ export async function planShellGrants(
   };
 }
 
-async function findOffers(
-  client: ApiClient,
-  policy: WorkloadPolicy,
-  neighbours: readonly WorkloadPolicy[],
-): Promise<ShellOffer[]> {
-  const shells = (policy.status?.violations ?? []).filter(({ executablePath }) =>
-    hasShellName(executablePath, 'restricted'),
-  );
-  const execs = await withImageReasons(client, policy.metadata.namespace, shells);
-  return findShellOffers(adviseNow(policy, neighbours, execs));
-}
-
-/** A workload with too many entries is left out, so that it does not block the others. @param offers of one policy */
-function toGrants(offers: readonly ShellOffer[]): Grant[] {
-  const wanted = offers.map((offer): Grant => ({ ...findBulkGrant(offer.steps), offer }));
-  if (isWithinLimits(wanted)) return wanted;
-  const grants: Grant[] = [];
-  for (const grant of wanted.toSorted((one, other) => one.entries.length - other.entries.length)) {
-    if (isWithinLimits([...grants, grant])) grants.push(grant);
-    else grants.push({ ...grant, entries: [], settings: {}, left: new Set(grant.left).add('tooLarge') });
-  }
-  return grants;
-}
-
-function isWithinLimits(grants: readonly Grant[]): boolean {
-  const spec = grants[0]?.offer.policy.spec;
-  if (spec === undefined) return true;
-  const exceptions = [...(spec.exceptions ?? []), ...grants.map(toException)];
-  return finishSteps(findLimitError({ ...spec, exceptions })) === undefined;
-}
-
-function toException({ offer: { policy, scope, container }, settings }: Grant): PolicyException {
-  return { namespace: policy.metadata.namespace, ...scope, container, executables: settings };
-}
-
 /** The exceptions are fixed here, so a retry after a conflict grants nothing that was not shown. */
-function toChange(grants: readonly Grant[], reason: string): Change {
-  const byPart = Map.groupBy(grants, ({ offer }) => (isTrial(offer.policy) ? 'trial' : 'enforced'));
+function toChange(grants: readonly BulkGrant[], reason: string): Change {
+  const byPart = Map.groupBy(grants, (grant) => (isTrial(grant.policy) ? 'trial' : 'enforced'));
   return (object) => {
     let edited = object;
     for (const [part, own] of byPart)
@@ -138,39 +111,53 @@ function toChange(grants: readonly Grant[], reason: string): Change {
 }
 
 /** Each entry once, with a line for each of its containers. The entry that some container used least comes first. */
-function describeEntries(grants: readonly Grant[]): Line[] {
-  const uses = grants.flatMap(({ offer, entries }) => entries.map((entry) => ({ offer, entry })));
+function describeEntries(grants: readonly BulkGrant[]): Line[] {
+  const uses = grants.flatMap((grant) => grant.entries.map((entry) => ({ grant, entry })));
   uses.sort((one, other) => one.entry.count - other.entry.count);
   const lines: Line[] = [];
   for (const [text, equal] of Map.groupBy(uses, ({ entry }) => entry.text ?? '')) {
     // Without the label, a tenant's shell command could pass for a command that this program advises.
     lines.push({ verbatim: `entry: ${toOperand(text)}` });
-    for (const { offer, entry } of equal)
-      lines.push(`  seen ${entry.count === 1 ? 'once' : `${entry.count} times`} in ${describePlace(offer)}`);
+    for (const { grant, entry } of equal)
+      lines.push(`  seen ${entry.count === 1 ? 'once' : `${entry.count} times`} in ${describePlace(grant)}`);
     const caveats = new Set(equal.flatMap(({ entry }) => (entry.kind === 'listed' ? entry.caveats : [])));
     for (const caveat of caveats) lines.push(`  ${caveat}`);
   }
   return lines;
 }
 
-function describeLeft(grants: readonly Grant[], copies: readonly WorkloadPolicy[]): Note[] {
+/** A staging namespace gives the entries for production. */
+function adviseOnCopying(grants: readonly BulkGrant[], reason: string): Line[] {
+  const text = 'To allow the same in another namespace or cluster, run this with its -n or --context:';
+  const commands = grants.map(({ policy, container, settings, scope }) =>
+    grantCommand(policy, container, settings, scope, reason),
+  );
+  return formatParagraphs([{ text, commands }]);
+}
+
+function describeLeft(
+  grants: readonly BulkGrant[],
+  copies: readonly WorkloadPolicy[],
+  namespace: string | undefined,
+): Note[] {
   const notes: Note[] = [];
   for (const [cause, why] of Object.entries(LEFT_CAUSES)) {
     const own = grants.filter(({ left }) => left.has(cause as LeftCause));
     if (own.length > 0)
-      notes.push(`Left out, because ${why}:`, ...own.map(({ offer }) => `  ${describePlace(offer)}`));
+      notes.push(`Left out, because ${why}:`, ...own.map((grant) => `  ${describePlace(grant)}`));
   }
-  const steps = grants.flatMap(({ offer }) => offer.steps);
+  const steps = grants.flatMap((grant) => grant.steps);
   const others = copies.reduce((sum, { status }) => sum + (status?.violations.length ?? 0), 0) - steps.length;
   if (others > 0)
     notes.push(
       `Left out, because this command grants only shell commands: ${counted(others, 'other violation')}.`,
     );
+  const where = namespace === undefined ? '-A' : `-n ${namespace}`;
   if (notes.length > 0)
-    notes.push({ text: 'To see what was left out:', command: `${pluginPrefix()} violations -A` });
+    notes.push({ text: 'To see what was left out:', command: `${pluginPrefix()} violations ${where}` });
   return [...notes, ...formatParagraphs(adviseOnRecording(steps, '--from-violations -A'))];
 }
 
-function describePlace(offer: ShellOffer): string {
-  return describeCovered(offer) + (isTrial(offer.policy) ? ' (trial)' : '');
+function describePlace(grant: BulkGrant): string {
+  return describeCovered(grant) + (isTrial(grant.policy) ? ' (trial)' : '');
 }

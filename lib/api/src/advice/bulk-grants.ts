@@ -1,16 +1,26 @@
-// Which shell commands one command may grant to all workloads, and why it leaves the others.
+// The bulk grant, `policy allow NAME --from-violations -A`: which shell commands it writes, which get a printed grant of
+// their own, and why it leaves the others out.
+import { finishSteps } from '../base/steps.ts';
 import { AFTER_ALL_ENDS, rulesForRecord, withSettings } from '../policy/effective-rules.ts';
+import { isInScope, type NarrowScope } from '../policy/exceptions/narrow-scope.ts';
+import { mayBeDropped } from '../policy/recorded-exec.ts';
 import { shellAccessOf } from '../policy/shell-access.ts';
+import type { PolicyException } from '../resources/policy-exception.ts';
+import { findLimitError } from '../resources/rule-limits.ts';
 import { joinSettings, type Settings } from '../resources/rule-settings.ts';
-import type { Advice } from './adviser.ts';
+import type { WorkloadPolicy } from '../resources/workload-policy.ts';
+import { type Advice, advise } from './adviser.ts';
+import type { AdvisedExec, Question } from './case.ts';
+import { addsToAny, hasLostCommands, hasOperator } from './hidden-additions.ts';
+import { listKnownExecs } from './intrusions.ts';
 import { findApplied } from './places.ts';
-import type { OfferedEntry } from './start-offer.ts';
+import { isAllowedBy, type OfferedEntry } from './start-offer.ts';
 
 const PLACE = '--from-violations -A';
 
 /**
  * - `intrusion` and `denied`: see `Doubt`.
- * - `noText`: the shell command is not known. `notPlain`: no entry lists it, or its entry needs a command of its own.
+ * - `noText`: the shell command is not known. `notPlain`: no entry lists it, or its entry has a cost.
  * - `noScope`: the violation names neither a workload nor an image, so an exception would cover the namespace.
  * - `opensShell` and `tooLarge`: each entry is plain, but not all of them together.
  */
@@ -23,36 +33,102 @@ export type LeftCause =
   | 'opensShell'
   | 'tooLarge';
 
+/**
+ * - `afterLoss`: the command has an operator or a substitution, and the command to which it may add was lost.
+ * - `addition`: it adds to a command that only learning, another caller or an earlier revision shows.
+ * - `droppedCaller`: a program that a session has copied into the container has started it.
+ */
+export type SeparateCause = 'afterLoss' | 'addition' | 'droppedCaller';
+
+/** An entry on which the user decides by a command of its own. */
+export interface SeparateGrant {
+  readonly cause: SeparateCause;
+  readonly entry: OfferedEntry;
+  readonly settings: Settings;
+}
+
+/** For the containers that one exception covers. */
 export interface BulkGrant {
+  readonly policy: WorkloadPolicy;
+  readonly container: string;
+  readonly scope: NarrowScope | undefined;
+  /** For all shells of their application, also those without arguments. */
+  readonly steps: readonly Advice[];
+  /** What the bulk grant writes. */
   readonly entries: readonly OfferedEntry[];
   /** They allow `entries`. */
   readonly settings: Settings;
-  /** Why other shell commands stay violations. */
+  readonly separate: readonly SeparateGrant[];
+  /** Why the other shell commands stay violations. */
   readonly left: ReadonlySet<LeftCause>;
 }
 
-/** @param steps for the shells in the containers that one exception covers */
-export function findBulkGrant(steps: readonly Advice[]): BulkGrant {
+/**
+ * What the bulk grant does in one namespace. Its `entries` allow no file, nothing in a workload that has an intruder,
+ * and no second command or substitution that was added to a recorded command, also if the status has lost that one.
+ *
+ * They can hold an intruder's command that resembles no other, or one that adds only an option to a lost command.
+ *
+ * @param execs the active violations of the policy that have started a shell
+ */
+export function findBulkGrants(question: Question, execs: readonly AdvisedExec[]): BulkGrant[] {
+  const known = listKnownExecs(question);
+  const shells = advise(question, execs).filter(({ entry }) => entry !== undefined);
+  const groups = Map.groupBy(shells, ({ exec, scope }) => JSON.stringify([exec.containerName, scope]));
+  const wanted = [...groups.values()].flatMap((steps) => findBulkGrant(steps, known) ?? []);
+  if (isWithinLimits(question.policy, wanted)) return wanted;
+
+  // A workload with too many entries must not block the others.
+  const grants: BulkGrant[] = [];
+  for (const grant of wanted.toSorted((one, other) => one.entries.length - other.entries.length))
+    grants.push(isWithinLimits(question.policy, [...grants, grant]) ? grant : leaveOut(grant, 'tooLarge'));
+  return grants;
+}
+
+export function toException({ policy, scope, container, settings }: BulkGrant): PolicyException {
+  return { namespace: policy.metadata.namespace, ...scope, container, executables: settings };
+}
+
+function findBulkGrant(steps: readonly Advice[], known: readonly AdvisedExec[]): BulkGrant | undefined {
+  const [first] = steps;
+  if (first === undefined) return undefined;
+  const { policy, scope } = first;
+  const container = first.exec.containerName;
+  const covered = known.filter((exec) => exec.containerName === container && isInScope(exec, scope));
   const left = new Set<LeftCause>();
-  const entries: OfferedEntry[] = [];
-  let settings: Settings = {};
+  const plain: (Omit<SeparateGrant, 'cause'> & { readonly cause: SeparateCause | undefined })[] = [];
   for (const [entry, own] of Map.groupBy(steps, (step) => step.entry)) {
     if (entry === undefined || entry.kind === 'recordedSince') continue;
     const refused = own.find(({ options }) => findApplied(options, PLACE) === undefined);
-    if (refused !== undefined) {
+    if (refused === undefined) {
+      const settings = joinAll(own.flatMap(({ options }) => findApplied(options, PLACE) ?? []));
+      plain.push({ entry, settings, cause: findSeparateCause(entry, first, covered) });
+    } else {
       left.add(findLeftCause(refused, entry));
-      continue;
     }
-    entries.push(entry);
-    settings = joinSettings(
-      settings,
-      ...own.flatMap(({ options }) => findApplied(options, PLACE)?.settings ?? []),
-    );
   }
-  const [first] = steps;
-  const problem = first && entries.length > 0 ? findJointProblem(first, settings) : undefined;
-  if (problem !== undefined) return { entries: [], settings: {}, left: left.add(problem) };
-  return { entries, settings, left };
+  const written = plain.filter(({ cause }) => cause === undefined);
+  const entries = written.map(({ entry }) => entry);
+  const separate = plain.filter((each): each is SeparateGrant => each.cause !== undefined);
+  const grant = { policy, container, scope, steps, entries, settings: joinAll(written), separate, left };
+  const problem = plain.length > 0 ? findJointProblem(first, joinAll(plain)) : undefined;
+  return problem === undefined ? grant : leaveOut(grant, problem);
+}
+
+/** @param covered all that is known to have run in the containers of the exception */
+function findSeparateCause(
+  { starts }: OfferedEntry,
+  { policy, scope }: Advice,
+  covered: readonly AdvisedExec[],
+): SeparateCause | undefined {
+  const isDroppedCaller = (exec: AdvisedExec): boolean =>
+    exec.executablePath === starts[0]?.caller &&
+    mayBeDropped(exec) &&
+    !isAllowedBy(rulesForRecord(policy.spec, exec, AFTER_ALL_ENDS), exec);
+  if (covered.some(isDroppedCaller)) return 'droppedCaller';
+  if (!starts.some(hasOperator)) return undefined;
+  if (starts.some((start) => addsToAny(start, covered))) return 'addition';
+  return hasLostCommands(policy, scope, covered) ? 'afterLoss' : undefined;
 }
 
 function findLeftCause({ options }: Advice, entry: OfferedEntry): LeftCause {
@@ -68,4 +144,19 @@ function findJointProblem({ policy, exec, scope }: Advice, settings: Settings): 
   const after = withSettings(before, settings);
   if (shellAccessOf([after]) === 'allowed' && shellAccessOf([before]) !== 'allowed') return 'opensShell';
   return undefined;
+}
+
+function isWithinLimits({ spec }: WorkloadPolicy, grants: readonly BulkGrant[]): boolean {
+  const added = grants.filter(({ entries }) => entries.length > 0).map(toException);
+  if (added.length === 0) return true;
+  const exceptions = [...(spec.exceptions ?? []), ...added];
+  return finishSteps(findLimitError({ ...spec, exceptions })) === undefined;
+}
+
+function leaveOut(grant: BulkGrant, cause: LeftCause): BulkGrant {
+  return { ...grant, entries: [], settings: {}, separate: [], left: new Set(grant.left).add(cause) };
+}
+
+function joinAll(parts: readonly { readonly settings: Settings }[]): Settings {
+  return joinSettings({}, ...parts.map(({ settings }) => settings));
 }

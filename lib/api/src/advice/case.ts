@@ -19,11 +19,21 @@ export type AdvisedExec = SuspectedExec &
     readonly isInSpec?: true;
   };
 
+/** What the proposals and the pods of a namespace add to its violations. */
+export interface WorkloadEvidence {
+  /** The shells that learning has seen, and the files that the policy does not allow. */
+  readonly learned: readonly AdvisedExec[];
+  /** See `judgeSession`. */
+  readonly isEnteredOnlyBySessions: (exec: AdvisedExec) => boolean;
+}
+
 export interface Question {
   /** The policy that would be changed. Its active violations show which texts and directories vary. */
   readonly policy: WorkloadPolicy;
   /** All policies of the namespace. Their violations show what has started an exec. */
   readonly policies: readonly WorkloadPolicy[];
+  /** Without it, only violations show an intruder, and only a matched user shows a session. */
+  readonly workloads?: WorkloadEvidence;
   readonly nowMs: number;
 }
 

@@ -1,5 +1,4 @@
 // What speaks against an option, whatever its kind. places.ts says which places then withhold the option.
-import { isWorldWritable } from '../paths/world-writable.ts';
 import { isImplicit, isTrial } from '../policy/applied-policies.ts';
 import { rulesForRecord } from '../policy/effective-rules.ts';
 import { isInScope } from '../policy/exceptions/narrow-scope.ts';
@@ -8,12 +7,15 @@ import { isChanged } from '../resources/file-state.ts';
 import type { Settings } from '../resources/rule-settings.ts';
 import type { ViolationRecord } from '../resources/violation.ts';
 import type { WorkloadPolicy } from '../resources/workload-policy.ts';
-import { outcomeOf, workloadKey } from '../status/violations/violation-alerts.ts';
+import { outcomeOf } from '../status/violations/violation-alerts.ts';
 import { type AdvisedExec, type Case, isSameExec } from './case.ts';
-import { findIntrusions } from './intrusions.ts';
+import { findIntrusions, isUsualFile } from './intrusions.ts';
 import type { Doubt } from './places.ts';
 import { isAllowedBy, passes } from './start-offer.ts';
 import type { Suspicion } from './suspicion.ts';
+
+/** The cases of one question share their list of all violations. */
+const knownIntrusions = new WeakMap<Case['all'], readonly AdvisedExec[]>();
 
 /** @param settings those that allow the shell command of the exec */
 export function findDoubtsOnCommand(each: Case, settings: Settings): Doubt[] {
@@ -76,19 +78,20 @@ function allowsDenied(each: Case, settings: Settings): boolean {
 
 /** An exception for an image covers several workloads, and its entries come from the violations of all of them. */
 function coversIntruder(each: Case): boolean {
-  const intruded = new Set(each.policies.flatMap(findIntrusions).map(({ record }) => workloadKey(record)));
-  if (intruded.size === 0) return false;
-  return each.all.some((record) => isCovered(each, record) && intruded.has(workloadKey(record)));
+  const intrusions = knownIntrusions.get(each.all) ?? findIntrusions(each);
+  knownIntrusions.set(each.all, intrusions);
+  if (intrusions.length === 0) return false;
+  const covered = each.all.filter((record) => isCovered(each, record));
+  const workloads = new Set(covered.map(workloadOf));
+  return intrusions.some(
+    (exec) => (each.scope !== undefined && isInScope(exec, each.scope)) || workloads.has(workloadOf(exec)),
+  );
+}
+
+function workloadOf({ workloadKind, workloadName, podName }: AdvisedExec): string {
+  return workloadKind && workloadName ? `${workloadKind}/${workloadName}` : `Pod/${podName}`;
 }
 
 function isCovered({ exec, scope }: Case, record: ViolationRecord): boolean {
   return record.containerName === exec.containerName && isInScope(record, scope);
-}
-
-/** Applications unpack libraries, and keep plugins on a volume of their own. No record distinguishes these from a payload. */
-function isUsualFile({ isLearned, loadedAs, fileState, initFile, executablePath }: AdvisedExec): boolean {
-  if (loadedAs === 'Library') return true;
-  return (
-    isLearned === true && fileState === 'Volume' && initFile !== 'Changed' && !isWorldWritable(executablePath)
-  );
 }

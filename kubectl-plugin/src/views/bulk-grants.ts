@@ -1,0 +1,85 @@
+// Gathers what a namespace shows for lib/api's `findBulkGrants`, and words the answer.
+import {
+  type BulkGrant,
+  findBulkGrants,
+  type LeftCause,
+  type SeparateCause,
+} from '@runtime-enforcer/api/advice/bulk-grants';
+import type { AdvisedExec, WorkloadEvidence } from '@runtime-enforcer/api/advice/case';
+import { hookCommands } from '@runtime-enforcer/api/learning/hook-command';
+import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
+import { hasShellName } from '@runtime-enforcer/api/shell/known-programs';
+import { clusterNowMs } from '../base/cluster-clock.ts';
+import type { Pod } from '../base/kube-types.ts';
+import type { Paragraph } from '../output/paragraphs.ts';
+import { WorkloadOrigins } from './lasting-scope.ts';
+import { listTraces } from './observed-workloads.ts';
+import { grantCommand } from './violation-remedies.ts';
+import { findUnreported } from './workload-findings.ts';
+import type { NamespaceWorkloads } from './workload-pods.ts';
+import { type WorkloadFacts, workloadKeyOf, workloadOfViolation } from './workload-rows.ts';
+
+/** It is constant, so that a later grant adds to the same exceptions. */
+export const GRANT_REASON = 'shell commands that monitor mode recorded';
+/** Clauses, in the order in which they are printed. */
+export const LEFT_CAUSES: Readonly<Record<LeftCause, string>> = {
+  intrusion: 'the workload has a dropped program, or a shell command that adds to another',
+  denied: 'protect mode denies the shell command',
+  opensShell: 'together, the entries would allow any shell command',
+  notPlain: 'no plain entry lists the shell command',
+  tooLarge: 'together, the entries exceed the limits of a policy',
+  noScope: 'the violation names neither a workload nor an image',
+  noText: 'the shell command was not recorded',
+};
+const SEPARATE_CAUSES: Readonly<Record<SeparateCause, string>> = {
+  afterLoss: 'evidence was lost, so an operator or a substitution may be an injection',
+  addition: 'the shell command adds to another one of its container, as an injection does',
+  droppedCaller: 'a program that is not from the image has started the shell',
+};
+
+type GrantFacts = NamespaceWorkloads & Pick<WorkloadFacts, 'name' | 'policies' | 'proposals'>;
+
+/** What the bulk grant does with the active violations of a policy. @param policy one of `facts.policies` */
+export function listBulkGrants(facts: GrantFacts, policy: WorkloadPolicy): BulkGrant[] {
+  const origins = new WorkloadOrigins(facts);
+  const execs = (policy.status?.violations ?? [])
+    .filter(({ executablePath }) => hasShellName(executablePath, 'restricted'))
+    .map((record) => origins.place(record));
+  if (execs.length === 0) return [];
+  const workloads = toWorkloadEvidence(facts, policy);
+  return findBulkGrants({ policy, policies: facts.policies, workloads, nowMs: clusterNowMs() }, execs);
+}
+
+/** A command for each entry that needs a decision of its own. */
+export function adviseOnSeparate(
+  { policy, container, scope, separate }: BulkGrant,
+  reason = GRANT_REASON,
+): Paragraph[] {
+  return separate.map(({ cause, settings }) => ({
+    text: `Offered separately, because ${SEPARATE_CAUSES[cause]}. To allow a shell command that you know to be the application's:`,
+    commands: [grantCommand(policy, container, settings, scope, reason)],
+  }));
+}
+
+function toWorkloadEvidence(facts: GrantFacts, policy: WorkloadPolicy): WorkloadEvidence {
+  const traces = new Map(listTraces(facts, []).map((each) => [each.key, each]));
+  const learned: AdvisedExec[] = [];
+  for (const proposal of facts.proposals) {
+    const own = traces.get(workloadKeyOf(proposal));
+    if (own === undefined) continue;
+    const subject = { ...own, template: own.object?.template };
+    for (const { source, exec } of findUnreported({ policy, policies: facts.policies }, subject, proposal))
+      if (source === 'learning') learned.push({ ...exec, isLearned: true });
+  }
+  const isEnteredOnlyBySessions = (exec: AdvisedExec): boolean => {
+    const { object, pods = [] } = traces.get(workloadOfViolation({ podName: '', ...exec })) ?? {};
+    const specs = object === undefined ? pods : [object.template, ...pods];
+    return specs.length > 0 && !specs.some((pod) => isEnteredByOthers(pod, exec.containerName));
+  };
+  return { learned, isEnteredOnlyBySessions };
+}
+
+function isEnteredByOthers({ spec }: Pod, container: string): boolean {
+  if (spec?.shareProcessNamespace === true || spec?.hostPID === true) return true;
+  return (new Map(hookCommands(spec)).get(container) ?? []).length > 0;
+}
