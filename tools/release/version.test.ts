@@ -39,4 +39,10 @@ it('requires a new version, in the chart and the tag too, once released code cha
   await checkVersion(cwd);
   git('tag', 'v1.2.0');
   await expect(checkVersion(cwd)).rejects.toThrow('has the tag v1.2.0');
+
+  // A source archive has no history.
+  rmSync(join(cwd, '.git'), { recursive: true });
+  await checkVersion(cwd);
+  writeFileSync(join(cwd, 'package.json'), '{ "version": "1.2.0" }');
+  await expect(checkVersion(cwd)).rejects.toThrow('in Chart.yaml');
 });

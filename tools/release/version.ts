@@ -1,3 +1,4 @@
+import { existsSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { parse } from 'yaml';
@@ -25,7 +26,7 @@ const NOT_RELEASED = ['.ci', '.github', 'docs', 'test', '*.md', '*.test.ts', '*/
 /**
  * Checks the version in package.json. Nodes keep an image by its tag, so two releases must never share a version.
  *
- * @param checkout a clone with its tags
+ * @param checkout a clone with its tags. In a source archive, only the chart can be compared.
  * @throws Error if the chart or the tag of this commit has another version, or a release with other code has the same
  */
 export async function checkVersion(checkout: string): Promise<void> {
@@ -41,6 +42,7 @@ export async function checkVersion(checkout: string): Promise<void> {
       `package.json has the version ${version}; set version and appVersion in Chart.yaml to it`,
     );
   }
+  if (!existsSync(join(checkout, '.git'))) return;
   const tag = `v${version}`;
   const ownTags = await git('tag', '--points-at=HEAD', '--list', 'v[0-9]*');
   const hasChanges = async (commit: string): Promise<boolean> =>

@@ -3,7 +3,7 @@ import { dirname, join } from 'node:path';
 import { PRODUCT_VERSION } from '@runtime-enforcer/api/platform/version';
 import { expect, it } from 'vitest';
 import { REPOSITORY } from '../../../tools/host/repository.ts';
-import { sourceFiles } from './static-suite.ts';
+import { sourceFiles } from './source-files.ts';
 
 const PAGES = await sourceFiles('{**,.github/**}/*.md');
 /** Relative links to files and headings. */

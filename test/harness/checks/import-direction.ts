@@ -1,8 +1,8 @@
-import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { REPOSITORY } from '../../../tools/host/repository.ts';
+import { sourceFiles } from './source-files.ts';
 
 /** Folders from the bottom to the top. Each imports only from earlier rows. `.` stands for the loose files. */
 type Layers = readonly (readonly string[])[];
@@ -111,14 +111,8 @@ function compare(layers: Layers, from: string, to: string): string | undefined {
 }
 
 if (import.meta.url === pathToFileURL(process.argv[1] ?? '').href) {
-  const files = execFileSync('git', ['ls-files', '*.ts', '*.tsx', '*.mjs'], {
-    cwd: REPOSITORY,
-    encoding: 'utf8',
-  });
-  const found = files
-    .trim()
-    .split('\n')
-    .flatMap((file) => findWrongImports(file, readFileSync(join(REPOSITORY, file), 'utf8')));
+  const files = await sourceFiles('**/*.{ts,tsx,mjs}');
+  const found = files.flatMap((file) => findWrongImports(file, readFileSync(join(REPOSITORY, file), 'utf8')));
   for (const line of found) console.error(line);
   if (found.length > 0) process.exitCode = 1;
 }

@@ -1,10 +1,9 @@
-import { glob } from 'node:fs/promises';
-import { relative } from 'node:path';
 import { runHostCommand } from '../../../tools/host/host-command.ts';
 import { REPOSITORY } from '../../../tools/host/repository.ts';
 import type { SuiteReport, SuiteResult } from '../runner/report.ts';
 import { runParts } from '../runner/reports-in-turn.ts';
 import { runTest } from '../runner/run-test.ts';
+import { sourceFiles } from './source-files.ts';
 
 const CONCURRENCY = 2;
 
@@ -18,7 +17,6 @@ export interface Check {
 const SHELL_SCRIPTS = '{.ci/run,.github/*.sh,{test,tools}/**/*.sh}';
 /** With `--check`, a generator fails if its committed output is out of date. */
 const GENERATORS = '{agent,lib,test,tools}/**/generate.ts';
-const EXCLUDED = ['node_modules', 'build', 'dist', 'coverage'];
 
 /** Runs each static check as one test. */
 export async function runStaticSuite(report: SuiteReport): Promise<SuiteResult> {
@@ -52,13 +50,6 @@ async function checks(): Promise<Check[]> {
       remedy: `node ${generator}`,
     })),
   ];
-}
-
-export async function sourceFiles(pattern: string): Promise<string[]> {
-  const found: string[] = [];
-  const exclude = (path: string): boolean => EXCLUDED.some((name) => path.split('/').includes(name));
-  for await (const path of glob(pattern, { cwd: REPOSITORY, exclude })) found.push(relative('', path));
-  return found.sort();
 }
 
 export async function runCheck({ name, argv, remedy }: Check, report: SuiteReport): Promise<void> {

@@ -1,8 +1,8 @@
-import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { REPOSITORY } from '../../../tools/host/repository.ts';
+import { sourceFiles } from './source-files.ts';
 
 /** A word that code, messages and documents do not use, and its replacement. */
 interface AvoidedWord {
@@ -48,26 +48,8 @@ const AVOIDED_WORDS: readonly AvoidedWord[] = [
   { pattern: /\bsettles?\b/i, instead: 'reconcile, acknowledge' },
 ];
 
-const CHECKED_FILES = [
-  '*.ts',
-  '*.tsx',
-  '*.c',
-  '*.h',
-  '*.cc',
-  '*.md',
-  '*.yaml',
-  '*.tpl',
-  '*.sh',
-  '*.proto',
-  '*.txt',
-];
-const OTHER_FILES = [
-  ':!**/gen/**',
-  ':!LICENSES',
-  ':!test/harness/released/stored',
-  ':!test/harness/checks/word-check*.ts',
-  ':!**/foreign/**',
-];
+const CHECKED_FILES = '{**,.github/**}/*.{ts,tsx,c,h,cc,md,yaml,tpl,sh,proto,txt}';
+const OTHER_FILES = /\/(gen|foreign)\/|^LICENSES\/|^test\/harness\/(released\/stored\/|checks\/word-check)/;
 
 /** The avoided words of a text, each as `LINE: WORD (instead: …)`. */
 export function avoidedWords(text: string): string[] {
@@ -88,21 +70,19 @@ export function avoidedWords(text: string): string[] {
 }
 
 /** @param paths only files below these */
-function checkWords(paths: readonly string[]): string[] {
-  const files = execFileSync('git', ['ls-files', '-z', '--', ...CHECKED_FILES, ...OTHER_FILES], {
-    cwd: REPOSITORY,
-    encoding: 'utf8',
-  });
-  return files
-    .split('\0')
-    .filter((file) => file !== '' && (paths.length === 0 || paths.some((path) => file.startsWith(path))))
+async function checkWords(paths: readonly string[]): Promise<string[]> {
+  return (await sourceFiles(CHECKED_FILES))
+    .filter(
+      (file) =>
+        !OTHER_FILES.test(file) && (paths.length === 0 || paths.some((path) => file.startsWith(path))),
+    )
     .flatMap((file) =>
       avoidedWords(readFileSync(join(REPOSITORY, file), 'utf8')).map((word) => `${file}:${word}`),
     );
 }
 
 if (import.meta.url === pathToFileURL(process.argv[1] ?? '').href) {
-  const found = checkWords(process.argv.slice(2));
+  const found = await checkWords(process.argv.slice(2));
   for (const line of found) console.error(line);
   if (found.length > 0) {
     console.error(`${found.length} avoided words`);

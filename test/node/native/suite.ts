@@ -1,6 +1,7 @@
 import { join } from 'node:path';
 import type { RunSuite } from '../../harness/runner/report.ts';
-import { runCheck, sourceFiles } from '../../harness/checks/static-suite.ts';
+import { sourceFiles } from '../../harness/checks/source-files.ts';
+import { runCheck } from '../../harness/checks/static-suite.ts';
 import { SCOPE_VARIABLE } from '../../harness/runner/scope.ts';
 import { runVitestSuite } from '../../harness/runner/vitest-suite.ts';
 
