@@ -6,8 +6,10 @@ const DEBIAN_KEYRING = '/usr/share/keyrings/debian-archive-keyring.gpg';
 const SECURITY_SUITE = '-security';
 
 const MIRROR_VARIABLE = 'RUNTIME_ENFORCER_DEBIAN_MIRROR';
+const DEFAULT_MIRROR = 'http://deb.debian.org/debian';
+const ARCHIVE = 'http://archive.debian.org/debian';
 
-interface Mirrors {
+export interface Mirrors {
   readonly main: string;
   readonly security: string;
 }
@@ -25,15 +27,40 @@ export function parseMirrors(sources: string): Mirrors | undefined {
   return main === undefined ? undefined : { main, security: find('Debian-Security') ?? `${main}-security` };
 }
 
-async function findMirrors(): Promise<Mirrors> {
-  const main = (process.env[MIRROR_VARIABLE] ?? '').replace(/\/$/, '');
-  if (main !== '') return { main, security: `${main}-security` };
-  const mirrors = parseMirrors(
-    await runHostCommand(['apt-get', 'indextargets', '--format', '$(REPO_URI) $(LABEL)']),
-  );
-  if (mirrors !== undefined) return mirrors;
-  throw new Error(
-    `apt has no package list from a Debian mirror; run \`apt-get update\`, or set ${MIRROR_VARIABLE} to the URL of a mirror`,
+/** The mirror that the variable names, else that of the host's apt sources, else Debian's own, as on Ubuntu. */
+export async function findMirrors(): Promise<Mirrors> {
+  const named = (process.env[MIRROR_VARIABLE] ?? '').replace(/\/$/, '');
+  if (named !== '') return toMirrors(named);
+  const sources = await runHostCommand(['apt-get', 'indextargets', '--format', '$(REPO_URI) $(LABEL)']);
+  return parseMirrors(sources) ?? toMirrors(DEFAULT_MIRROR);
+}
+
+function toMirrors(main: string): Mirrors {
+  return { main, security: `${main}-security` };
+}
+
+/**
+ * Fetches packages of a suite that has ended. Debian deletes such a suite from its mirrors at some time, and keeps it in
+ * its archive.
+ *
+ * @throws AggregateError with both failures
+ */
+export async function fromMirrorOrArchive(
+  mirrors: Mirrors,
+  fetchFrom: (source: Mirrors) => Promise<void>,
+): Promise<void> {
+  const failures: unknown[] = [];
+  for (const source of [mirrors, toMirrors(ARCHIVE)]) {
+    try {
+      await fetchFrom(source);
+      return;
+    } catch (error) {
+      failures.push(error);
+    }
+  }
+  throw new AggregateError(
+    failures,
+    `neither the mirror nor Debian's archive has the packages:\n${failures.join('\n')}`,
   );
 }
 
@@ -64,8 +91,9 @@ export async function openPrivateApt(
   directory: string,
   suites: readonly string[],
   architecture?: string,
+  source?: Mirrors,
 ): Promise<PrivateApt> {
-  const mirrors = await findMirrors();
+  const mirrors = source ?? (await findMirrors());
   const sourceLines = suites.map((suite) => sourceLine(mirrors, suite));
   const options = await createAptState(directory, sourceLines, architecture);
   const debs = join(directory, 'debs');

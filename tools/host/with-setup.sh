@@ -59,7 +59,6 @@ END
   [ "$purpose" != release ] || return 0
   cat << 'END'
 /usr/bin/clang-format clang-format
-/usr/sbin/bpftool bpftool
 /usr/bin/busybox busybox-static
 /usr/bin/mmdebstrap mmdebstrap
 /usr/sbin/mke2fs e2fsprogs

@@ -1,9 +1,15 @@
 import { existsSync } from 'node:fs';
-import { copyFile, readFile, readdir, writeFile } from 'node:fs/promises';
+import { copyFile, readFile, readdir, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { ArchitectureName } from '../../../tools/host/architecture.ts';
 import { type Asset, cachedAsset, contentKey } from '../../../tools/host/cache.ts';
-import { type PrivateApt, openPrivateApt } from '../../../tools/host/debian.ts';
+import {
+  findMirrors,
+  fromMirrorOrArchive,
+  type Mirrors,
+  type PrivateApt,
+  openPrivateApt,
+} from '../../../tools/host/debian.ts';
 import { runHostCommand } from '../../../tools/host/host-command.ts';
 import { GUEST_MODULES, copyGuestModules } from './kernel-modules.ts';
 import { type KernelSeries, kernelPackages, newestImage, newestVersion } from './kernel-series.ts';
@@ -11,8 +17,10 @@ import { archiveTree } from './archive-tree.ts';
 import type { Progress } from '../../../tools/host/progress.ts';
 
 const RECIPE = '2';
+/** Debian deletes the security updates of a suite that has ended, so its kernel is that of the last point release. */
+const ENDED_SUITE = 'bullseye';
 const SUITES: Readonly<Record<KernelSeries, readonly string[]>> = {
-  '5.10': ['bullseye', 'bullseye-security'],
+  '5.10': [ENDED_SUITE],
   '6.1': ['bookworm', 'bookworm-security'],
   '6.12': ['trixie', 'trixie-security'],
   '6.18': ['trixie-backports'],
@@ -42,7 +50,13 @@ export async function kernelAsset(
     kind: `kernel-${series}-${architecture}`,
     key: contentKey([RECIPE, ...SUITES[series], ...GUEST_MODULES, refresh]),
     title: `Debian's kernel ${series} for ${architecture}`,
-    make: async (directory) => await fetchKernel(series, architecture, directory),
+    make: async (directory) => {
+      const mirrors = await findMirrors();
+      const fetchFrom = (source: Mirrors): Promise<void> =>
+        fetchKernel(series, architecture, directory, source);
+      if (SUITES[series].includes(ENDED_SUITE)) await fromMirrorOrArchive(mirrors, fetchFrom);
+      else await fetchFrom(mirrors);
+    },
   };
   return await readGuestKernel(await cachedAsset(asset, progress));
 }
@@ -60,9 +74,11 @@ async function fetchKernel(
   series: KernelSeries,
   architecture: ArchitectureName,
   directory: string,
+  source: Mirrors,
 ): Promise<void> {
   const work = join(directory, 'work');
-  const apt = await openPrivateApt(join(work, 'apt'), SUITES[series], architecture);
+  await rm(work, { recursive: true, force: true });
+  const apt = await openPrivateApt(join(work, 'apt'), SUITES[series], architecture, source);
   // The metapackage of the backports has moved on to 7.x.
   const image = series === '6.18' ? newestImage(await apt.query('pkgnames'), series) : undefined;
   const name = image ?? `linux-image-cloud-${architecture}`;
