@@ -18,7 +18,7 @@ it('the workflows pass actionlint', async () => {
     '1.7.12',
     printProgress,
   );
-  expect(WORKFLOWS).toHaveLength(3);
+  expect(WORKFLOWS).toHaveLength(4);
   expect(await runHostCommand([actionlint, ...WORKFLOWS], { cwd: REPOSITORY })).toBe('');
 });
 

@@ -1,10 +1,14 @@
+import { homedir } from 'node:os';
 import { dirname } from 'node:path';
 import { parse } from 'yaml';
 import { runHostCommand } from '../../../tools/host/host-command.ts';
+import { cacheDirectory } from '../../../tools/host/cache.ts';
+import { type CommandResult, KindDemo } from '../../../tools/kind-demo/kind-demo.ts';
 import { createPluginRunnerWith, type PluginRunner } from '../../harness/plugin/plugin-runner.ts';
 import { eventually } from '../../harness/runner/eventually.ts';
 import { connectNode, HOST_ADDRESS, NODE_ADDRESS } from '../../harness/whole-cluster/cluster-network.ts';
 import { type GuestNode, startSupervisedGuest } from '../../harness/whole-cluster/guest-node.ts';
+import { writeTestValues } from '../../harness/whole-cluster/installation.ts';
 import { note } from '../../harness/whole-cluster/notes.ts';
 import { DISK_VARIABLE, given } from '../../harness/whole-cluster/whole-cluster.ts';
 import {
@@ -94,7 +98,7 @@ export async function createKindCluster(cleanUp: AsyncDisposableStack): Promise<
   await eventually('the guest responds', () => node.read('mkdir', '-p', dirname(archives)));
   await node.read('ln', '-s', ARCHIVES, archives);
   const shell = (line: string): Promise<string> => runLine(node, line);
-  await shell(`kind create cluster --image ${NODE_IMAGE} --config ${CONFIG} --retain`);
+  await createDemo({ shell }).createOrReuseCluster();
 
   for (const name of [CONTROL_PLANE, WORKER]) await addRoutes(node, await addressOf(node, name));
   const kubeconfig = (await node.read('kind', 'get', 'kubeconfig', '--internal')).replace(
@@ -104,6 +108,34 @@ export async function createKindCluster(cleanUp: AsyncDisposableStack): Promise<
   const user = await createPluginRunnerWith(parse(kubeconfig) as Record<string, unknown>);
   cleanUp.defer(() => user.stop());
   return { node, user, shell };
+}
+
+/**
+ * The steps of `npm run demo:kind`, with kind in the guest, and the other tools on the host. Two commands get further
+ * options: the cluster has the tests' node image, and the chart has the limits that an emulated machine needs.
+ */
+export function createDemo(
+  cluster: Pick<KindCluster, 'shell'> & Partial<KindCluster>,
+  print: (line: string) => void = () => undefined,
+): KindDemo {
+  const { user } = cluster;
+  const run = async (line: string): Promise<CommandResult> => {
+    if (line.startsWith('kind ')) {
+      const options = line.startsWith('kind create ')
+        ? ` --image ${NODE_IMAGE} --config ${CONFIG} --retain`
+        : '';
+      return { code: 0, stdout: await cluster.shell(line + options), stderr: '' };
+    }
+    if (user === undefined) throw new Error(`the cluster does not exist yet: ${line}`);
+    const values = line.startsWith('helm ') ? ` --values ${await writeTestValues({ user })}` : '';
+    const env = line.startsWith('npm ')
+      ? { PATH: process.env['PATH'] ?? '', HOME: homedir(), XDG_CACHE_HOME: dirname(cacheDirectory()) }
+      : {};
+    const result = await user.command(line + values, { env, limitMs: COMMAND_BUDGET_MS });
+    await note(`$ ${line}\n${result.stdout}${result.stderr}`);
+    return result;
+  };
+  return new KindDemo({ run, print }, { clusterName: 'kind', imageDirectory: given(ARCHIVES_VARIABLE) });
 }
 
 export async function addressOf(guest: GuestNode, nodeName: string): Promise<string> {

@@ -2,13 +2,11 @@ import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { PRODUCT_VERSION } from '@runtime-enforcer/api/platform/version';
 import { CHART } from '../../../tools/host/repository.ts';
 import { TOOLBOX_IMAGE } from '../../harness/images/names.ts';
-import { narration } from '../../harness/runner/narration.ts';
 import { noteState } from '../../harness/whole-cluster/diagnosis.ts';
 import { helm, IMAGE_REPOSITORY, NAMESPACE, RELEASE } from '../../harness/whole-cluster/installation.ts';
 import { createKubectlUser, STARTS, STARTS_MS } from '../../harness/whole-cluster/kubectl-user.ts';
-import { pageSections, playSection } from '../../harness/whole-cluster/page-player.ts';
 import { given } from '../../harness/whole-cluster/whole-cluster.ts';
-import { createKindCluster, type KindCluster } from './kind-cluster.ts';
+import { createDemo, createKindCluster, type KindCluster } from './kind-cluster.ts';
 import { moveControlPlane, type MovedCluster } from './moved-cluster.ts';
 import { CONTROL_PLANE, LOAD_VARIABLE, WORKER } from './names.ts';
 
@@ -26,7 +24,7 @@ const DROPPER = {
     { name: 'app', image: TOOLBOX_IMAGE, command: ['sh', '-c', 'cp /usr/bin/id /tmp/id; /tmp/id; exit 0'] },
   ],
 };
-const QUICK_START = (await pageSections('start/quick-start.md')).slice(0, 2);
+const DEMO_IMAGE = 'docker.io/library/busybox:stable';
 
 const cleanUp = new AsyncDisposableStack();
 let cluster: KindCluster;
@@ -55,14 +53,20 @@ async function runDropper(name: string, nodeName: string): Promise<string> {
   return await tenant().kubectl(`logs ${name}`);
 }
 
-it('loads the images with the printed command, and doctor passes both nodes', async () => {
+it('the demo reuses the cluster, builds and loads the images, and passes both nodes', async () => {
+  const printed: string[] = [];
+  const demo = createDemo(cluster, (line) => void printed.push(line));
+  await demo.createOrReuseCluster();
+  await demo.buildImages();
+  await demo.loadImages();
+  await demo.checkNodes();
+  expect(printed.join('\n')).toMatch(/^note: 2 nodes .* bpffs: .* helm install mounts it/m);
+  expect(printed.filter((line) => !line.startsWith('note: 2 nodes'))).toEqual([]);
+});
+
+it('loads all images with the command that npm run images prints', async () => {
   await cluster.shell(given(LOAD_VARIABLE));
-  await operator().kubectl(`wait nodes --all --for=condition=Ready ${STARTS}`);
-  const command = 'kubectl runtime-enforcer doctor --nodes 2>&1';
-  const { code, stdout } = await cluster.user.command(command, { limitMs: STARTS_MS });
-  expect(stdout).toMatch(/^note +2 nodes .* bpffs: .* helm install mounts it/m);
-  expect(stdout).toContain('2 of 2 nodes can run the agent.\nNo problems found.');
-  expect(code).toBe(0);
+  expect(await onWorker('ctr -n k8s.io images list -q')).toContain(`${IMAGE_REPOSITORY}/debugger:`);
 });
 
 describe('with the control plane on the host', () => {
@@ -74,16 +78,21 @@ describe('with the control plane on the host', () => {
     await nodeIsReady(CONTROL_PLANE);
   });
 
-  it.each(QUICK_START)('follows the quick start with no value for kind: $title', async (section) => {
-    await playSection(
-      cluster,
-      section,
-      narration(() => undefined),
+  it.each(['at first', 'again'])('the demo installs with no value for kind, and denies: %s', async () => {
+    await cluster.shell(
+      `podman exec ${CONTROL_PLANE} ctr -n k8s.io images tag --force ${TOOLBOX_IMAGE} ${DEMO_IMAGE}`,
     );
+    const demo = createDemo(cluster);
+    await demo.install();
+    await demo.denyDroppedProgram();
+    await expect
+      .poll(() => createKubectlUser(cluster, 'demo').plugin('violations'), SEEN)
+      .toMatch(/protect .*\/tmp\/miner/);
   });
 
   it('keeps a Job off a new, tainted node until its late agent denies the first forbidden exec', async () => {
-    await tenant().kubectl('delete deployment web');
+    await createKubectlUser(cluster, 'demo').kubectl('delete deployment tools');
+    await tenant().kubectl('create namespace shop');
     await helm(
       cluster,
       'upgrade',

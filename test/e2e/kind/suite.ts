@@ -1,12 +1,12 @@
-// `npm test -- kind` builds kind from its Go module, and runs it with Debian's Podman in a guest. It creates
-// a control plane and a worker, and follows docs/start/local-cluster.md: it loads the images with the printed
-// command, and `doctor --nodes` passes both nodes.
+// `npm test -- kind` builds kind from its Go module, and runs it with Debian's Podman in a guest. The steps of
+// `npm run demo:kind` create a control plane and a worker, build and load the images, and check both nodes.
 //
 // The installation does not use kind's own control plane. Under emulation, that API server exceeds its time
 // limit for a write during `helm install`. So the suite ends it, and connects kind's two node containers,
 // with their kubelet configuration, to a control plane on the host. Then:
 //
-// - The first node joins. The quick start runs up to `protect cluster`, with no chart value for kind.
+// - The first node joins. The demo installs the chart and denies a program, twice. The chart gets higher CPU
+//   limits, and no value for kind. The tests' toolbox stands in for the image busybox.
 // - A Job waits for the worker, which joins with the startup taint and without the agent's image. A pod that
 //   bypasses the scheduler runs unchecked there. The Job must wait until the agent has started, and its first
 //   forbidden exec must be denied.

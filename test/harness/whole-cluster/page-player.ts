@@ -1,6 +1,7 @@
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
+import type { CommandResult } from '../plugin/plugin-runner.ts';
 import type { Narration } from '../runner/narration.ts';
 import { TOOLBOX_IMAGE } from '../images/names.ts';
 import { REPOSITORY } from '../../../tools/host/repository.ts';
@@ -56,13 +57,23 @@ export async function playSection(
  */
 export async function playCommand(
   cluster: Pick<WholeCluster, 'user'>,
-  { command, expected }: PlayedCommand,
+  documented: PlayedCommand,
   cwd = REPOSITORY,
 ): Promise<string> {
-  const line = await forThisCluster(cluster, command);
+  const line = await forThisCluster(cluster, documented.command);
+  return await runUntilAsDocumented(documented, () =>
+    cluster.user.command(line, { cwd, limitMs: COMMAND_LIMIT_MS }),
+  );
+}
+
+/** The same on any cluster. Only a command that reads is repeated. */
+export async function runUntilAsDocumented(
+  { command, expected }: PlayedCommand,
+  run: () => Promise<CommandResult>,
+): Promise<string> {
   const end = performance.now() + (QUESTION.test(command) ? SEEN_BUDGET_MS : 0);
   for (;;) {
-    const { code, stdout, stderr } = await cluster.user.command(line, { cwd, limitMs: COMMAND_LIMIT_MS });
+    const { code, stdout, stderr } = await run();
     const printed = `${stdout}${stderr}`;
     const missing = missingLine(expected, stdout, stderr);
     // Pages also show the output of failing commands.

@@ -1,0 +1,90 @@
+// The shell of the demo on the user's machine. It has its own kubeconfig, so no command sees the user's clusters.
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { mkdir, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { cacheDirectory } from '../host/cache.ts';
+import { REPOSITORY } from '../host/repository.ts';
+import { toShellWord } from '../release/command-line.ts';
+import type { CommandResult, DemoShell } from './kind-demo.ts';
+
+const TOOLS = {
+  kind: 'https://kind.sigs.k8s.io/docs/user/quick-start/',
+  kubectl: 'https://kubernetes.io/docs/tasks/tools/',
+  helm: 'https://helm.sh/docs/intro/install/',
+};
+const PROVIDER_VARIABLE = 'KIND_EXPERIMENTAL_PROVIDER';
+/** These choose a cluster or a user in place of the kubeconfig. */
+const OVERRIDES = /^(HELM_KUBE|KUBERNETES_(MASTER|SERVICE_))/;
+
+export class HostShell implements DemoShell {
+  /** Has the kubeconfig, the plugin and the images. */
+  readonly directory = join(cacheDirectory(), 'kind-demo');
+  readonly #variables: Record<string, string> = { KUBECONFIG: join(this.directory, 'kubeconfig') };
+
+  /** @throws Error that names every missing tool, before anything is written */
+  async prepare(): Promise<void> {
+    const missing: string[] = [];
+    for (const [name, page] of Object.entries(TOOLS))
+      if (!(await this.#succeeds(`command -v ${name}`))) missing.push(`${name}: ${page}`);
+    const engine = await this.#findEngine();
+    if (engine === undefined)
+      missing.push('Docker or Podman, running: `docker info` or `podman info` must succeed');
+    if (missing.length > 0) throw new Error(`these tools are missing:\n  ${missing.join('\n  ')}`);
+    // kind would prefer a Docker that is installed and not running.
+    if (engine === 'podman') this.#variables[PROVIDER_VARIABLE] = engine;
+
+    await mkdir(this.directory, { recursive: true });
+    const plugin = [process.execPath, join(REPOSITORY, 'kubectl-plugin/src/main.ts')]
+      .map(toShellWord)
+      .join(' ');
+    await writeFile(join(this.directory, 'kubectl-runtime_enforcer'), `#!/bin/sh\nexec ${plugin} "$@"\n`, {
+      mode: 0o755,
+    });
+  }
+
+  /** The assignments that point a command at the demo's cluster. */
+  get assignments(): string {
+    return Object.entries(this.#variables)
+      .map(([name, value]) => `${name}=${toShellWord(value)}`)
+      .join(' ');
+  }
+
+  /** The line that begins each command. It gives the user's shell the same cluster and plugin. */
+  get setUp(): string {
+    const overrides = Object.keys(process.env).filter((name) => OVERRIDES.test(name));
+    const exported = `export ${this.assignments} PATH=${toShellWord(this.directory)}:"$PATH"`;
+    return overrides.length === 0 ? exported : `unset ${overrides.map(toShellWord).join(' ')}; ${exported}`;
+  }
+
+  async run(line: string, output: 'shown' | 'hidden'): Promise<CommandResult> {
+    if (output === 'shown') this.print(`$ ${line}`);
+    const child = spawn('/bin/sh', ['-c', `${this.setUp}; ${line}`], {
+      cwd: REPOSITORY,
+      stdio: ['ignore', 'pipe', 'pipe'],
+    });
+    const printed = { stdout: '', stderr: '' };
+    for (const stream of ['stdout', 'stderr'] as const) {
+      child[stream].setEncoding('utf8').on('data', (text: string) => {
+        printed[stream] += text;
+        if (output === 'shown') process[stream].write(text);
+      });
+    }
+    const [code] = (await once(child, 'close')) as [number | null];
+    return { code, ...printed };
+  }
+
+  print(line: string): void {
+    console.log(line);
+  }
+
+  async #findEngine(): Promise<string | undefined> {
+    const engines = process.env[PROVIDER_VARIABLE] === 'podman' ? ['podman'] : ['docker', 'podman'];
+    for (const engine of engines) if (await this.#succeeds(`${engine} info`)) return engine;
+    return undefined;
+  }
+
+  async #succeeds(line: string): Promise<boolean> {
+    return (await this.run(line, 'hidden')).code === 0;
+  }
+}

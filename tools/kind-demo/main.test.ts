@@ -1,0 +1,83 @@
+// What the demo does with the user's machine, and with each result of a tool. Scripts stand in for the tools here; the
+// suite `kind` runs the steps with the real ones.
+import { spawnSync } from 'node:child_process';
+import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { PRODUCT_VERSION } from '@runtime-enforcer/api/platform/version';
+import { expect, it, onTestFinished } from 'vitest';
+
+const TOOLS = {
+  docker: 'exit 1',
+  podman: '',
+  helm: '',
+  kind: 'echo "$CLUSTERS"',
+  npm: `/bin/mkdir -p "$7"; for name in "$8" "$9"; do : > "$7/$name"_${PRODUCT_VERSION}_linux-$5.oci.tar; done`,
+  kubectl: `case "$*" in
+    'get nodes'*) printf arm64 ;;
+    *doctor*) echo "[$FINDING]"; [ -z "$FINDING" ] || exit 3 ;;
+    *' exec '*) echo "sh: /tmp/miner: \${ERROR:-Operation not permitted}" >&2; exit 126 ;;
+  esac`,
+};
+
+function runDemo(variables: Record<string, string> = {}, tools: Record<string, string> = TOOLS) {
+  const home = mkdtempSync(join(tmpdir(), "a user's home-"));
+  onTestFinished(() => rmSync(home, { recursive: true }));
+  mkdirSync(join(home, 'bin'));
+  for (const [name, body] of Object.entries(tools)) {
+    const log = `echo "$KUBECONFIG$HELM_KUBEAPISERVER ${name} $*" >> "$HOME/calls"`;
+    writeFileSync(join(home, 'bin', name), `#!/bin/sh\n${log}\n${body}\n`, { mode: 0o755 });
+  }
+  const env = { HOME: home, PATH: join(home, 'bin'), ...variables };
+  const result = spawnSync(process.execPath, [join(import.meta.dirname, 'main.ts')], {
+    env,
+    encoding: 'utf8',
+  });
+  return { ...result, home, env, readCalls: () => readFileSync(join(home, 'calls'), 'utf8') };
+}
+
+it('names all missing tools before it begins', () => {
+  const { status, stderr, home } = runDemo({}, { docker: 'exit 1', kubectl: '' });
+  expect(stderr).toMatch(/missing:\n {2}kind: .*\n {2}helm: .*\n {2}Docker or Podman/);
+  expect(status).toBe(1);
+  expect(existsSync(join(home, '.cache'))).toBe(false);
+});
+
+it("gives no tool the user's cluster, also in the printed commands", () => {
+  const { status, stdout, home, env, readCalls } = runDemo({
+    KUBECONFIG: '/production',
+    HELM_KUBEAPISERVER: 'production',
+  });
+  expect(status).toBe(0);
+  const printed = stdout.slice(stdout.indexOf('To go on')).match(/^ {2}.*/gm) ?? [];
+  expect(spawnSync('/bin/sh', ['-ec', printed.join('\n')], { env }).status).toBe(0);
+  expect(readCalls()).toMatch(/kind create cluster.*--architecture arm64.*violations.*kind delete cluster/s);
+  for (const call of readCalls().trim().split('\n'))
+    expect(call).toContain(`${home}/.cache/runtime-enforcer/kind-demo/kubeconfig `);
+  expect(printed.at(-1)).toContain('KIND_EXPERIMENTAL_PROVIDER=podman');
+});
+
+it.each([
+  ['kind\nruntime-enforcer-demo', 'export kubeconfig'],
+  ['runtime-enforcer-demo-2', 'create cluster'],
+])('with the clusters %j, runs kind %s', (CLUSTERS, action) => {
+  expect(runDemo({ CLUSTERS }).stdout).toContain(`kind ${action} --name runtime-enforcer-demo\n`);
+});
+
+it.each([
+  ['warning', 0, 'The node will be Degraded'],
+  ['error', 1, 'a node cannot run the agent'],
+])('after a %s about the hook, exits with %i', (severity, code, text) => {
+  const FINDING = JSON.stringify({ check: 'node-hook', severity, subject: 'node a', message: 'hook: why' });
+  const { status, stdout, stderr, readCalls } = runDemo({ FINDING });
+  expect(stdout).toContain('node a: hook: why');
+  expect(stdout + stderr).toContain(text);
+  expect(status).toBe(code);
+  expect(readCalls().includes('helm upgrade')).toBe(code === 0);
+});
+
+it('does not take another failure for a denial', () => {
+  const { status, stderr } = runDemo({ ERROR: 'applet not found' });
+  expect(stderr).toMatch(/was not denied.*kind delete cluster --name runtime-enforcer-demo\n$/s);
+  expect(status).toBe(1);
+});
