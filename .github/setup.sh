@@ -9,7 +9,7 @@ readonly MICROMAMBA_SHA256=8761c382127e6363bd9e0a2451aa3ef90d071a79133f736e2f759
 packages=(bzip2 ca-certificates curl git)
 # The arguments are the suites of the job.
 [[ " $* " != *' applications '* ]] || packages+=(maven python3-pip)
-[[ " $* " != *' add-ons '* ]] || packages+=(python3-pip)
+[[ " $* " != *' add-ons '* && " $* " != *' newest '* ]] || packages+=(python3-pip)
 # Java's package fails without this directory, which slim images lack.
 mkdir -p /usr/share/man/man1
 apt-get -qq update

@@ -28,6 +28,7 @@ jobs:
           - walk-through
           - alerts
           - add-ons
+          - newest
           - installation
           - faults
           - kind

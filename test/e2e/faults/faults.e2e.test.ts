@@ -48,7 +48,7 @@ const RECOVERY_MS = 240_000;
 /** New pods wait until an agent is connected. */
 const REQUIRED = { admission: { requireNriPlugin: true } };
 
-const started = useCluster(TENANTS, { hasValidator: true });
+const started = useCluster(TENANTS);
 let cluster: WholeCluster;
 let tenant: KubectlUser;
 let operator: KubectlUser;

@@ -7,7 +7,7 @@ import { goBuild, goModule, type GoModule } from '../../../tools/host/go-build.t
 import { goToolchain } from '../../../tools/host/go-toolchain.ts';
 
 /** The newest Kubernetes that the product is tested with. */
-export const NEWEST_KUBERNETES = '1.36.3';
+export const NEWEST_KUBERNETES = '1.37.2';
 /** The default, because conda-forge has it. Building another version takes ten minutes. */
 const PACKAGED_VERSION = '1.34.3';
 /** Names another Kubernetes to run the tests against. */
@@ -49,18 +49,8 @@ const PACKAGES: Readonly<Record<KubernetesProgram, string>> = {
 };
 
 /**
- * Whether conda-forge's version of a program may run with an API server of `version`. By the version skew policy, only
- * kubelet may be more than one minor version older: up to three.
- */
-export function isPackageSuitable(program: KubernetesProgram, version: string): boolean {
-  const skew = Number(version.split('.')[1]) - Number(PACKAGED_VERSION.split('.')[1]);
-  return program === 'kubelet' ? skew >= 0 && skew <= 3 : version === PACKAGED_VERSION;
-}
-
-/**
- * Returns the path of a Kubernetes program. It comes from conda-forge if a suitable version is packaged and
+ * Returns the path of a Kubernetes program. It comes from conda-forge if that version is packaged and
  * micromamba is installed. Otherwise it is built from its Go module, which takes minutes. Both are cached.
- * @param version of the API server
  * @throws HostCommandError with the compiler's output
  */
 export async function kubernetesBinary(
@@ -68,7 +58,7 @@ export async function kubernetesBinary(
   progress: Progress,
   version: string = testedKubernetesVersion(),
 ): Promise<string> {
-  if (isPackageSuitable(program, version)) {
+  if (version === PACKAGED_VERSION) {
     try {
       return join(await cachedAsset(createPackagedAsset(program), progress), program);
     } catch (error) {

@@ -62,6 +62,7 @@ export const SUITES: readonly Suite[] = [
   { name: 'kind', level: 'e2e', tier: 'by-name' },
   { name: 'alerts', level: 'e2e', tier: 'by-name' },
   { name: 'add-ons', level: 'e2e', tier: 'by-name' },
+  { name: 'newest', level: 'e2e', tier: 'by-name' },
   { name: 'faults', level: 'e2e', tier: 'by-name' },
   { name: 'conformance', level: 'e2e', tier: 'by-name' },
 ];

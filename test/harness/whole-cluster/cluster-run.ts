@@ -6,7 +6,12 @@ import { IMAGE_PROGRAMS } from '../../../tools/release/images/programs.ts';
 import type { UntaggedRelease } from '../../../tools/release/version.ts';
 import { helmBinary } from '../../../tools/host/helm-binary.ts';
 import { etcdBinaries } from '../control-plane/etcd-binary.ts';
-import { type KubernetesProgram, kubernetesBinary } from '../control-plane/kubernetes-binary.ts';
+import {
+  KUBERNETES_VARIABLE,
+  type KubernetesProgram,
+  kubernetesBinary,
+  testedKubernetesVersion,
+} from '../control-plane/kubernetes-binary.ts';
 import { buildApplicationImages } from '../images/applications.ts';
 import { buildTestImages } from '../images/build.ts';
 import { createShopImages } from '../images/shop.ts';
@@ -44,6 +49,8 @@ const ONLY_VARIABLE = 'RUNTIME_ENFORCER_SUITE';
 
 /** Optional cluster features. */
 export interface SuiteNeeds {
+  /** The version of the control plane and the kubelet. */
+  readonly kubernetes?: string;
   /** Use a containerd with the NRI validator. */
   readonly newestContainerd?: true;
   /** Include an agent image with a different map layout. */
@@ -62,8 +69,8 @@ export interface SuiteNeeds {
   readonly scope?: SuiteScope;
 }
 
-/** Shared by all suites of a run. */
-let programs: Promise<void> | undefined;
+/** Shared by all suites of a run, and keyed by the version of Kubernetes. */
+const programs = new Map<string, Promise<void>>();
 /** Keyed by the optional images of the disk. */
 const disks = new Map<string, Promise<string>>();
 /** The namespace and its devices exist only while a process runs in it. */
@@ -112,7 +119,9 @@ export async function runClusterFile(
  * @returns the environment variables for starting the cluster
  */
 export async function prepareWholeCluster(needs: SuiteNeeds = {}): Promise<Readonly<Record<string, string>>> {
-  await (programs ??= preparePrograms());
+  const { kubernetes = testedKubernetesVersion() } = needs;
+  if (!programs.has(kubernetes)) programs.set(kubernetes, preparePrograms(kubernetes));
+  await programs.get(kubernetes);
   const { newestContainerd, nextAgent, certManager, applications, released, images, withoutCollector } =
     needs;
   const key = JSON.stringify({ nextAgent, certManager, applications, released, images, withoutCollector });
@@ -120,6 +129,7 @@ export async function prepareWholeCluster(needs: SuiteNeeds = {}): Promise<Reado
   disks.set(key, disk);
   return {
     [DISK_VARIABLE]: await disk,
+    [KUBERNETES_VARIABLE]: kubernetes,
     // The node gets an additional slot. Waiting for other guests would use up its time to become ready.
     RUNTIME_ENFORCER_GUESTS: String(guestSlots() + 1),
     ...(newestContainerd && { [CONTAINERD_VARIABLE]: await containerdBinaries(printProgress) }),
@@ -127,9 +137,9 @@ export async function prepareWholeCluster(needs: SuiteNeeds = {}): Promise<Reado
 }
 
 /** Fetches the programs that a cluster needs on the host. */
-export async function preparePrograms(): Promise<void> {
+export async function preparePrograms(kubernetes = testedKubernetesVersion()): Promise<void> {
   await etcdBinaries(printProgress);
-  for (const program of PROGRAMS) await kubernetesBinary(program, printProgress);
+  for (const program of PROGRAMS) await kubernetesBinary(program, printProgress, kubernetes);
   await kubectlDirectory(printProgress);
   await helmBinary(printProgress);
   await qemuAsset(printProgress);

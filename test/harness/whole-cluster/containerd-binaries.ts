@@ -3,7 +3,7 @@ import { type Asset, cachedAsset, contentKey } from '../../../tools/host/cache.t
 import type { Progress } from '../../../tools/host/progress.ts';
 
 /** Newer than Debian's: its NRI validator can require a plugin. */
-const VERSION = '2.3.7';
+const VERSION = '2.4.2';
 const MODULE = 'github.com/containerd/containerd/v2';
 const PROGRAMS = ['containerd', 'containerd-shim-runc-v2'];
 const RECIPE = '1';

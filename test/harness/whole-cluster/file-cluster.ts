@@ -2,7 +2,7 @@ import { afterAll, afterEach, beforeAll } from 'vitest';
 import { noteState } from './diagnosis.ts';
 import { NAMESPACE } from './installation.ts';
 import { type KubectlUser, createKubectlUser } from './kubectl-user.ts';
-import { startWholeCluster, type WholeCluster, type WholeClusterOptions } from './whole-cluster.ts';
+import { startWholeCluster, type WholeCluster } from './whole-cluster.ts';
 
 /** The cluster of a test file, with clients for the operator and a tenant. */
 export interface FileCluster {
@@ -16,10 +16,10 @@ export interface FileCluster {
  *
  * @returns a getter for use in the file's hooks and tests
  */
-export function useCluster(tenants: string, options: WholeClusterOptions = {}): () => FileCluster {
+export function useCluster(tenants: string): () => FileCluster {
   let started: FileCluster;
   beforeAll(async () => {
-    const cluster = await startWholeCluster(tenants, options);
+    const cluster = await startWholeCluster(tenants);
     started = {
       cluster,
       operator: createKubectlUser(cluster, NAMESPACE),

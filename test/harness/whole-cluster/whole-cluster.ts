@@ -12,11 +12,6 @@ export const DISK_VARIABLE = 'RUNTIME_ENFORCER_E2E_DISK';
 /** The path of the containerd for {@link WholeClusterOptions}. */
 export const CONTAINERD_VARIABLE = 'RUNTIME_ENFORCER_E2E_CONTAINERD';
 
-export interface WholeClusterOptions {
-  /** Use a containerd with the NRI validator enabled instead of Debian's. */
-  readonly hasValidator?: true;
-}
-
 /** A cluster of one node: the control plane on the host, kubelet and containerd in a guest. */
 export interface WholeCluster {
   readonly plane: ControlPlane;
@@ -33,12 +28,9 @@ export interface WholeCluster {
  * @param namespace the default namespace in the user's kubeconfig
  * @throws Error with the node's output, after cleaning up, if the node is not ready in time
  */
-export async function startWholeCluster(
-  namespace: string,
-  options: WholeClusterOptions = {},
-): Promise<WholeCluster> {
+export async function startWholeCluster(namespace: string): Promise<WholeCluster> {
   const disk = given(DISK_VARIABLE);
-  const containerd = options.hasValidator === true ? given(CONTAINERD_VARIABLE) : undefined;
+  const containerd = process.env[CONTAINERD_VARIABLE];
   await using cleanUp = new AsyncDisposableStack();
   connectNode();
   const host = await startHostControlPlane(cleanUp);
