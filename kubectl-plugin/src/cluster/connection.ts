@@ -9,6 +9,8 @@ import { type ApiClient, createApiClient, type ApiRequest } from '@runtime-enfor
 import { ApiError } from '@runtime-enforcer/kube/api-error';
 import { createPooledConfig } from '@runtime-enforcer/kube/pooled-config';
 import { parseDuration } from '../base/duration.ts';
+import { PluginError } from '../base/plugin-error.ts';
+import { kubectlPrefix } from '../base/programs.ts';
 import {
   type CredentialProgram,
   createCredentialProgram,
@@ -59,6 +61,7 @@ export function connect(options: ConnectionOptions): Connection {
   const isPod = kubeconfig.files.length === 0 && process.env['KUBERNETES_SERVICE_HOST'] !== undefined;
   const target =
     isPod && flags.server === undefined ? undefined : withProxy(resolveTarget(kubeconfig, flags));
+  if (target !== undefined) checkOidcToken(target);
   const credentials = target && credentialsOf(target, options);
   const pool = createPooledConfig((config) => {
     if (credentials !== undefined) config.addAuthenticator(credentials);
@@ -87,6 +90,20 @@ function withProxy(target: Target): Target {
   const { cluster } = target;
   const proxyUrl = cluster.proxyUrl ?? proxyFromEnvironment(cluster.server, process.env);
   return proxyUrl === undefined ? target : { ...target, cluster: { ...cluster, proxyUrl } };
+}
+
+/** The client library fails to refresh such a token, with an error that names no cause. */
+function checkOidcToken({ user }: Target): void {
+  const provider = user.authProvider as { name?: string; config?: Record<string, unknown> } | undefined;
+  if (provider?.name !== 'oidc' || provider.config?.['refresh-token'] === undefined) return;
+  const [, payload = ''] = String(provider.config['id-token']).split('.');
+  const expirySeconds = Number(/"exp"\s*:\s*(\d+)/.exec(Buffer.from(payload, 'base64url').toString())?.[1]);
+  if (expirySeconds * 1_000 < Date.now()) {
+    throw new PluginError(
+      'the token of auth-provider oidc has expired, and only kubectl can refresh it',
+      `run \`${kubectlPrefix()} version\`, and then this command again`,
+    );
+  }
 }
 
 function ownNamespace(): string {
