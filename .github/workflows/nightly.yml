@@ -18,6 +18,7 @@ jobs:
         # By name, a suite includes its slow tests.
         suites:
           - api kubectl plugin-output controller chart telemetry
+          - features
           - compat archives git
           - kernel
           - runtime cluster-agent host-package
@@ -46,3 +47,5 @@ jobs:
           persist-credentials: false
       - run: .github/setup.sh ${{ matrix.suites }}
       - run: npm test -- ${{ matrix.suites }}
+        env:
+          RUNTIME_ENFORCER_UPGRADES: all

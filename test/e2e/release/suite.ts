@@ -1,5 +1,5 @@
 // Each upgrade runs during a loop of forbidden execs. The rollbacks go to each release since 0.4.0, with an
-// opening and a shell command in place.
+// opening and a shell command in place. By default, only the oldest and the previous release are played.
 
 import { join } from 'node:path';
 import { ARCHITECTURES, hostArchitecture } from '../../../tools/host/architecture.ts';
@@ -18,7 +18,8 @@ import {
 } from '../../harness/whole-cluster/cluster-run.ts';
 import { cosignBinary } from './cosign-binary.ts';
 import { RELEASE_VARIABLE } from './start-release.ts';
-import { UNTAGGED_RELEASES, type UntaggedRelease } from '../../../tools/release/version.ts';
+import { testedReleases } from '../../harness/released/tested-releases.ts';
+import type { UntaggedRelease } from '../../../tools/release/version.ts';
 
 /** The test file of each version. `rollback` also upgrades. RUNTIME_ENFORCER_SUITE selects one as `from-RELEASE`. */
 const UPGRADES: Readonly<Record<UntaggedRelease['version'], 'upgrade' | 'rollback'>> = {
@@ -30,16 +31,19 @@ const UPGRADES: Readonly<Record<UntaggedRelease['version'], 'upgrade' | 'rollbac
   '0.6.0': 'rollback',
 };
 
-/** The README's installation, `npm run release`, upgrades from each release, and the build of the images in a container. */
+/** The README's installation, `npm run release`, upgrades, and the build of the images in a container. */
 export const run: RunSuite = async (report) => {
   const only = process.env['RUNTIME_ENFORCER_SUITE']?.split(',');
   const isSelected = (name: string): boolean => only?.includes(name) !== false;
   const files = ['builder', 'signing'].filter(isSelected);
   const publishes = isSelected('published');
   if (publishes || files.length > 0) await preparePublishing();
-  const upgraded = UNTAGGED_RELEASES.filter(({ name }) => isSelected(`from-${name}`));
+  const isAnyRelease = only !== undefined || process.env['RUNTIME_ENFORCER_UPGRADES'] === 'all';
+  const upgraded = testedReleases(isAnyRelease ? 'whole' : 'part').filter(({ name }) =>
+    isSelected(`from-${name}`),
+  );
   // These files have no slow tests to omit. The scope gives the node one CPU, with which it starts on a busy host.
-  const needs = { released: publishes ? UNTAGGED_RELEASES : upgraded, scope: 'part' } as const;
+  const needs = { released: upgraded, scope: 'part' } as const;
   await runWholeCluster('published', report, needs);
   for (const { name, version } of upgraded) {
     const environment = { ...(await prepareWholeCluster(needs)), [SCOPE_VARIABLE]: needs.scope };

@@ -10,6 +10,8 @@ import { CheckoutError, ReleaseRun } from './release-run.ts';
 
 const TABLE_FLAG = '--table';
 const USAGE_EXIT_CODE = 2;
+/** It only repeats parts of `runtime` and `arm64`. */
+const REPEATING_SUITE = 'platforms';
 /** Each of these leaves tests out of a suite. */
 const NARROWING_VARIABLES = [
   'RUNTIME_ENFORCER_SUITE',
@@ -24,7 +26,7 @@ const NARROWING_VARIABLES = [
 ];
 
 async function main(args: readonly string[]): Promise<number> {
-  const suites = SUITES.map(({ name }) => name);
+  const suites = SUITES.map(({ name }) => name).filter((name) => name !== REPEATING_SUITE);
   const named = args.filter((arg) => arg !== TABLE_FLAG);
   const unknown = named.filter((name) => !suites.includes(name));
   if (unknown.length > 0) {
