@@ -59,7 +59,7 @@ export interface ControlPlane {
    */
   startControllers(): Promise<void>;
   /** Ends the API server, waits as long as asked, starts it again on the same port and waits until it is ready. */
-  restartApiServer(downMs?: number): Promise<void>;
+  restartApiServer(downMs?: number, furtherArguments?: readonly string[]): Promise<void>;
   /** Compacts etcd, so that older resource versions expire. */
   compact(): Promise<void>;
   /**
@@ -169,11 +169,14 @@ async function startOnce(
       await waitUntilReady('the API server', { port: apiPort, path: '/readyz', ...asAdmin }, servers);
     await ready();
     let controllers: Promise<void> | undefined;
-    const restartAround = async (outage: () => Promise<void>): Promise<void> => {
+    const restartAround = async (
+      outage: () => Promise<void>,
+      furtherArguments: readonly string[] = [],
+    ): Promise<void> => {
       await apiServer.stop();
       await outage();
       const place = servers.indexOf(apiServer);
-      apiServer = startServer('kube-apiserver', command, logOf('kube-apiserver'));
+      apiServer = startServer('kube-apiserver', [...command, ...furtherArguments], logOf('kube-apiserver'));
       servers[place] = apiServer;
       await ready();
     };
@@ -197,7 +200,8 @@ async function startOnce(
         controllers ??= startWorkloadControllers({ url, version, directory, credentials, servers });
         await controllers;
       },
-      restartApiServer: async (downMs = 0) => await restartAround(() => sleep(downMs)),
+      restartApiServer: async (downMs = 0, furtherArguments = []) =>
+        await restartAround(() => sleep(downMs), furtherArguments),
       async snapshot() {
         const file = join(directory, `snapshot-${randomUUID()}.db`);
         await runHostCommand([etcd.client, `--endpoints=${etcdUrl}`, 'snapshot', 'save', file]);
