@@ -49,7 +49,7 @@ it("gives no tool the user's cluster, also in the printed commands", () => {
     HELM_KUBEAPISERVER: 'production',
   });
   expect(status).toBe(0);
-  const printed = stdout.slice(stdout.indexOf('To go on')).match(/^ {2}.*/gm) ?? [];
+  const printed = stdout.slice(stdout.indexOf('To continue')).match(/^ {2}.*/gm) ?? [];
   expect(spawnSync('/bin/sh', ['-ec', printed.join('\n')], { env }).status).toBe(0);
   expect(readCalls()).toMatch(/kind create cluster.*--architecture arm64.*violations.*kind delete cluster/s);
   for (const call of readCalls().trim().split('\n'))

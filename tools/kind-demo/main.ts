@@ -36,7 +36,7 @@ await runScript('demo:kind', USAGE, async () => {
   shell.print(`
 The kernel denied /tmp/miner, because the image does not have that file.
 
-To go on, with "Deny an injection" in README.md:
+To continue, with "Deny an injection" in README.md:
   ${shell.setUp}
   kubectl runtime-enforcer violations -n demo
 ${removal}`);
