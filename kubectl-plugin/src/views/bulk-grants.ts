@@ -35,7 +35,11 @@ const SEPARATE_CAUSES: Readonly<Record<SeparateCause, string>> = {
   afterLoss: 'evidence was lost, so an operator or a substitution may be an injection',
   addition: 'the shell command adds to another one of its container, as an injection does',
   droppedCaller: 'a program that is not from the image has started the shell',
+  token: 'a constant looks like a token',
 };
+const NO_PLACEHOLDER =
+  'No placeholder can stand for the token, so pass a credential by the environment or a file.';
+const AS_CONSTANT = 'If the value is no credential, allow the constant instead:';
 
 type GrantFacts = NamespaceWorkloads & Pick<WorkloadFacts, 'name' | 'policies' | 'proposals'>;
 
@@ -55,10 +59,22 @@ export function adviseOnSeparate(
   { policy, container, scope, separate }: BulkGrant,
   reason = GRANT_REASON,
 ): Paragraph[] {
-  return separate.map(({ cause, settings }) => ({
-    text: `Offered separately, because ${SEPARATE_CAUSES[cause]}. To allow a shell command that you know to be the application's:`,
-    commands: [grantCommand(policy, container, settings, scope, reason)],
-  }));
+  return separate.flatMap(({ cause, settings, token }): Paragraph[] => {
+    const lead = `Offered separately, because ${SEPARATE_CAUSES[cause]}.`;
+    const commands = [grantCommand(policy, container, settings, scope, reason)];
+    if (token === undefined)
+      return [{ text: `${lead} To allow a shell command that you know to be the application's:`, commands }];
+    if (token.alternative === undefined)
+      return [{ text: `${lead} ${NO_PLACEHOLDER} ${AS_CONSTANT}`, commands }];
+    const costs = ['it takes any value', ...token.alternative.caveats].join('; ');
+    return [
+      {
+        text: `${lead} To allow the shell command with a placeholder for the token (${costs}):`,
+        commands: [grantCommand(policy, container, token.alternative.settings, scope, reason)],
+      },
+      { text: AS_CONSTANT, commands },
+    ];
+  });
 }
 
 function toWorkloadEvidence(facts: GrantFacts, policy: WorkloadPolicy): WorkloadEvidence {

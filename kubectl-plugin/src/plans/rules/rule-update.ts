@@ -1,5 +1,6 @@
 // The plan that `policy allow`, `deny` and `set` share. A change goes into the policy's own rules if it is for good and for
 // every pod. It becomes an exception if it has an end or a scope, or if a cluster policy manages the policy.
+import { findListedTokens, TOKEN_CAVEAT } from '@runtime-enforcer/api/credentials/token-shape';
 import { managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import {
   isSameScope,
@@ -398,6 +399,10 @@ function* findWarnings(
       if (text !== undefined && !settings.allowed?.includes(link.target ?? link.possible[0] ?? path))
         yield command === undefined ? text : { text: `${text}. To allow that:`, command };
     }
+  }
+  for (const { verb, container, settings } of changes) {
+    if (verb !== 'deny' && findListedTokens(settings).length > 0)
+      yield `in an entry for container ${container}, ${TOKEN_CAVEAT}`;
   }
   const known = new Set(pathWarnings(before.spec));
   yield* pathWarnings(after.spec).filter((warning) => !known.has(warning));

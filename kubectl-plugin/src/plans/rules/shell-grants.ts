@@ -67,9 +67,8 @@ export async function planShellGrants(
     facts.policies.filter(isCopy).flatMap((policy) => listBulkGrants(facts, policy)),
   );
   const grants = all.filter(({ entries }) => entries.length > 0);
-  const separate = joinEqualParagraphs(all.flatMap((grant) => adviseOnSeparate(grant, reason)));
   notes.push(
-    ...formatParagraphs(separate),
+    ...describeSeparate(all, reason),
     ...describeLeft(all, copies, namespace),
     ...toWarnings(describeDisplaced(copies)),
   );
@@ -124,6 +123,17 @@ function describeEntries(grants: readonly BulkGrant[]): Line[] {
     for (const caveat of caveats) lines.push(`  ${caveat}`);
   }
   return lines;
+}
+
+/** The two commands for a token stay together, because the user chooses one of them. */
+function describeSeparate(grants: readonly BulkGrant[], reason: string): Line[] {
+  const { single = [], choices = [] } = Object.groupBy(
+    grants.flatMap((grant) =>
+      grant.separate.map((each) => adviseOnSeparate({ ...grant, separate: [each] }, reason)),
+    ),
+    ({ length }) => (length === 1 ? 'single' : 'choices'),
+  );
+  return formatParagraphs([...joinEqualParagraphs(single.flat()), ...choices.flat()]);
 }
 
 /** A staging namespace gives the entries for production. */

@@ -1,6 +1,7 @@
 // The bulk grant, `policy allow NAME --from-violations -A`: which shell commands it writes, which get a printed grant of
 // their own, and why it leaves the others out.
 import { finishSteps } from '../base/steps.ts';
+import { findListedTokens } from '../credentials/token-shape.ts';
 import { AFTER_ALL_ENDS, rulesForRecord, withSettings } from '../policy/effective-rules.ts';
 import { isInScope, type NarrowScope } from '../policy/exceptions/narrow-scope.ts';
 import { mayBeDropped } from '../policy/recorded-exec.ts';
@@ -15,6 +16,7 @@ import { addsToAny, hasLostCommands, hasOperator } from './hidden-additions.ts';
 import { listKnownExecs } from './intrusions.ts';
 import { findApplied } from './places.ts';
 import { isAllowedBy, type OfferedEntry } from './start-offer.ts';
+import { offerWithoutTokens, type TokenOffer } from './token-offer.ts';
 
 const PLACE = '--from-violations -A';
 
@@ -37,15 +39,20 @@ export type LeftCause =
  * - `afterLoss`: the command has an operator or a substitution, and the command to which it may add was lost.
  * - `addition`: it adds to a command that only learning, another caller or an earlier revision shows.
  * - `droppedCaller`: a program that a session has copied into the container has started it.
+ * - `token`: only that a constant of the entry looks like a token.
  */
-export type SeparateCause = 'afterLoss' | 'addition' | 'droppedCaller';
+export type SeparateCause = 'afterLoss' | 'addition' | 'droppedCaller' | 'token';
 
 /** An entry on which the user decides by a command of its own. */
 export interface SeparateGrant {
   readonly cause: SeparateCause;
   readonly entry: OfferedEntry;
   readonly settings: Settings;
+  /** Set if a constant of `settings` looks like a token, whatever the cause. */
+  readonly token?: { readonly alternative: TokenOffer | undefined };
 }
+
+type PlainGrant = Pick<SeparateGrant, 'entry' | 'settings'>;
 
 /** For the containers that one exception covers. */
 export interface BulkGrant {
@@ -64,8 +71,9 @@ export interface BulkGrant {
 }
 
 /**
- * What the bulk grant does in one namespace. Its `entries` allow no file, nothing in a workload that has an intruder,
- * and no second command or substitution that was added to a recorded command, also if the status has lost that one.
+ * What the bulk grant does in one namespace. Its `entries` hold no constant that looks like a token. They allow no file,
+ * nothing in a workload that has an intruder, and no second command or substitution that was added to a recorded command,
+ * also if the status has lost that one.
  *
  * They can hold an intruder's command that resembles no other, or one that adds only an option to a lost command.
  *
@@ -96,27 +104,48 @@ function findBulkGrant(steps: readonly Advice[], known: readonly AdvisedExec[]):
   const container = first.exec.containerName;
   const covered = known.filter((exec) => exec.containerName === container && isInScope(exec, scope));
   const left = new Set<LeftCause>();
-  const plain: (Omit<SeparateGrant, 'cause'> & { readonly cause: SeparateCause | undefined })[] = [];
+  const written: PlainGrant[] = [];
+  const separate: SeparateGrant[] = [];
   for (const [entry, own] of Map.groupBy(steps, (step) => step.entry)) {
     if (entry === undefined || entry.kind === 'recordedSince') continue;
     const refused = own.find(({ options }) => findApplied(options, PLACE) === undefined);
-    if (refused === undefined) {
-      const settings = joinAll(own.flatMap(({ options }) => findApplied(options, PLACE) ?? []));
-      plain.push({ entry, settings, cause: findSeparateCause(entry, first, covered) });
-    } else {
+    if (refused !== undefined) {
       left.add(findLeftCause(refused, entry));
+      continue;
     }
+    const wanted = {
+      entry,
+      settings: joinAll(own.flatMap(({ options }) => findApplied(options, PLACE) ?? [])),
+    };
+    const held = toSeparate(wanted, first, covered);
+    if (held === undefined) written.push(wanted);
+    else separate.push(held);
   }
-  const written = plain.filter(({ cause }) => cause === undefined);
   const entries = written.map(({ entry }) => entry);
-  const separate = plain.filter((each): each is SeparateGrant => each.cause !== undefined);
+  const plain = [...written, ...separate];
   const grant = { policy, container, scope, steps, entries, settings: joinAll(written), separate, left };
   const problem = plain.length > 0 ? findJointProblem(first, joinAll(plain)) : undefined;
   return problem === undefined ? grant : leaveOut(grant, problem);
 }
 
 /** @param covered all that is known to have run in the containers of the exception */
-function findSeparateCause(
+function toSeparate(
+  grant: PlainGrant,
+  step: Advice,
+  covered: readonly AdvisedExec[],
+): SeparateGrant | undefined {
+  const cause = findDoubt(grant.entry, step, covered);
+  const tokens = findListedTokens(grant.settings);
+  if (tokens.length === 0) return cause && { ...grant, cause };
+  const rules = rulesForRecord(step.policy.spec, step.exec, AFTER_ALL_ENDS);
+  return {
+    ...grant,
+    cause: cause ?? 'token',
+    token: { alternative: offerWithoutTokens(grant.entry, tokens, rules) },
+  };
+}
+
+function findDoubt(
   { starts }: OfferedEntry,
   { policy, scope }: Advice,
   covered: readonly AdvisedExec[],

@@ -1,9 +1,11 @@
-// Finds the entries of a policy that hold a credential, as the offers of earlier releases wrote them.
+// Finds the entries of a policy that hold a credential in a known place, or a constant that looks like a token.
 import { isObject } from '../schema/validators.ts';
 import { WIDE_PLACEHOLDER } from '../shell/placeholders.ts';
 import { hasMark } from '../shell/redaction-mark.ts';
 import { redactCommand, redactShellEntry } from './redaction.ts';
+import { findTokens } from './token-shape.ts';
 
+const MAY_BE_TOKEN = 'has a constant that looks like a token; if it is a credential, rotate it';
 const ROTATE = 'holds a credential, which everybody who can read the policy sees; rotate the credential';
 
 /**
@@ -15,14 +17,8 @@ export function* describeListedCredentials(value: unknown, field = 'spec'): Gene
   if (Array.isArray(value)) {
     for (const [index, item] of (value as unknown[]).entries()) {
       const itemField = `${field}[${index}]`;
-      if (
-        field.endsWith('.allowedShellCommands') &&
-        typeof item === 'string' &&
-        hasMark(redactShellEntry(item))
-      )
-        yield `${itemField} ${ROTATE}, and write ${WIDE_PLACEHOLDER} in its place`;
-      else if (field.endsWith('.allowedCommands') && isObject(item) && holdsCredential(item['command']))
-        yield `${itemField} ${ROTATE}, and pass it by the environment or a file`;
+      const clause = describeEntry(field, item);
+      if (clause !== undefined) yield `${itemField} ${clause}`;
       else if (isObject(item)) yield* describeListedCredentials(item, itemField);
     }
   } else if (typeof value === 'object' && value !== null) {
@@ -31,7 +27,16 @@ export function* describeListedCredentials(value: unknown, field = 'spec'): Gene
   }
 }
 
-function holdsCredential(command: unknown): boolean {
-  if (!Array.isArray(command) || !command.every((each) => typeof each === 'string')) return false;
-  return redactCommand(command, { executablePath: command[0] ?? '', isCut: false }).some(hasMark);
+function describeEntry(list: string, entry: unknown): string | undefined {
+  if (list.endsWith('.allowedShellCommands') && typeof entry === 'string')
+    return describeTexts([redactShellEntry(entry)], `write ${WIDE_PLACEHOLDER} in its place`);
+  const command = list.endsWith('.allowedCommands') && isObject(entry) ? entry['command'] : undefined;
+  if (!Array.isArray(command) || !command.every((each) => typeof each === 'string')) return undefined;
+  const redacted = redactCommand(command, { executablePath: command[0] ?? '', isCut: false });
+  return describeTexts(redacted, 'pass it by the environment or a file');
+}
+
+function describeTexts(redacted: readonly string[], remedy: string): string | undefined {
+  if (redacted.some(hasMark)) return `${ROTATE}, and ${remedy}`;
+  return redacted.flatMap(findTokens).length > 0 ? `${MAY_BE_TOKEN}, and ${remedy}` : undefined;
 }

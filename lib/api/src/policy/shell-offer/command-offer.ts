@@ -1,6 +1,7 @@
 // What is offered for the commands with which one program has started a shell. The offer of a trial, promotion, `explain`
 // and the browser page all get their answer here.
 import { redactShellEntry } from '../../credentials/redaction.ts';
+import { findListedTokens, TOKEN_CAVEAT } from '../../credentials/token-shape.ts';
 import { findCommandProblem, uniqueCommands, type AllowedCommand } from '../../resources/allowed-command.ts';
 import type { Settings } from '../../resources/rule-settings.ts';
 import { escapeUnprintable } from '../../schema/printable-text.ts';
@@ -182,7 +183,7 @@ function withCosts<Seen extends SeenCommand>(
   const listed = listApplicationCommands(rules);
   const all = [...listed, ...offers.flatMap(commandsOf)];
   const harmless = listed.filter((command) => findChosenCode(command, listed) === undefined);
-  return offers.map((offer) => {
+  return offers.map(withTokenCaveat).map((offer) => {
     if (offer.kind !== 'listed') return offer;
     const own = commandsOf(offer);
     const reasons = [
@@ -205,6 +206,14 @@ function withCostOfRedaction<Seen extends SeenCommand>(offer: CommandOffer<Seen>
   const why = `it has a credential of the container's environment in a place that is not known to take one; ${PASS_OTHERWISE}`;
   const wider = { entry: offer.text, settings: offer.settings, costs: [MAY_BE_ANYTHING, ...offer.caveats] };
   return { kind: 'unlistable', cause: 'credential', why, wider, seen };
+}
+
+function withTokenCaveat<Seen extends SeenCommand>(offer: CommandOffer<Seen>): CommandOffer<Seen> {
+  if (offer.kind === 'listed' && findListedTokens(offer.settings).length > 0)
+    return { ...offer, caveats: [...offer.caveats, TOKEN_CAVEAT] };
+  if (offer.kind === 'unlistable' && offer.wider && findListedTokens(offer.wider.settings).length > 0)
+    return { ...offer, wider: { ...offer.wider, costs: [...offer.wider.costs, TOKEN_CAVEAT] } };
+  return offer;
 }
 
 function offerPlaceholders<Seen extends SeenCommand>(
