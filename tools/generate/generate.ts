@@ -9,6 +9,7 @@ import { CHART, REPOSITORY } from '../host/repository.ts';
 import { createChartReadme } from './chart-readme.ts';
 import { describeValues } from './chart-values.ts';
 import { commandReference } from './command-reference.ts';
+import { credentialReference } from './credential-reference.ts';
 import { fieldVersionList, findFieldVersions } from './field-versions.ts';
 import { debuggerFlagList, flagReference } from './flag-reference.ts';
 import { withSection } from './markdown.ts';
@@ -47,6 +48,7 @@ const FILES: Readonly<Record<string, (present: string) => string | Promise<strin
   'docs/reference/metrics.md': metricReference,
   'docs/reference/remedies.md': (page) => withSection(page, 'places', placeReference()),
   'docs/reference/resources.md': () => resourceReference(definitions),
+  'docs/reference/shell-commands.md': (page) => withSection(page, 'credentials', credentialReference()),
   'kubectl-plugin/src/doctor/gen/field-versions.ts': () =>
     `// npm run generate writes this file from the CRDs and the released interface.\n\nexport const FIELD_VERSIONS = ${JSON.stringify(fieldVersions)};`,
 };

@@ -1,7 +1,8 @@
 // The credentials in the environment of one container, by which redaction finds them wherever they stand. The search of
 // one variable can take milliseconds, so it begins only when a record needs it, and can pause after each variable.
-import { isCredentialName } from '../shell/credential-names.ts';
-import { isCredentialValue, mayHoldCredential, type Span } from './credential-places.ts';
+import { credentialKindOf } from '../shell/credential-names.ts';
+import { mayHoldCredential } from './credential-places.ts';
+import { secretPartOf, type Span } from './credential-values.ts';
 import { findCredentialsIn, type KnownValues } from './redaction.ts';
 
 /** Each value is looked for in every recorded argument. */
@@ -83,7 +84,7 @@ function findInVariable({ buffer, byteOffset, length }: Uint8Array): string[] {
   const valueAt = text.indexOf('=') + 1;
   // A Secret that was made from a file often ends with a line break, which applications remove.
   const value = text.slice(valueAt, valueAt + MAX_VALUE_BYTES).replace(/\r?\n$/, '');
-  const named = isCredentialName(text.slice(0, valueAt - 1)) && isCredentialValue(value) ? [value] : [];
+  const named = [secretPartOf(value, credentialKindOf(text.slice(0, valueAt - 1)))];
   if (!/[=: ]/.test(value) || URL_WITHOUT_CREDENTIAL.test(value) || !mayHoldCredential(value)) return named;
   return [...named, ...findCredentialsIn(value).flatMap(withDecoded)];
 }

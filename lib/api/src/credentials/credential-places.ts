@@ -1,175 +1,180 @@
-// Finds credentials by their place in the words of one command. The words have no shell quoting any more.
+// The table of the places in which credentials are found. This file has the places that depend on other words of a
+// command, and word-places.ts has the others. The words have no shell quoting any more.
 import { fileNameOf } from '../paths/executable-path.ts';
-import { CREDENTIAL_HINT, isCredentialName } from '../shell/credential-names.ts';
+import {
+  CREDENTIAL_HINT,
+  type CredentialKind,
+  credentialKindOf,
+  isCredentialName,
+} from '../shell/credential-names.ts';
+import { type CredentialPlace, isTokenAsUser, secretPartOf, type Span } from './credential-values.ts';
+import { type Client, CLIENT_NAMES, findClients } from './password-clients.ts';
+import type { PipedText } from './piped-text.ts';
+import { skipScheme, WORD_PLACES } from './word-places.ts';
 
-/** A part of a word. */
-export interface Span {
-  readonly start: number;
-  readonly end: number;
+/** A word with its surroundings. */
+interface WordInCommand {
+  readonly word: string;
+  /** Empty for the first word. */
+  readonly previous: string;
+  readonly words: readonly string[];
+  readonly index: number;
+  readonly clients: readonly Client[];
+  /** The command prints the word for a program that reads a credential. */
+  readonly isReadAsCredential: boolean;
 }
 
-/** How a client takes its password. */
-interface Client {
-  readonly name: RegExp;
-  /** Matches the option at the start of a word. The value follows in that word, or is the next word. */
-  readonly option: RegExp;
-  /** Without an attached value, the client asks for the password. */
-  readonly isAttachedOnly?: true;
-  /** The value begins with a user's name and this character. */
-  readonly afterUser?: string;
+interface CommandPlace extends CredentialPlace {
+  readonly find: (at: WordInCommand) => Span | undefined;
 }
 
-const CLIENTS: readonly Client[] = [
-  { name: /^(?:mysql\w*|maria(?:db[\w-]*|backup)|xtrabackup|7z[ar]?)$/, option: /^-p/, isAttachedOnly: true },
-  // `login` is the subcommand of docker, podman, helm, oc and az.
-  {
-    name: /^(?:mongo[a-z]*|cqlsh|cypher-shell|mydumper|myloader|rabbitmqadmin|sshpass|login)$/,
-    option: /^-p/,
-  },
-  { name: /^(?:(?:redis|valkey|keydb)-(?:cli|benchmark))$/, option: /^-a/ },
-  { name: /^(?:sqlcmd|bcp|[it]sql|ipmitool|mosquitto_[ps]ub|(?:un)?zip)$/, option: /^-P/ },
-  { name: /^(?:ldap[a-z]+)$/, option: /^-w/ },
-  { name: /^(?:influx)$/, option: /^-t/ },
-  { name: /^(?:openssl)$/, option: /^-k$/ },
-  { name: /^(?:curl|etcdctl)$/, option: /^(?:-[fiIkLsSv]*[uU]|--(?:proxy-)?user(?:=|$))/, afterUser: ':' },
-  { name: /^(?:https?|xh)$/, option: /^-a/, afterUser: ':' },
-  { name: /^(?:lftp)$/, option: /^-u/, afterUser: ',' },
-  { name: /^(?:smbclient)$/, option: /^-U/, afterUser: '%' },
-  { name: /^(?:sqlplus|expdp|impdp)$/, option: /^\w+\/(?=.+@)/, isAttachedOnly: true },
-];
-const CLIENT_NAMES = CLIENTS.map(({ name }) => name.source.slice(1, -1)).join('|');
-const ANY_CLIENT = new RegExp(`^(?:${CLIENT_NAMES})$`);
-const OTHER_HINT = new RegExp(String.raw`:\/\/|@|IDENTIFIED|identified|\b(?:${CLIENT_NAMES})\b`);
-/** Their `-p` is a port or a switch, also below sshpass, and their first operand is a host of any name. */
-const REMOTE_SHELL = /^(?:autossh|rsync|scp|sftp|ssh|ssh-copy-id)$/;
+const OTHER_HINT = new RegExp(String.raw`:\/\/|@|IDENTIFIED|[iI]dentified|\b(?:${CLIENT_NAMES})\b`);
 /** For them, `--password` without `=` is a switch. */
 const PROMPTING_CLIENT = /^(?:psql|pg_\w+|mysql\w*|mariadb[\w-]*)$/;
 
 const OPTION = /^(?:-[a-zA-Z]|--[a-z][a-z-]*(?:=.*)?)$/s;
-const NAME_AND_SEPARATOR = /(?<![\w.-])([\w.-]+)(["'\]]{0,2} ?(?:=>|[=:]) *)/g;
-const SCHEME = /^(?:basic|bearer|token|apikey)(?: +|$)/i;
-const QUOTED_VALUE = /^(?:"(?:[^"\\]|\\.)*|'(?:[^'\\]|\\.)*)/s;
-/** The next field of a form, or of a connection string. */
-const NEXT_FIELD = /[&; ][a-zA-Z_]{2,}=/;
-/** The first group of each is a password. That of a URL ends at the last `@` before the path, or else holds a slash. */
-const PASSWORDS = [
-  /:\/\/[^/: [?"]*:([^/ ]+(?=@)|(?!\d+[/?])[^@ ]{1,128}(?=@))/dg,
-  /(?:^|[= ])[\w.-]+:([^ ]{1,128})@(?:tcp|unix)\(/dg,
-  /\b(?:password|identified by) +'((?:[^']|'')+)/dgi,
+const NAMED_OPTION = /^--?[a-zA-Z][\w.-]+$/;
+const HEADER_OPTION = /^(?:-[fiLksSv]*H|--header(?:=|$))/;
+const HEADER_NAME = /^([\w-]+): */;
+const LABEL = /(?<![\w-])[\w-]+(?=:$)/;
+const SETTING_SUBCOMMAND = /^(?:config|set|SET)$/;
+const INPUT_OPTION = /^--(?:([\w-]+)-(?:stdin|fd(?:=0)?)|with-(token))$/;
+
+const COMMAND_PLACES: readonly CommandPlace[] = [
+  {
+    name: 'the word after an option',
+    example: 'notify --api-key VALUE',
+    find: ({ word, previous, words: [program = ''] }) => {
+      if (!NAMED_OPTION.test(previous) || OPTION.test(word)) return undefined;
+      return PROMPTING_CLIENT.test(fileNameOf(program))
+        ? undefined
+        : toSpan(word, 0, credentialKindOf(previous));
+    },
+  },
+  {
+    name: 'the word after a label',
+    example: 'echo password: VALUE',
+    find: ({ word, previous, words, index }) => {
+      const followsScheme = previous !== '' && skipScheme(previous, 0) === previous.length;
+      const label = followsScheme ? (words[index - 2] ?? '') : previous;
+      if (!label.endsWith(':')) return undefined;
+      return toSpan(word, skipScheme(word, 0), credentialKindOf(LABEL.exec(label)?.[0] ?? ''));
+    },
+  },
+  {
+    name: 'a header after `-H`',
+    example: 'curl -H apikey:VALUE host',
+    find: (at) => {
+      const start = findOptionValue(at, { option: HEADER_OPTION });
+      if (start === undefined) return undefined;
+      const [label = '', name = ''] = HEADER_NAME.exec(at.word.slice(start)) ?? [];
+      return toSpan(at.word, skipScheme(at.word, start + label.length), credentialKindOf(name));
+    },
+  },
+  {
+    name: 'a setting after `set` or `config`',
+    example: 'aws configure set aws_secret_access_key VALUE',
+    find: ({ word, previous, words, index }) => {
+      if (previous.startsWith('-') || previous.includes('=') || OPTION.test(word)) return undefined;
+      let at = index - 2;
+      while (words[at]?.startsWith('-')) at--;
+      return SETTING_SUBCOMMAND.test(words[at] ?? '')
+        ? toSpan(word, 0, credentialKindOf(previous))
+        : undefined;
+    },
+  },
+  {
+    name: 'the password option of a client',
+    example: 'mysqldump -pVALUE shop',
+    find: (at) => {
+      const login = findLogin(at);
+      return login && toSpan(at.word, login.passwordAt, 'secret');
+    },
+  },
+  {
+    name: 'a token as the user of a client',
+    example: 'curl -u VALUE: host',
+    find: (at) => {
+      const login = findLogin(at);
+      if (login === undefined) return undefined;
+      const { user, passwordAt } = login;
+      const hasEmptyPassword = passwordAt === at.word.length && user.end < passwordAt;
+      if (!hasEmptyPassword && !isTokenAsUser(at.word.slice(user.start, user.end))) return undefined;
+      return toSpan(at.word.slice(0, user.end), user.start, 'secret');
+    },
+  },
+  {
+    name: 'the input of a login',
+    example: 'echo VALUE | docker login --password-stdin host',
+    find: ({ word, isReadAsCredential }) => (isReadAsCredential ? toSpan(word, 0, 'secret') : undefined),
+  },
 ];
-const CUT_URL = /:\/\/[^/: [?"]*:((?!\d+[/?])[^@ ]{1,128})$/d;
-/** Switches, methods of authentication, references to variables and files, and paths. */
-const NO_CREDENTIAL = [
-  /^(?:-|\d|true|false|yes|no|on|off|none|null|stdin|trust|peer|md5|scram-sha-256)$/i,
-  /^(?:\$[({]?[A-Z_]+[)}]?|env:[A-Z_]+|fd:\d)$/,
-  /^(?:file:\/*|@)?(?:\.\.?|~|\0|\/[a-z]{3,})(?:\/[a-z\d_.-]+)+$/,
-];
+
+export const CREDENTIAL_PLACES: readonly CredentialPlace[] = [...WORD_PLACES, ...COMMAND_PLACES];
 
 /** False if no word of the text can hold a credential by its place. That spares most commands the search. */
 export function mayHoldCredential(text: string): boolean {
   return CREDENTIAL_HINT.test(text) || OTHER_HINT.test(text);
 }
 
-/** Whether a value in a credential's place is a credential. */
-export function isCredentialValue(value: string): boolean {
-  return value !== '' && !NO_CREDENTIAL.some((pattern) => pattern.test(value));
-}
-
-/** For each word of a command, where the option or the name before it makes a credential begin. */
-export function findOptionValues(words: readonly string[]): ReadonlyMap<number, Span> {
-  const found = new Map<number, Span>();
-  const add = (index: number, start: number): void => {
-    const word = words[index] ?? '';
-    if (isCredentialValue(word.slice(start))) found.set(index, { start, end: word.length });
-  };
-  const clients = new Set<Client>();
-  let prompts = false;
+/** For each word of a command, the credentials that the other words give away. */
+export function findInCommand(words: readonly string[], piped: PipedText | undefined): Span[][] {
+  const clients = findClients(words);
+  const read = piped?.receivers.some(readsCredential) === true ? piped.indexes : [];
+  const found: Span[][] = [];
   for (const [index, word] of words.entries()) {
-    if (found.has(index)) continue;
-    const next = words[index + 1] ?? '';
-    if (/^--?[a-zA-Z][\w.-]+$/.test(word) && !prompts && !OPTION.test(next) && isCredentialName(word))
-      add(index + 1, 0);
-    if (word.endsWith(':') && isCredentialName(/(?<![\w-])[\w-]+(?=:$)/.exec(word)?.[0] ?? '')) {
-      const scheme = SCHEME.exec(next)?.[0] ?? '';
-      if (scheme === next) add(index + 2, 0);
-      else add(index + 1, scheme.length);
+    const at: WordInCommand = {
+      word,
+      // A credential that looks like an option has no value of its own.
+      previous: found.at(-1)?.length === 0 ? (words[index - 1] ?? '') : '',
+      words,
+      index,
+      clients: clients[index] ?? [],
+      isReadAsCredential: read.includes(index),
+    };
+    const spans: Span[] = [];
+    for (const { find } of COMMAND_PLACES) {
+      const span = find(at);
+      if (span !== undefined) spans.push(span);
     }
-    for (const client of clients) {
-      const place = findClientValue(client, word, next);
-      if (place !== undefined) add(index + place.wordsAhead, place.start);
-    }
-
-    // A client can follow any wrapper. After an option such as `-h`, its name is that of a host.
-    const name = fileNameOf(word);
-    const previous = words[index - 1] ?? '';
-    if (REMOTE_SHELL.test(name)) clients.clear();
-    if (/^(?:-[dhHuU]|--host)$/.test(previous) || REMOTE_SHELL.test(previous)) continue;
-    prompts ||= index === 0 && PROMPTING_CLIENT.test(name);
-    if (!ANY_CLIENT.test(name)) continue;
-    for (const client of CLIENTS) if (client.name.test(name)) clients.add(client);
+    found.push(spans);
   }
   return found;
 }
 
-function findClientValue(
-  { option, isAttachedOnly, afterUser = '' }: Client,
-  word: string,
-  next: string,
-): { readonly wordsAhead: number; readonly start: number } | undefined {
-  const length = option.exec(word)?.[0].length;
-  if (length === undefined) return undefined;
-  const isAttached = length < word.length;
-  if (!isAttached && (isAttachedOnly === true || OPTION.test(next))) return undefined;
-  const at = isAttached ? word.indexOf(afterUser, length) : next.indexOf(afterUser);
-  return at < 0 ? undefined : { wordsAhead: isAttached ? 0 : 1, start: at + afterUser.length };
+/** The secret part of a value that begins at `start`, and ends with its word. */
+function toSpan(word: string, start: number, kind: CredentialKind | undefined): Span | undefined {
+  const secret = secretPartOf(word.slice(start), kind);
+  return secret === '' ? undefined : { start: word.length - secret.length, end: word.length };
 }
 
-/** The credentials that a word names itself: as `NAME=VALUE`, a header, a URL, JSON or SQL. */
-export function findNamedValues(word: string, { isCut }: { readonly isCut: boolean }): Span[] {
-  const spans: Span[] = [];
-  for (const { index, 1: name = '', 2: separator = '' } of word.matchAll(NAME_AND_SEPARATOR)) {
-    if (index < (spans.at(-1)?.end ?? 0)) continue;
-    const before = word.charAt(index - 1);
-    const isOfQuery = (before === '?' || before === '&') && name === 'key';
-    const isOfOdbc = before === ';' && name === 'PWD';
-    if (!isOfQuery && !isOfOdbc && !isCredentialName(name)) continue;
-    const at = index + name.length + separator.length;
-    const span = measureValue({ before, name, separator }, word.slice(at));
-    if (span !== undefined) spans.push({ start: at + span.start, end: at + span.end });
-  }
-  const matches = /[@']/.test(word) ? PASSWORDS.flatMap((pattern) => [...word.matchAll(pattern)]) : [];
-  for (const match of isCut ? [...matches, CUT_URL.exec(word)] : matches) {
-    const [start, end] = match?.indices?.[1] ?? [0, 0];
-    spans.push({ start, end });
-  }
-  return spans.filter(({ start, end }) => isCredentialValue(word.slice(start, end)));
+/** Where the value of an option begins in this word, if the word has it. */
+function findOptionValue(
+  { word, previous }: WordInCommand,
+  { option, isAttachedOnly }: Pick<Client, 'option' | 'isAttachedOnly'>,
+): number | undefined {
+  if (isAttachedOnly !== true && option.exec(previous)?.[0] === previous && !OPTION.test(word)) return 0;
+  return option.exec(word)?.[0].length;
 }
 
-/** Where the value lies in `rest`, which follows a credential's name. Undefined if the name has no value here. */
-function measureValue(
-  { before, name, separator }: Readonly<Record<'before' | 'name' | 'separator', string>>,
-  rest: string,
-): Span | undefined {
-  const upTo = (delimiter: RegExp, start = 0): Span => {
-    const length = rest.slice(start).search(delimiter);
-    return { start, end: length < 0 ? rest.length : start + length };
-  };
-  // As in `--env=TOKEN=…`, a name after `=` begins a value of its own.
-  const isFirst = before === '' || before === '=';
-  if (isFirst && separator.startsWith('=')) {
-    const { end } = /^[a-zA-Z][a-z_]+$/.test(name) ? upTo(NEXT_FIELD) : { end: rest.length };
-    return { start: 1 - separator.length, end };
+/** The parts of the value of a client's password option. Each can be empty. */
+function findLogin(at: WordInCommand): { readonly user: Span; readonly passwordAt: number } | undefined {
+  for (const client of at.clients) {
+    const start = findOptionValue(at, client);
+    if (start === undefined) continue;
+    const { afterUser = '' } = client;
+    const end = at.word.indexOf(afterUser, start);
+    if (end < 0) return { user: { start, end: at.word.length }, passwordAt: at.word.length };
+    return { user: { start, end }, passwordAt: end + afterUser.length };
   }
-  // `auth:8080` is a host, and `/token:latest` an image.
-  const isHeader = /^(?:-H)?(?:x-|(?:proxy-)?authorization$|cookie$|private-token$)/i.test(name);
-  if (separator === ':' && !isHeader && before !== '{' && before !== ',') return undefined;
-  const schemeAt = (start: number): number => start + (SCHEME.exec(rest.slice(start))?.[0].length ?? 0);
-  if (isFirst) return { start: schemeAt(0), end: rest.length };
-  if (before === '?' || before === '&') return upTo(/[&\n ]/);
-  const quoted = QUOTED_VALUE.exec(rest)?.[0];
-  if (quoted !== undefined) return { start: Math.min(schemeAt(1), quoted.length), end: quoted.length };
-  if (before === ';') return upTo(/[;\n ]/);
-  // An object or a list has names of its own. Words between blanks are read like those of a shell command.
-  if (/^[{[]/.test(rest) || before === '/' || (/[ \t\n]/.test(before) && separator === '=')) return undefined;
-  return upTo(/[,}'"\n ]/, schemeAt(0));
+  return undefined;
+}
+
+/** As with `--password-stdin`, `--passphrase-fd 0`, `--with-token` and `vault login -`. */
+function readsCredential(words: readonly string[]): boolean {
+  if (words.at(-1) === '-' && words.includes('login')) return true;
+  return words.some((word) => {
+    const match = INPUT_OPTION.exec(word);
+    return match !== null && isCredentialName(match[1] ?? match[2] ?? '');
+  });
 }

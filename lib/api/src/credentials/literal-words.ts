@@ -30,6 +30,8 @@ export interface WordList {
   readonly words: LiteralWord[];
   /** False for the target of a redirection, a comment, and whatever follows a construct that is not understood. */
   isCommand: boolean;
+  /** The command that gets the output of this one by a pipe or a substitution, or that gets this here-string. */
+  receiver: WordList | undefined;
 }
 
 /** What is being read, in the whole text or within one substitution. */
@@ -38,7 +40,8 @@ interface Level {
   quoting: Quoting;
   list: WordList;
   word: LiteralWord | undefined;
-  isTarget: boolean;
+  /** The operator whose target is the next word. */
+  redirection: string | undefined;
   /** The number of open `${`. */
   braces: number;
 }
@@ -170,18 +173,28 @@ class WordReader {
     const level = this.#level;
     const redirectionLength = this.#measure(REDIRECTION);
     if (character === '(') {
+      const isSubstitution = level.redirection !== undefined;
       this.#openLevel(')', 1);
-      level.list = this.#addList({ isCommand: true });
+      level.list = this.#addList({ isCommand: true, receiver: level.list.receiver });
+      // The pipe after a subshell gets its output.
+      if (!isSubstitution) this.#level.list.receiver = level.list;
     } else if (redirectionLength > 0) {
       const isDescriptor = /^\d$/.test(level.word?.text ?? '') && level.list.words.at(-1) === level.word;
       if (isDescriptor) level.list.words.pop();
-      level.isTarget = true;
+      level.redirection = this.#text.slice(this.#at, this.#at + redirectionLength);
       this.#at += redirectionLength;
     } else {
-      if (character !== ' ' && character !== '\t') level.list = this.#addList({ isCommand: true });
+      if (character !== ' ' && character !== '\t') this.#readSeparator(character);
       this.#at++;
     }
     level.word = undefined;
+  }
+
+  #readSeparator(character: string): void {
+    const level = this.#level;
+    const next = this.#addList({ isCommand: true, receiver: level.list.receiver });
+    if (character === '|' && this.#text.charAt(this.#at + 1) !== '|') level.list.receiver = next;
+    level.list = next;
   }
 
   #openLevel(closing: Level['closing'], openingLength: number): void {
@@ -196,12 +209,12 @@ class WordReader {
   }
 
   #createLevel(closing: Level['closing']): Level {
-    const list = this.#addList({ isCommand: true });
-    return { closing, quoting: 'none', list, word: undefined, isTarget: false, braces: 0 };
+    const list = this.#addList({ isCommand: true, receiver: this.#outer.at(-1)?.list });
+    return { closing, quoting: 'none', list, word: undefined, redirection: undefined, braces: 0 };
   }
 
-  #addList({ isCommand }: Pick<WordList, 'isCommand'>): WordList {
-    const list = { words: [], isCommand };
+  #addList({ isCommand, receiver }: { isCommand: boolean; receiver?: WordList | undefined }): WordList {
+    const list = { words: [], isCommand, receiver };
     this.#lists.push(list);
     return list;
   }
@@ -210,9 +223,11 @@ class WordReader {
     const level = this.#level;
     if (level.word === undefined) {
       level.word = { text: '', runs: [] };
-      const list = level.isTarget ? this.#addList({ isCommand: false }) : level.list;
+      const receiver = level.redirection === '<<<' ? level.list : undefined;
+      const list =
+        level.redirection === undefined ? level.list : this.#addList({ isCommand: false, receiver });
       list.words.push(level.word);
-      level.isTarget = false;
+      level.redirection = undefined;
     }
     return level.word;
   }

@@ -2,10 +2,12 @@ import { inspect } from 'node:util';
 import { describe, expect, it } from 'vitest';
 import { hasMark, parseRecordedArgument, replaceMarks } from '../shell/redaction-mark.ts';
 import { ContainerCredentials } from './container-credentials.ts';
+import { CREDENTIAL_PLACES } from './credential-places.ts';
 import { describeListedCredentials } from './listed-credentials.ts';
 import { redactArguments } from './redaction.ts';
 
 const TOKEN = 'tk9Xq2LmVb77';
+const LONG_TOKEN = 'tk9Xq2LmVb77Rw4z';
 
 function toKnown(...variables: readonly string[]): ContainerCredentials {
   return new ContainerCredentials(variables.map((each) => Buffer.from(each)));
@@ -29,7 +31,24 @@ function expectHidden(example: string | readonly string[], options?: Parameters<
 }
 
 describe('a credential by its place', () => {
+  it.each(CREDENTIAL_PLACES)('is hidden in $name, and found there in a variable', ({ example }) => {
+    expectHidden(example.replace('VALUE', `«${LONG_TOKEN}»`));
+    expectHidden(`notify «${LONG_TOKEN}»`, { known: toKnown(`JOB=${example.replace('VALUE', LONG_TOKEN)}`) });
+  });
+
   it.each([
+    `git clone https://«${LONG_TOKEN}»:«x-oauth-basic»@h/a; pip install git+https://«ghp_${LONG_TOKEN}»:@h/a`,
+    'tool rediss://«a@b»@cache redis://app:«a»@cache https://«3f2b8c1e-9d4a-4b7e-a1c0-5e6f7a8b9c0d»@h',
+    `curl -u «key»: h; curl -su«${LONG_TOKEN}»:«X» h; curl --user=«${LONG_TOKEN}» h`,
+    'PGPASSWORD_STANDBY=«a» API_TOKEN_EU_WEST=«b» GITHUB_PAT=«c» tool',
+    `SLACK_WEBHOOK=https://h/«a/${TOKEN}» tool --webhook-url https://h:8443/«${TOKEN}»`,
+    'curl -Hapikey:«a» --header=api-key:«b» -sH token:«c» -H accept:text h',
+    'sudo -H mysql -p«a»; ssh h sudo -u app -H mysql -Bp«b»; zip -rP «c» a.zip; ldapsearch -xw «d»',
+    `mysql -e 'Alter User a Identified With ed25519 By "«a b»"'`,
+    'npm config set //h/:_authToken «a»; git config --global github.token «b»',
+    "printf '%s' '«a b»' | helm registry login --password-stdin h; gh auth login --with-token <<< «a»",
+    'echo -n «a» | base64 -d | gpg --passphrase-fd 0; echo «b» | vault login -',
+    'tool --token «-secret» shown',
     'PGPASSWORD=«x» pg_dump -h db shop | gzip > /tmp/a.gz',
     `env MYSQL_PWD='«a b;c»' AWS_SECRET_ACCESS_KEY=«/Ab+c» SECRET_KEY_BASE="«a»" DB_PASSWORD_2=«b» tool`,
     'export STRIPE_KEY=«sk»; tool',
@@ -54,6 +73,10 @@ describe('a credential by its place', () => {
     'restic --password-command cat --password-file a --password-stdin b --no-password c --token --verbose',
     'GOOGLE_APPLICATION_CREDENTIALS=/var/run/key.json ALLOW_EMPTY_PASSWORD=yes ffmpeg -pass 1 -af lowpass=300',
     'curl http://auth:8080/a@b https://me@host/ ssh://git@host:22/a registry/token:latest -u me',
+    `tool https://${LONG_TOKEN.slice(1)}@h ssh://deployment-service-account@h ftp://nightlyReportReader2@h`,
+    'TOKEN_SERVICE_HOST=a SECRET_NAME=b PASSWORD_MIN_LENGTH=12 WEBHOOK_URL=http://h/api/v2/alerts tool --hook a1b2',
+    'sudo -u mysql mkdir -pv a; sudo ldapsearch -H mysql -pa; aws configure set region eu; grep token a',
+    'echo a; echo b || docker login --password-stdin < c',
     'PGPASSWORD=$PW tool --token "${TOKEN}" --password= --secret "$(cat /run/a)"',
   ])('is not found in %s', (example) => expectHidden(example));
 
@@ -90,7 +113,47 @@ it.each([
   'tool --token="$\\\n(id)"',
 ])('syntax and programs stay in %s', (example) => expectHidden(example));
 
+describe('a quoted text', () => {
+  it.each([
+    'echo TEXT | sh',
+    'printf %s TEXT | tee log | sudo bash -s a',
+    '(date; printf TEXT) | ssh host sh -',
+    'bash <<< TEXT',
+    'bash <(echo TEXT)',
+    'sh -c "$(echo TEXT)"',
+    'eval `echo TEXT`',
+  ])('shows its program and host in %s', (form) => {
+    expectHidden(form.replace('TEXT', "'TOKEN=«x»; curl host'"));
+  });
+
+  it.each([
+    '/app/retry TEXT | sh',
+    'echo TEXT | sh /app/unlock.sh',
+    'echo TEXT | sh -c cat',
+    'echo TEXT > a; sh',
+    `printf 'tool "%s"' TEXT | sh`,
+  ])('may be a passphrase in %s', (form) => expectHidden(form.replace('TEXT', "'TOKEN=«open sesame»'")));
+});
+
 describe('a credential by its value', () => {
+  it.each([
+    `GITHUB_PAT=«${TOKEN}»`,
+    `PGPASSWORD_STANDBY=«${TOKEN}»`,
+    `SLACK_WEBHOOK_URL=https://h/«services/T1/${TOKEN}»`,
+    `WEBHOOK_URL_ALERTS=https://h/«${TOKEN}»`,
+    `DEPLOY_HOOK_URL=https://h?«id=${TOKEN}»`,
+    'WEBHOOK_URL=https://receiver.example/api/alerts',
+    `REPORT_URL=https://h/${TOKEN}`,
+  ])('is taken from %s', (variable) => {
+    const known = toKnown(variable.replaceAll(/[«»]/g, ''));
+    expectHidden(variable.replace(/^\w+=/, 'notify '), { known });
+  });
+
+  it.each([`REPOSITORY=https://${LONG_TOKEN}@h/a`, `CACHE=redis://${LONG_TOKEN}@h`])(
+    'is the user of %s',
+    (variable) => expectHidden(`notify «${LONG_TOKEN}»`, { known: toKnown(variable) }),
+  );
+
   const known = toKnown(
     `API_TOKEN=${TOKEN}\n`,
     "DB_PASSWORD=it's a secret",
@@ -118,6 +181,7 @@ describe('a credential by its value', () => {
     `notify «${TOKEN.slice(0, 5)}»`,
     "tool --token '«a b»",
     'psql postgres://app:«pa»',
+    'git clone https://«Rw4zXq2LmVb77tk9»',
     `curl -d '{"token":"«a»`,
   ])('is hidden at the cut of %s', (example) => expectHidden(example, { known, isCut: true }));
 
@@ -134,7 +198,7 @@ describe('a credential by its value', () => {
   });
 });
 
-describe('the mark', () => {
+describe('the redaction mark', () => {
   it.each([
     ['--token=a', String.raw`--token=\{redacted}`],
     ["--token='a b'", String.raw`--token='\{redacted:quoted}'`],

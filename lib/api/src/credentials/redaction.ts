@@ -9,8 +9,11 @@ import { PLACEHOLDER, type Quoting } from '../shell/placeholders.ts';
 import { findProgramWords, isMultiCall, isShell, namesShell } from '../shell/known-programs.ts';
 import { operandUseOf } from '../shell/operand-use.ts';
 import { hasMark, toMark, toRecordedArgument } from '../shell/redaction-mark.ts';
-import { findNamedValues, findOptionValues, mayHoldCredential, type Span } from './credential-places.ts';
+import { findInCommand, mayHoldCredential } from './credential-places.ts';
+import type { Span } from './credential-values.ts';
 import { EXPANSION, type LiteralRun, readLiteralWords } from './literal-words.ts';
+import { findPipedCommands, findPipedText, type PipedText } from './piped-text.ts';
+import { findInWord } from './word-places.ts';
 
 declare const redacted: unique symbol;
 
@@ -51,7 +54,7 @@ const JSON_START = /^[\s[]*\{\s*["']/;
 const SHELL_SYNTAX = /[ \t\n;&|(`]/;
 
 /**
- * The arguments of an exec for its record, with a mark in place of each credential.
+ * The arguments of an exec for its record, with a redaction mark in place of each credential.
  * @param bytes each argument ends with a zero byte
  * @param exec if the container's environment is `unknown`, any argument but the first could be
  * a credential, so they are withheld, and count as cut.
@@ -73,7 +76,7 @@ export function redactArguments(
   const escape = (part: string): string => displayExecutable(Buffer.from(part, 'latin1'), 'file');
   const marked = known === 'unknown' ? command : redactCommand(command, { ...exec, known });
   const recorded: readonly string[] = marked.map((each) => toRecordedArgument(each, escape));
-  // A mark can be longer than its value.
+  // A redaction mark can be longer than its value.
   if (recorded.some(({ length }) => length > MAX_ARGUMENT_CHARACTERS)) return { argumentsTruncated: true };
   return { arguments: recorded as RedactedArguments };
 }
@@ -182,14 +185,18 @@ function findRoles(words: readonly string[]): Role[] {
 }
 
 /** A word in which nothing is hidden has no mask. */
-function maskWords(words: readonly string[], roles: readonly Role[], search: Search): (Mask | undefined)[] {
-  const optionValues = findOptionValues(words);
+function maskWords(
+  words: readonly string[],
+  roles: readonly Role[],
+  search: Search,
+  piped?: PipedText,
+): (Mask | undefined)[] {
+  const spans = findInCommand(words, piped);
   const uncut = { ...search, isCut: false };
   return words.map((word, index) => {
     const role = roles[index] ?? 'data';
     const mask = maskWord(word, role, index === words.length - 1 ? search : uncut);
-    const value = role === 'data' ? optionValues.get(index) : undefined;
-    return value === undefined ? mask : hide(word, mask, [value], HIDDEN.byPlace);
+    return role === 'data' ? hide(word, mask, spans[index] ?? [], HIDDEN.byPlace) : mask;
   });
 }
 
@@ -201,7 +208,7 @@ function maskWord(word: string, role: Role, search: Search): Mask | undefined {
   const ofWords =
     mayDescend && /[ \t\n]/.test(word) && !JSON_START.test(word) ? maskText(word, 'code', search) : undefined;
   const ofValues = hide(word, ofWords, search.known?.findIn(word, search) ?? [], HIDDEN.byValue);
-  return hide(word, ofValues, findNamedValues(word, search), HIDDEN.byPlace);
+  return hide(word, ofValues, findInWord(word, search), HIDDEN.byPlace);
 }
 
 function maskText(text: string, role: 'shellCommand' | 'code', search: Search): Mask | undefined {
@@ -210,15 +217,16 @@ function maskText(text: string, role: 'shellCommand' | 'code', search: Search): 
   const spread = hide(text, undefined, search.known?.findIn(text, search) ?? [], HIDDEN.byValue);
   // The text can be cut between the quotes and the backslash of `'\''`.
   const cutAt = search.isCut ? text.search(/(?<!['"\\])['"\\]*$/) : Infinity;
-  for (const { words, isCommand } of readLiteralWords(text)) {
+  for (const list of readLiteralWords(text)) {
+    const { words, isCommand } = list;
     const texts = words.map((word) => word.text);
     const roles = isCommand && role === 'shellCommand' ? findRoles(texts) : [];
+    const piped = findPipedText(list);
+    for (const index of findPipedCommands(piped))
+      if (SHELL_SYNTAX.test(texts[index] ?? '')) roles[index] = 'shellCommand';
     const { start = 0, length = 0 } = words.at(-1)?.runs.at(-1) ?? {};
-    const masks = maskWords(texts, roles, {
-      ...search,
-      isCut: start + length >= cutAt,
-      depth: search.depth + 1,
-    });
+    const inner = { ...search, isCut: start + length >= cutAt, depth: search.depth + 1 };
+    const masks = maskWords(texts, roles, inner, piped);
     for (const [index, { runs }] of words.entries()) {
       const ofText = (roles[index] ?? 'data') === 'data' ? spread : undefined;
       if ((masks[index] ?? ofText) === undefined) continue;

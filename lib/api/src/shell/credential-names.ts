@@ -1,8 +1,9 @@
 // Which names of variables, options, headers, query parameters and JSON keys stand for a credential. The end of a name
-// decides, so `PASSWORD_FILE`, `--password-command` and `TOKEN_URL` are none.
+// usually decides, so `PASSWORD_FILE`, `--password-command` and `TOKEN_URL` are none.
+import { toSet } from './operand-use.ts';
 
 /** Every name of a credential has one of these. Most names have none, and need no further look. */
-export const CREDENTIAL_HINT = /pass|pw|secret|token|key|auth|cookie|cred|sig|bearer|jwt/i;
+export const CREDENTIAL_HINT = /pass|pw|secret|token|key|auth|cookie|cred|sig|bearer|jwt|hook|pat(?![a-z])/i;
 /** A longer name is judged by its end. */
 const MAX_NAME_CHARACTERS = 64;
 
@@ -11,10 +12,25 @@ const ENDING =
   /(?:pass(?:word|wd|phrase)?|pwd|secret|token|(?:api|access|secret|private|auth)key|masterauth)$/;
 /** They count only as a word of their own. */
 const LAST_WORD =
-  /(?:^|_)(?:auth|authorization|bearer|cookie|credentials?|creds|jwt|passin|passout|pw|sig|signature)$|._key$/;
+  /(?:^|_)(?:auth|authorization|bearer|cookie|credentials?|creds|jwt|passin|passout|pw|sig|signature)$|._(?:key|pat)$/;
 /** They distinguish credentials of one kind, as in `DB_PASSWORD_PROD`, `TOKEN2` and `SECRET_KEY_BASE`. */
 const QUALIFIERS =
   /(?:_(?:b64|base|base64|dev|hash|new|old|prod|production|ro|rw|staging|string|value))?_?\d*$/;
+/** As in `SLACK_WEBHOOK_URL`, `DEPLOY_HOOK_URL` and `--webhook`. */
+const WEBHOOK = /(?:web_?hook|hook_(?:url|uri|endpoint))$/;
+/** In the name of a variable, up to two words may say whose credential it is, as in `PGPASSWORD_STANDBY`. */
+const WITH_OWNER =
+  /^([A-Z\d_]*(?:PASSWORD|PASSWD|PASSPHRASE|SECRET|TOKEN|API_?KEY|WEBHOOK(?:_URL)?))_([A-Z\d]+)(?:_([A-Z\d]+))?$/;
+/** They name a property of a credential, and no owner. */
+const PROPERTIES = toSet(
+  `ADDR ADDRESS AGE ALG ALGO ALGORITHM ARGS ARN AUDIENCE BACKEND BIN BUCKET CACHE CHANNEL CLASS CMD COMMAND CONFIG COUNT
+   DIR DIRECTORY DISABLED DOMAIN DURATION ENABLED ENCODER ENCODING ENCRYPTION ENDPOINT ENGINE ENV EVAL EXEC EXPIRATION
+   EXPIRE EXPIRES EXPIRY FD FIELD FILE FILENAME FILEPATH FILES FLAGS FORMAT HANDLER HASHER HASHERS HEADER HELPER HOOK HOST ID
+   INTERVAL ISSUER LABEL LENGTH LIFETIME LIMIT LOCATION MANAGER MAX METHOD MIN MODE MODULE MOUNT NAME NAMESPACE OPTIONS
+   OPTS PATH PATTERN PLUGIN POLICY PORT PREFIX PROGRAM PROJECT PROMPT PROVIDER REF REGEX REGION REQUIRED RESET SCHEME SCOPE
+   SCOPES SCRIPT SCTP SECONDS SERVER SERVICE SHELL SIZE SOURCE STORAGE STORE TABLE
+   TCP TIMEOUT TTL TYPE UDP URI URL USERNAME VAR VERSION`,
+);
 /** Switches, as `--no-password`, and names that only end like that of a credential. */
 const OTHER_NAMES = [
   /^(?:ask|disable|enable|no|prompt|reset|show|skip|use|with|without)_/,
@@ -24,14 +40,31 @@ const OTHER_NAMES = [
 ];
 const WORKING_DIRECTORIES = new Set(['PWD', 'OLDPWD']);
 
+/** The value of a `webhook` is a URL, whose host is no secret. */
+export type CredentialKind = 'secret' | 'webhook';
+
 /** @param name with the dashes of an option, or without */
 export function isCredentialName(name: string): boolean {
+  return credentialKindOf(name) !== undefined;
+}
+
+/** Undefined if the name is not that of a credential. */
+export function credentialKindOf(name: string): CredentialKind | undefined {
   const end = name.slice(-MAX_NAME_CHARACTERS);
-  if (!CREDENTIAL_HINT.test(end) || WORKING_DIRECTORIES.has(name)) return false;
-  const words = end
+  if (!CREDENTIAL_HINT.test(end) || WORKING_DIRECTORIES.has(name)) return undefined;
+  const kind = judgeEnd(end);
+  if (kind !== undefined) return kind;
+  const [, start, ...owner] = WITH_OWNER.exec(end) ?? [];
+  return start === undefined || owner.some((word) => PROPERTIES.has(word)) ? undefined : judgeEnd(start);
+}
+
+function judgeEnd(name: string): CredentialKind | undefined {
+  const words = name
     .replace(/^-+/, '')
     .replaceAll(/[-.]|(?<=[a-z])(?=[A-Z])/g, '_')
     .toLowerCase()
     .replace(QUALIFIERS, '');
-  return (ENDING.test(words) || LAST_WORD.test(words)) && !OTHER_NAMES.some((other) => other.test(words));
+  const isSecret = ENDING.test(words) || LAST_WORD.test(words);
+  if ((!isSecret && !WEBHOOK.test(words)) || OTHER_NAMES.some((other) => other.test(words))) return undefined;
+  return isSecret ? 'secret' : 'webhook';
 }

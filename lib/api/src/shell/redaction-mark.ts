@@ -1,4 +1,4 @@
-// The mark that stands for a redacted value. In a command it begins with NUL, which no argument can hold and no entry may
+// The redaction mark stands for a hidden value. In a command it begins with NUL, which no argument can hold and no entry may
 // have. In a record it begins with a backslash, and is an escape that `escapeArgument` never writes. So a tenant can forge
 // neither form, and a release that does not know the mark takes the argument for unknown.
 import { escapeArgument, unescapeArgument } from '../paths/executable-path.ts';

@@ -1,0 +1,193 @@
+// The places of credentials that one word shows by itself: as `NAME=VALUE`, a header, a URL, JSON or SQL. The word has no
+// shell quoting any more.
+import { credentialKindOf } from '../shell/credential-names.ts';
+import {
+  type CredentialPlace,
+  isCredentialValue,
+  isTokenAsUser,
+  secretPartOf,
+  type Span,
+} from './credential-values.ts';
+
+/** The name of a credential within a word. */
+interface NameInWord {
+  /** The character before the name. Empty if the name begins the word, or a value as in `--env=TOKEN=…`. */
+  readonly before: string;
+  readonly name: string;
+  readonly separator: string;
+  /** What follows the separator. */
+  readonly rest: string;
+}
+
+interface NamedPlace extends CredentialPlace {
+  readonly matches: (found: NameInWord) => boolean;
+  /** Where the value lies in `rest`. */
+  readonly measure: (found: NameInWord) => Span;
+}
+
+interface PatternPlace extends CredentialPlace {
+  /** Its first group is the credential. */
+  readonly pattern: RegExp;
+  /** The same at the end of a word that the kernel has cut. */
+  readonly cutPattern?: RegExp;
+  readonly accepts?: (value: string) => boolean;
+}
+
+const NAME_AND_SEPARATOR = /(?<![\w.-])([\w.-]+)(["'\]]{0,2} ?(?:=>|[=:]) *)/g;
+const SCHEME = /^(?:basic|bearer|token|apikey)(?: +|$)/i;
+const QUOTED_VALUE = /^(?:"(?:[^"\\]|\\.)*|'(?:[^'\\]|\\.)*)/s;
+/** The next field of a form, or of a connection string. */
+const NEXT_FIELD = /[&; ][a-zA-Z_]{2,}=/;
+const FIELD_NAME = /^[a-zA-Z][a-z_]+$/;
+const HEADER_NAME = /^(?:-H)?(?:x-|(?:proxy-)?authorization$|cookie$|private-token$)/i;
+/** Each `pattern` below needs one of these. */
+const PATTERN_HINT = /[@'"]/;
+
+/** The first place that matches decides where a value ends. */
+const NAMED_PLACES: readonly NamedPlace[] = [
+  {
+    name: 'a field of a form',
+    example: "curl -d 'password=VALUE&user=app' host",
+    matches: (found) => isAssignment(found) && FIELD_NAME.test(found.name),
+    measure: ({ separator, rest }) => ({ start: 1 - separator.length, end: upTo(NEXT_FIELD, rest).end }),
+  },
+  {
+    name: 'a variable, or an option with `=`',
+    example: 'PGPASSWORD=VALUE pg_dump shop',
+    matches: isAssignment,
+    measure: ({ separator, rest }) => ({ start: 1 - separator.length, end: rest.length }),
+  },
+  {
+    name: 'a header',
+    example: "http host 'Authorization: Bearer VALUE'",
+    matches: ({ before }) => before === '',
+    measure: ({ rest }) => ({ start: skipScheme(rest, 0), end: rest.length }),
+  },
+  {
+    name: 'a query parameter',
+    example: "curl 'https://host/?access_token=VALUE&page=1'",
+    matches: isInQuery,
+    measure: ({ rest }) => upTo(/[&\n ]/, rest),
+  },
+  {
+    name: 'a quoted value, as in JSON',
+    example: `curl -d '{"apiKey":"VALUE"}' host`,
+    matches: ({ rest }) => QUOTED_VALUE.test(rest),
+    measure: ({ rest }) => {
+      const end = QUOTED_VALUE.exec(rest)?.[0].length ?? 0;
+      return { start: Math.min(skipScheme(rest, 1), end), end };
+    },
+  },
+  {
+    name: 'a connection string',
+    example: "migrate 'Server=db;PWD=VALUE;Uid=app'",
+    matches: ({ before }) => before === ';',
+    measure: ({ rest }) => upTo(/[;\n ]/, rest),
+  },
+  {
+    name: 'a list of settings',
+    example: 'mount -o user=app,password=VALUE,ro /mnt',
+    matches: ({ before, separator, rest }) => {
+      const hasOwnNames = /^[{[]/.test(rest);
+      // Words between blanks are read like those of a shell command.
+      const isOwnWord = /[ \t\n]/.test(before) && separator === '=';
+      return !hasOwnNames && !isOwnWord && before !== '/';
+    },
+    measure: ({ rest }) => upTo(/[,}'"\n ]/, rest, skipScheme(rest, 0)),
+  },
+];
+
+const PATTERN_PLACES: readonly PatternPlace[] = [
+  {
+    name: 'the password of a URL',
+    example: 'pg_dump postgres://app:VALUE@db/shop',
+    // It ends at the last `@` before the path, or else holds a slash.
+    pattern: /:\/\/[^/: [?"]*:([^/ ]+(?=@)|(?!\d+[/?])[^@ ]{1,128}(?=@))/dg,
+    cutPattern: /:\/\/[^/: [?"]*:((?!\d+[/?])[^@ ]{1,128})$/dg,
+  },
+  {
+    name: 'a token as the user of a URL',
+    example: 'git clone https://VALUE@host/site.git',
+    pattern: /:\/\/([^/:@ [?"]+)(?::[^/ ]*)?@/dg,
+    cutPattern: /:\/\/([\w%=+-]+)(?::[^/@ ]*)?$/dg,
+    accepts: isTokenAsUser,
+  },
+  {
+    name: 'a URL of Redis without a user',
+    example: 'redis-cli -u redis://VALUE@cache ping',
+    pattern: /\b(?:redis|valkey)s?:\/\/([^: ]{1,256})@/dg,
+  },
+  {
+    name: "an address of Go's MySQL driver",
+    example: "migrate 'app:VALUE@tcp(db)/shop'",
+    pattern: /(?:^|[= ])[\w.-]+:([^ ]{1,128})@(?:tcp|unix)\(/dg,
+  },
+  {
+    name: 'SQL, in single quotes',
+    example: `psql -c "ALTER USER app PASSWORD 'VALUE'"`,
+    pattern: /\b(?:password|identified +(?:with +\S+ +)?by)(?: +|\()'((?:[^']|'')+)/dgi,
+  },
+  {
+    name: 'SQL, in double quotes',
+    example: `mysql -e 'ALTER USER app IDENTIFIED BY "VALUE"'`,
+    pattern: /(?<![\w-])(?:password|identified +(?:with +\S+ +)?by)(?: +|\()"((?:[^"]|"")+)/dgi,
+  },
+];
+
+export const WORD_PLACES: readonly CredentialPlace[] = [...NAMED_PLACES, ...PATTERN_PLACES];
+
+/** The credentials in the {@link WORD_PLACES} of a word. They can overlap. */
+export function findInWord(word: string, { isCut }: { readonly isCut: boolean }): Span[] {
+  const spans = findNamedValues(word);
+  if (!isCut && !PATTERN_HINT.test(word)) return spans;
+  for (const { pattern, cutPattern, accepts = isCredentialValue } of PATTERN_PLACES) {
+    const matches = [...word.matchAll(pattern)];
+    if (isCut && cutPattern !== undefined) matches.push(...word.matchAll(cutPattern));
+    for (const match of matches) {
+      const [start, end] = match.indices?.[1] ?? [0, 0];
+      if (accepts(word.slice(start, end))) spans.push({ start, end });
+    }
+  }
+  return spans;
+}
+
+function findNamedValues(word: string): Span[] {
+  const spans: Span[] = [];
+  for (const { index, 1: name = '', 2: separator = '' } of word.matchAll(NAME_AND_SEPARATOR)) {
+    if (index < (spans.at(-1)?.end ?? 0)) continue;
+    const at = index + name.length + separator.length;
+    const found = { before: word.charAt(index - 1).replace('=', ''), name, separator, rest: word.slice(at) };
+    const isSecretOnlyHere = (name === 'key' && isInQuery(found)) || (name === 'PWD' && found.before === ';');
+    const kind = isSecretOnlyHere ? 'secret' : credentialKindOf(name);
+    if (kind === undefined || isHostOrImage(found)) continue;
+    const value = NAMED_PLACES.find(({ matches }) => matches(found))?.measure(found);
+    if (value === undefined) continue;
+    const end = at + value.end;
+    const secret = secretPartOf(word.slice(at + value.start, end), kind);
+    if (secret !== '') spans.push({ start: end - secret.length, end });
+  }
+  return spans;
+}
+
+function isAssignment({ before, separator }: NameInWord): boolean {
+  return before === '' && separator.startsWith('=');
+}
+
+function isInQuery({ before }: NameInWord): boolean {
+  return before === '?' || before === '&';
+}
+
+/** As `auth:8080` and `registry/token:latest`. */
+function isHostOrImage({ before, name, separator }: NameInWord): boolean {
+  return separator === ':' && !HEADER_NAME.test(name) && before !== '{' && before !== ',';
+}
+
+function upTo(delimiter: RegExp, text: string, start = 0): Span {
+  const length = text.slice(start).search(delimiter);
+  return { start, end: length < 0 ? text.length : start + length };
+}
+
+/** Where the credential begins in a value that may begin with `Bearer ` or the like. */
+export function skipScheme(text: string, start: number): number {
+  return start + (SCHEME.exec(text.slice(start))?.[0].length ?? 0);
+}

@@ -1,0 +1,10 @@
+// Lists for users where the agent finds credentials, from the table that decides it.
+import { CREDENTIAL_PLACES } from '@runtime-enforcer/api/credentials/credential-places';
+
+/** The generated section of docs/reference/shell-commands.md. */
+export function credentialReference(): string {
+  const rows = CREDENTIAL_PLACES.map(
+    ({ name, example }) => `| ${name} | \`${example.replaceAll('|', '\\|')}\` |`,
+  );
+  return ['| place | example |', '| - | - |', ...rows].join('\n');
+}
