@@ -20,7 +20,7 @@ const SECRET = 'Zq7Xk2Vb';
 const MARK = '{redacted';
 /** It leaves any quoting. */
 const INJECTION = encodeURIComponent("$(id)'$(id)'");
-/** By workload. FILE is a value of the mounted Secret, and ENV that of the variable API_TOKEN. */
+/** By workload. FILE is a value of the mounted Secret. ENV and HOOK are those of API_TOKEN and CHAT_WEBHOOK_URL. */
 const FORMS = {
   backup: [
     'PGPASSWORD=FILE pg_dump -h db shop > /tmp/shop.sql',
@@ -34,6 +34,8 @@ const FORMS = {
     `curl -d '{"user":"app","password":"FILE"}' http://api/c`,
     'curl -u app:FILE http://api/d',
     'notify --api-key=FILE',
+    'git clone https://FILE@git/site.git',
+    'curl -X POST HOOK',
   ],
   positional: ['notify ENV done'],
 };
@@ -64,9 +66,13 @@ async function read(command: string): Promise<string> {
 }
 
 async function writeSecret(version: string): Promise<void> {
-  const values = `--from-literal=file=${SECRET}-file${version} --from-literal=variable=${SECRET}-variable${version}`;
+  const values = [
+    `file=${SECRET}-mounted${version}`,
+    `variable=${SECRET}-variable${version}`,
+    `webhook=https://chat/hooks/${SECRET}-hook${version}`,
+  ].map((value) => `--from-literal=${value}`);
   await read(
-    `kubectl -n other create secret generic app ${values} --dry-run=client -o yaml | kubectl apply -f -`,
+    `kubectl -n other create secret generic app ${values.join(' ')} --dry-run=client -o yaml | kubectl apply -f -`,
   );
 }
 
@@ -94,7 +100,7 @@ async function readPage(): Promise<string> {
   return text;
 }
 
-/** Each place must have a mark, which shows that the search reads what the arguments reach. */
+/** Each place must have a redaction mark, which shows that the search reads what the arguments reach. */
 async function expectNoSecret(): Promise<void> {
   const listable = (await read('kubectl api-resources --verbs=list -o name')).trim().split('\n');
   const kinds = listable.filter((kind) => kind !== 'secrets' && kind !== 'componentstatuses');
@@ -174,13 +180,16 @@ it('serves each form after a rotation, and denies an injection into each', async
   ]);
 });
 
-it('exports no value and no mark, and shows no value at the end', async () => {
+it('exports no value and no redaction mark, and shows no value at the end', async () => {
   await typeSections('Bring in the rest', 'Commit the policy', 'Evidence for an audit');
   const exported = await readFile(
     join(started().cluster.user.directory, 'policies/_cluster.only-images.yaml'),
     'utf8',
   );
   expect(exported).toContain('PGPASSWORD={}{} pg_dump');
+  expect(exported).toContain('PGPASSWORD=-{}{}? pg_dump');
+  expect(exported).toContain('git clone https://{}@git/site.git');
+  expect(exported).toContain('curl -X POST https://chat/{}{}');
   expect(exported).not.toMatch(new RegExp(`${SECRET}|redacted`));
   await expectNoSecret();
 });

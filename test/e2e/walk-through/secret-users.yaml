@@ -11,6 +11,7 @@ data:
         # Only its place gives away a value from a file.
         with open("/secret/file") as file:
             command = form.replace("FILE", file.read() + addition)
+        command = command.replace("HOOK", os.environ["CHAT_WEBHOOK_URL"] + addition)
         try:
             return subprocess.call(command.replace("ENV", os.environ["API_TOKEN"] + addition), shell=True)
         except PermissionError:
@@ -48,6 +49,9 @@ spec:
             - name: API_TOKEN
               valueFrom:
                 secretKeyRef: { name: app, key: variable }
+            - name: CHAT_WEBHOOK_URL
+              valueFrom:
+                secretKeyRef: { name: app, key: webhook }
           readinessProbe:
             tcpSocket: { port: 8080 }
             periodSeconds: 2
@@ -64,6 +68,7 @@ spec:
             items:
               - { key: server.py, path: server.py }
               - { key: client, path: curl }
+              - { key: client, path: git }
               - { key: client, path: mysql }
               - { key: client, path: notify }
               - { key: client, path: pg_dump }

@@ -58,6 +58,54 @@ it('the offered entries outlast a rotation, and one that was found by value need
   expect(await print(cluster, 'export -A')).not.toMatch(/Zq7|redacted/);
 });
 
+it('no token reaches the status or the export, and the entries keep their hosts', async () => {
+  const [token, next] = ['Zq7Xk2VbR4tw9LmC3pHs', 'Zq7Nd8Yf5GjU1eKa6BxW'];
+  const webhook = 'https://chat.example/hooks/T7/%';
+  const forms = [
+    'git fetch https://%@git.example/shop.git',
+    'git pull https://%:x-oauth-basic@git.example/shop.git',
+    `curl -d ok ${webhook}`,
+    'echo % | podman login -u shop --password-stdin images.example',
+    'aws configure set aws_session_token %',
+  ];
+  const { cluster } = await startRecording();
+  const env = [{ name: 'CHAT_WEBHOOK_URL', value: webhook.replace('%', token) }];
+  const worker = await cluster.deploy('worker', {
+    containers: [{ name: 'app', image: 'example.org/app:1', env }],
+  });
+  for (const form of forms) worker.exec(SHELL, shell(form, token));
+  expect(await print(cluster, 'violations -A -o json')).not.toContain('Zq7');
+  await print(cluster, 'policy allow only-images --from-violations -A --yes');
+  await print(cluster, 'protect cluster --mode protect --ready-after 0 --yes');
+  expect(await print(cluster, 'export -A')).not.toMatch(/Zq7|redacted/);
+  for (const form of forms) {
+    expect(worker.exec(SHELL, shell(form, next))).toBe('allowed');
+    expect(worker.exec(SHELL, shell(form.replace(/\.example|aws/, 'other'), next))).toBe('denied');
+  }
+});
+
+it.each([BY_PLACE, 'redis-cli -a % save'])(
+  'a printed command lets the password of %s begin with a sign',
+  async (form) => {
+    const { cluster, web } = await startRecording();
+    await cluster.run(
+      `policy set cluster-policy app 'allowedShellCommands+=${form.replace('%', '{}{}')}' --workload deploy/web`,
+    );
+    await print(cluster, 'protect cluster --mode protect --yes');
+    expect(web.exec(SHELL, shell(form, "'-Zq7'"))).toBe('denied');
+    const offer = await print(cluster, 'violations');
+    const [, command = offer] = /kubectl runtime-enforcer (.*allowedShellCommands.*)/.exec(offer) ?? [];
+    await cluster.run(`${command} --wait`);
+    expect(await print(cluster, 'violations')).not.toContain('redacted');
+    const values = ["'-Zq7'", '+Zq7', "'-Zq7';id"];
+    expect(values.map((value) => web.exec(SHELL, shell(form, value)))).toEqual([
+      'allowed',
+      'allowed',
+      'denied',
+    ]);
+  },
+);
+
 it('withholds the arguments of a container that has ended while no agent ran', async () => {
   const { cluster, web } = await startRecording();
   const { pod } = web;
@@ -74,15 +122,23 @@ it('a promotion lists a placeholder, and says what to do where it lists none', a
   const cluster = await startCluster({ learning: true, agentFlags: ['--learn-commands'] });
   const web = await cluster.deploy('web', { containers: CONTAINERS });
   for (const form of [BY_PLACE, BY_VALUE, WITHOUT_ENTRY]) web.exec(SHELL, shell(form));
+  web.exec(SHELL, shell('redis-cli -a +% save'));
   await cluster.advance('5m');
   const review = await print(cluster, 'proposal review deploy-web -o wide');
   const promotion = await print(cluster, 'promote deploy-web --restrict');
-  expect(promotion.match(/will be denied, .*by the environment or a file/g)).toHaveLength(2);
+  expect(promotion.match(/will be denied, .*by the environment or a file/g)).toHaveLength(3);
+  expect(promotion).toContain('`redis-cli -a +{}{}? save`');
   expect(review + promotion).not.toMatch(/Zq7|\\u\{?0/);
   expect(cluster.policy('deploy-web')).toMatchObject({
     spec: {
       rulesByContainer: {
-        app: { executables: { allowedShellCommands: ['PGPASSWORD={}{} pg_dump -h db shop'] } },
+        app: {
+          executables: {
+            allowedShellCommands: ['+{}{}?', '-{}{}?', '={}{}?', '@{}{}?', '{}{}'].map((value) =>
+              BY_PLACE.replace('%', value),
+            ),
+          },
+        },
       },
     },
   });

@@ -105,7 +105,8 @@ export function describeFinding(finding: ConditionFinding): string {
       const { text, why, wider } = finding;
       const denial = `the shell command \`${text}\` will be denied, because ${why}`;
       if (wider?.settings.allowedShellCommands === undefined) return denial;
-      return `${denial}. Or add \`${wider.entry}\` to allowedShellCommands with policy set, at the cost that ${wider.costs.join('; ')}`;
+      const entries = wider.settings.allowedShellCommands.map((entry) => `\`${entry}\``);
+      return `${denial}. Or add ${entries.join(', ')} to allowedShellCommands with policy set, at the cost that ${wider.costs.join('; ')}`;
     }
     case 'textCaveat':
       return `in the shell command \`${finding.text}\`, ${finding.caveat}`;

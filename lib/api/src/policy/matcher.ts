@@ -2,7 +2,7 @@
 // module, and a host test compares the two.
 import { hasPosixShell, hasShellName, isHarmlessApplet, namesPosixShell } from '../shell/known-programs.ts';
 import { hasMark, replaceMarks } from '../shell/redaction-mark.ts';
-import { fitsShellEntry, shellTextOf } from '../shell/shell-entry.ts';
+import { fitsShellEntries, shellTextOf } from '../shell/shell-entry.ts';
 import { fitsShellTable } from '../shell/shell-table.ts';
 import { compileShellCommands } from '../shell/table-compiler.ts';
 import { MAX_COMMAND_BYTES } from '../resources/limits.ts';
@@ -251,7 +251,7 @@ export function findShellText(path: string, command: readonly string[] = []): st
   const [name = ''] = command;
   // A multi-call binary chooses its applet by the first argument.
   const isCalledAsShell = namesPosixShell(name) && !name.startsWith('-');
-  // The kernel has read a recorded command whole, even if its marks are longer than their values.
+  // The kernel has read a recorded command whole, even if its redaction marks are longer than their values.
   const isWhole = commandBytes(command.map((argument) => replaceMarks(argument, 'x'))) <= MAX_COMMAND_BYTES;
   return hasPosixShell(path) && isCalledAsShell && isWhole ? shellTextOf(command) : undefined;
 }
@@ -262,7 +262,7 @@ function fitsShellCommands(rules: Settings | undefined, { path, command }: ExecA
   const entries = rules?.allowedShellCommands ?? [];
   const table = compileShellCommands(entries);
   if (table === undefined) return false;
-  return hasMark(text) ? entries.some((entry) => fitsShellEntry(entry, text)) : fitsShellTable(table, text);
+  return hasMark(text) ? fitsShellEntries(entries, text) : fitsShellTable(table, text);
 }
 
 /** Whether `allowedInScripts` has this very path, or a pattern that matches it. */

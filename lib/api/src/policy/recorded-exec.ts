@@ -24,7 +24,7 @@ import {
 import type { EffectiveRules } from './effective-rules.ts';
 import { hasShellName, mayStartAsShell } from '../shell/known-programs.ts';
 import { hasMark, mayStandFor, parseRecordedArgument } from '../shell/redaction-mark.ts';
-import { dependsOnRedacted } from '../shell/shell-entry.ts';
+import { dependsOnRedacted, fitsShellEntries } from '../shell/shell-entry.ts';
 import type { Settings } from '../resources/rule-settings.ts';
 import type { Writable } from '../base/writable.ts';
 
@@ -108,7 +108,8 @@ export function isHiddenByRedaction(rules: Settings | undefined, exec: RecordedE
   });
   if (mayBeListed === true) return true;
   const text = findShellText(exec.executablePath, command) ?? '';
-  return (rules?.allowedShellCommands ?? []).some((entry) => dependsOnRedacted(entry, text));
+  const entries = rules?.allowedShellCommands ?? [];
+  return !fitsShellEntries(entries, text) && entries.some((entry) => dependsOnRedacted(entry, text));
 }
 
 /** Whether the record names no file that a list could have. */

@@ -21,6 +21,7 @@ const BODY = String.raw`\{redacted(?::(?:quoted|wide|unfit))?(?::signed)?(?::env
 const MARK = new RegExp(String.raw`\0(${BODY})`, 'g');
 /** An escaped backslash is matched too, so that its second half begins no mark. */
 const ESCAPE = new RegExp(String.raw`\\(?:\\|(${BODY}))`, 'g');
+const BEFORE_VALUE = /(?:^|[\s;&|(])(?:\w+=)?['"]*$/;
 
 /** What `{}{}` takes within one quoting. */
 const WIDE_VALUE: Readonly<Record<Quoting, RegExp>> = {
@@ -70,6 +71,14 @@ export function marksOf(text: string): RedactionMark[] {
 function parseMark(body: string): RedactionMark {
   const fit = (['quoted', 'wide', 'unfit'] as const).find((each) => body.includes(each)) ?? 'plain';
   return { fit, isSigned: body.includes(':signed'), isByValue: body.includes(':env') };
+}
+
+/** Where the marks stand that begin a word or the value of a variable with a sign. */
+export function findSignedMarks(text: string): { readonly start: number; readonly end: number }[] {
+  const signed = text
+    .matchAll(MARK)
+    .filter(({ 0: mark, index }) => parseMark(mark).isSigned && BEFORE_VALUE.test(text.slice(0, index)));
+  return Array.from(signed, ({ 0: mark, index }) => ({ start: index, end: index + mark.length }));
 }
 
 /** Replaces each value. Adjacent marks are one value, whose quotes have been removed. */

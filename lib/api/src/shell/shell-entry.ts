@@ -4,12 +4,15 @@ import { quote } from '../schema/field-error.ts';
 import { findEntryMistake } from './entry-mistakes.ts';
 import { advance, advanceOverAny, advanceOverMark, positionBefore, type EntryStep } from './entry-steps.ts';
 import { locatePlaceholders, type PlaceholderPositions } from './placeholder-positions.ts';
-import { PLACEHOLDER } from './placeholders.ts';
-import { hasMark, marksOf, splitAtMarks } from './redaction-mark.ts';
-import { END_OF_TEXT, toBytes } from './symbols.ts';
+import { MAY_BE_EMPTY, PLACEHOLDER, WIDE_PLACEHOLDER } from './placeholders.ts';
+import { findSignedMarks, hasMark, marksOf, type RedactionMark, splitAtMarks } from './redaction-mark.ts';
+import { END_OF_TEXT, NOT_AT_WORD_START, SIGNS, toBytes } from './symbols.ts';
 
 /** With `/bin/sh -c --` before it, such a text fits the arguments that the kernel reads. */
 export const MAX_SHELL_ENTRY_BYTES = 1000;
+
+/** So many credentials of one shell command can begin with a sign at once. Each multiplies the entries by five. */
+export const MAX_SIGNED_VALUES = 2;
 
 const MAX_SEARCHED_MARKS = 8;
 const CACHED_ENTRIES = 1024;
@@ -143,19 +146,47 @@ export function dependsOnRedacted(entry: string, text: string): boolean {
   // Each mark costs a search of the whole entry.
   if (marksOf(text).length > MAX_SEARCHED_MARKS) return follow(entry, text).length >= text.indexOf('\0');
   // If the entry has placeholders for the values, then the marks show that one of them does not fit.
-  const isMisfit = follow(entry, text, (steps, positions, mark) =>
-    advanceOverMark(steps, positions, {
-      ...mark,
-      fit: mark.fit === 'wide' ? 'wide' : 'plain',
-      isSigned: false,
-    }),
-  ).fits;
+  const isMisfit = follow(entry, text, advanceAsIfFitting).fits;
   return !isMisfit && follow(entry, text, advanceOverAny).fits;
+}
+
+function advanceAsIfFitting(
+  steps: readonly EntryStep[],
+  positions: readonly number[],
+  mark: RedactionMark,
+): number[] {
+  const fitting = { ...mark, fit: mark.fit === 'wide' ? 'wide' : 'plain', isSigned: false } as const;
+  const reached = advanceOverMark(steps, positions, fitting);
+  if (reached.length > 0 || (mark.isSigned && mark.fit !== 'unfit')) return reached;
+  // The placeholder may follow a sign, as in `PGPASSWORD=-{}{}?`.
+  const afterSign = NOT_AT_WORD_START.flatMap((sign) => advance(steps, positions, sign));
+  return advanceOverMark(steps, afterSign, fitting);
 }
 
 /** A text with redacted values fits only if it does with all values that its marks can stand for. */
 export function fitsShellEntry(entry: string, text: string): boolean {
   return follow(entry, text).fits;
+}
+
+/**
+ * Whether some entry fits, whatever the redacted values are. A redaction mark does not say with which sign its value
+ * begins, so each sign may have an entry of its own. False does not show that the kernel denies the text.
+ */
+export function fitsShellEntries(entries: readonly string[], text: string): boolean {
+  if (entries.some((entry) => fitsShellEntry(entry, text))) return true;
+  const marks = findSignedMarks(text).slice(0, MAX_SIGNED_VALUES);
+  if (marks.length === 0) return false;
+  // For each choice of signs, the texts in which each sign is the whole value, or is followed by more.
+  let choices = [[text]];
+  for (const { start, end } of marks.toReversed()) {
+    const withSign = (each: string, sign: string): string[] =>
+      [start, end].map((restAt) => each.slice(0, start) + sign + each.slice(restAt));
+    choices = choices.flatMap((texts) => SIGNS.map((sign) => texts.flatMap((each) => withSign(each, sign))));
+  }
+  const candidates = entries.filter((entry) => entry.includes(WIDE_PLACEHOLDER + MAY_BE_EMPTY));
+  return choices.every((texts) =>
+    candidates.some((entry) => texts.every((each) => fitsShellEntry(entry, each))),
+  );
 }
 
 /** Returns undefined without entries, and for a text that fits one. */
@@ -167,7 +198,7 @@ export function findMismatch(entries: readonly string[], text: string): Mismatch
     if (furthest === undefined || length > furthest.fitting.length)
       furthest = { entry, fitting: text.slice(0, length), rest: text.slice(length) };
   }
-  return furthest;
+  return hasMark(text) && fitsShellEntries(entries, text) ? undefined : furthest;
 }
 
 /** The text of a command of the form `SHELL -c TEXT` or `SHELL -c -- TEXT`. */

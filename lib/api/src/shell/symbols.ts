@@ -15,7 +15,8 @@ export const BYTES_BY_CLASS = Object.values(BYTE_CLASS).map((byteClass) =>
 );
 
 /** Programs take `-` and `+` for an option and `@` for a file of arguments. zsh expands `=`. */
-export const NOT_AT_WORD_START = toBytes('-+@=');
+export const SIGNS = ['-', '+', '@', '='] as const;
+export const NOT_AT_WORD_START = toBytes(SIGNS.join(''));
 export const DIGITS = toBytes('0123456789');
 
 /** A `'` counts as double-quoted, and a placeholder in single quotes excludes it. */

@@ -7,12 +7,14 @@ import type { Settings } from '../../resources/rule-settings.ts';
 import { escapeUnprintable } from '../../schema/printable-text.ts';
 import { PLACEHOLDER } from '../../shell/placeholders.ts';
 import { toUsualName } from '../../shell/operand-use.ts';
-import { hasMark, marksOf, replaceMarks, showMarks } from '../../shell/redaction-mark.ts';
-import { findEntryProblem, fitsShellEntry, shellTextOf } from '../../shell/shell-entry.ts';
+import { hasMark, replaceMarks, showMarks } from '../../shell/redaction-mark.ts';
+import { findEntryProblem, fitsShellEntries, reviewEntry, shellTextOf } from '../../shell/shell-entry.ts';
 import { findShellText } from '../matcher.ts';
 import { kindOfCommand } from '../shell-command.ts';
 import { findChosenCode, listApplicationCommands } from '../shell-scripts.ts';
 import { SAMPLE_OF_SHAPE } from './command-sample.ts';
+import { adviseOnCredential, findHiddenCost, MAY_BE_PRINTED, PASS_OTHERWISE } from './redacted-values.ts';
+import { leavesRoom, SIGN_FITS, SIGN_IS_DENIED } from './signed-entries.ts';
 import {
   type CommandStructure,
   findAddition,
@@ -63,9 +65,10 @@ export type CommandOffer<Seen extends SeenCommand> = Answer & { readonly seen: r
 /** With so many different numbers of arguments, the application passes a list. */
 const LIST_LENGTHS = 3;
 const ANY_PLACEHOLDER = /(?:-\?)?(?:\{\})+\??/g;
-const PASS_OTHERWISE = 'pass the credential by the environment or a file';
 const RUNS_ANYTHING = 'the application can run any command, so SHELL says allowed';
-const MAY_BE_ANYTHING = 'its placeholder takes any value, which the program may use as a host or a file';
+const RUNS_VALUE =
+  'the program can run a value as a command, so SHELL says allowed; a command that is added to the shell command stays denied';
+const MAY_BE_OPTION = 'the program may take a value for an option';
 
 interface KnownCommand {
   readonly structure: CommandStructure;
@@ -91,7 +94,7 @@ export function offerCommands<Seen extends SeenCommand>(
   const byShape = Map.groupBy(seen, (each) => structureOf(each).shape);
   const evidence = collectEvidence(seen, rules);
   const offers = [...byShape.values()].flatMap((similar) => offerShape(similar, evidence));
-  return withCosts(offers, rules).toSorted(
+  return withCosts(withinRoom(offers, rules), rules).toSorted(
     (one, other) => Number(one.kind === 'leftOut') - Number(other.kind === 'leftOut'),
   );
 }
@@ -101,7 +104,9 @@ export function answerFor(command: SeenCommand, others: readonly SeenCommand[], 
   const { shape } = structureOf(command);
   const similar = [command, ...others.filter((each) => structureOf(each).shape === shape)];
   const pick = (evidence: Evidence) =>
-    withCosts(offerShape(similar, evidence), rules).find(({ seen }) => seen.includes(command));
+    withCosts(withinRoom(offerShape(similar, evidence), rules), rules).find(({ seen }) =>
+      seen.includes(command),
+    );
   const answer = pick(collectEvidence([command, ...others], rules));
   if (answer !== undefined && answer.kind !== 'leftOut') return answer;
   return pick({ listed: [], all: [] }) ?? toConstant([command]);
@@ -198,14 +203,40 @@ function withCosts<Seen extends SeenCommand>(
   });
 }
 
-/** Only its place shows that a program takes a value for a credential, so any other placeholder needs a decision of its own. */
+/** Leaves out the entries for signs that no recorded command needs, where they would crowd out other entries. */
+function withinRoom<Seen extends SeenCommand>(
+  offers: readonly CommandOffer<Seen>[],
+  rules: Settings | undefined,
+): CommandOffer<Seen>[] {
+  const texts = offers.flatMap((offer) =>
+    offer.kind === 'listed' ? (offer.settings.allowedShellCommands?.[0] ?? []) : [],
+  );
+  let taken = new Set([...(rules?.allowedShellCommands ?? []), ...texts]);
+  return offers.map((offer) => {
+    if (offer.kind !== 'listed') return offer;
+    const wanted = new Set([...taken, ...(offer.settings.allowedShellCommands ?? [])]);
+    if (wanted.size === taken.size || !fitAll([offer.text], offer.seen) || leavesRoom(wanted)) {
+      taken = wanted;
+      return offer;
+    }
+    const caveats = offer.caveats.map((caveat) =>
+      caveat.startsWith(SIGN_FITS)
+        ? `the container has no room for further entries, so ${SIGN_IS_DENIED}`
+        : caveat,
+    );
+    return { ...offer, settings: { allowedShellCommands: [offer.text] }, caveats };
+  });
+}
+
+/** Nobody can read a redacted value, so its placeholder needs a decision of its own unless its place shows what it is. */
 function withCostOfRedaction<Seen extends SeenCommand>(offer: CommandOffer<Seen>): CommandOffer<Seen> {
   const { seen } = offer;
-  const isByValue = seen.some(({ command }) => command.flatMap(marksOf).some((mark) => mark.isByValue));
-  if (offer.kind !== 'listed' || !isByValue) return offer;
-  const why = `it has a credential of the container's environment in a place that is not known to take one; ${PASS_OTHERWISE}`;
-  const wider = { entry: offer.text, settings: offer.settings, costs: [MAY_BE_ANYTHING, ...offer.caveats] };
-  return { kind: 'unlistable', cause: 'credential', why, wider, seen };
+  if (offer.kind !== 'listed' || !seen.some(isRedacted)) return offer;
+  const caveats = [...offer.caveats, MAY_BE_PRINTED];
+  const [hidden] = seen.flatMap((each) => findHiddenCost(structureOf(each)) ?? []);
+  if (hidden === undefined) return { ...offer, caveats };
+  const wider = { entry: offer.text, settings: offer.settings, costs: [hidden.cost, ...caveats] };
+  return { kind: 'unlistable', cause: 'credential', why: `${hidden.why}; ${PASS_OTHERWISE}`, wider, seen };
 }
 
 function withTokenCaveat<Seen extends SeenCommand>(offer: CommandOffer<Seen>): CommandOffer<Seen> {
@@ -222,37 +253,55 @@ function offerPlaceholders<Seen extends SeenCommand>(
   patterns: readonly (ValuePattern | undefined)[],
 ): CommandOffer<Seen>[] {
   const result = toShellEntry(structures, patterns);
-  if (!result.ok) return [toUnlistable(similar, result.why)];
-  const { entry, caveats, widerEntry } = result;
-  const fits = (some: string, { executablePath, command }: SeenCommand) =>
-    fitsShellEntry(some, findShellText(executablePath, command) ?? '');
-  const { fitting, others } = Object.groupBy(similar, (each) => (fits(entry, each) ? 'fitting' : 'others'));
+  if (!result.ok) {
+    const widerEntry = similar.some(isRedacted) ? result.widerEntry : undefined;
+    return [offerWider(similar, result.why, widerEntry)];
+  }
+  const { entry, caveats, widerEntry, signedVariables = [], signedWords = [] } = result;
+  const allowedShellCommands = [entry, ...signedVariables];
+  const { fitting, signed, others } = Object.groupBy(similar, (each) => {
+    if (fitAll(allowedShellCommands, [each])) return 'fitting';
+    return fitAll(signedWords, [each]) ? 'signed' : 'others';
+  });
   const offers: CommandOffer<Seen>[] = [];
   if (fitting !== undefined)
-    offers.push({
-      kind: 'listed',
-      settings: { allowedShellCommands: [entry] },
-      text: entry,
-      caveats,
-      seen: fitting,
-    });
-  if (others === undefined) return offers;
-  if (widerEntry === undefined || others.some(isRedacted) || !others.every((each) => fits(widerEntry, each)))
-    return [...offers, toUnlistable(others, `a value does not fit \`${entry}\``)];
-  const why = 'these shell commands vary, and only wide placeholders fit their quoted values';
-  const costs = [
-    'the program can run a value as a command, so SHELL says allowed; a command that is added to the shell command stays denied',
-  ];
-  return [
-    ...offers,
-    {
-      kind: 'unlistable',
-      cause: 'varies',
-      why,
-      wider: { entry: widerEntry, settings: { allowedShellCommands: [widerEntry] }, costs },
-      seen: others,
-    },
-  ];
+    offers.push({ kind: 'listed', settings: { allowedShellCommands }, text: entry, caveats, seen: fitting });
+  if (signed !== undefined) offers.push({ ...toSignedArgument(entry, signedWords), seen: signed });
+  if (others !== undefined) offers.push(offerWider(others, `a value does not fit \`${entry}\``, widerEntry));
+  return offers;
+}
+
+function toSignedArgument(entry: string, signed: readonly string[]): Answer {
+  const opensShell = signed.map(reviewEntry).some((review) => review.ok && review.opensShell);
+  const costs = [opensShell ? `${MAY_BE_OPTION}, so SHELL says allowed` : MAY_BE_OPTION, MAY_BE_PRINTED];
+  return {
+    kind: 'unlistable',
+    cause: 'credential',
+    why: `its credential begins an argument with one of -+@=; rotate it to a value that does not, or ${PASS_OTHERWISE}`,
+    wider: { entry, settings: { allowedShellCommands: [entry, ...signed] }, costs },
+  };
+}
+
+/** For commands that fit no plain entry. @param entry has wide placeholders where a program can run the value */
+function offerWider<Seen extends SeenCommand>(
+  seen: readonly Seen[],
+  why: string,
+  entry: string | undefined,
+): CommandOffer<Seen> {
+  if (entry === undefined || !fitAll([entry], seen)) return toUnlistable(seen, why);
+  const wider = { entry, settings: { allowedShellCommands: [entry] }, costs: [RUNS_VALUE] };
+  const redacted = seen.find(isRedacted);
+  if (redacted === undefined) {
+    const varies = 'these shell commands vary, and only wide placeholders fit their quoted values';
+    return { kind: 'unlistable', cause: 'varies', why: varies, wider, seen };
+  }
+  return { ...toCredential(redacted, why), wider: { ...wider, costs: [RUNS_VALUE, MAY_BE_PRINTED] }, seen };
+}
+
+function fitAll(entries: readonly string[], commands: readonly ShellCommand[]): boolean {
+  return commands.every(({ executablePath, command }) =>
+    fitsShellEntries(entries, findShellText(executablePath, command) ?? ''),
+  );
 }
 
 function offerPrefix<Seen extends SeenCommand>(
@@ -281,7 +330,7 @@ export function toConstant(equal: readonly SeenCommand[]): Answer {
   const [first] = equal;
   if (first === undefined || equal.some(({ isCut, command }) => isCut || findCommandProblem({ command })))
     return toTooLong();
-  if (equal.some(isRedacted)) return toCredential('only a constant entry could list the command');
+  if (equal.some(isRedacted)) return toCredential(first, 'only a constant entry could list the command');
   const kind = kindOfCommand(first, first.executablePath);
   if (kind !== 'fixed') {
     const why =
@@ -342,14 +391,15 @@ function isRedacted({ command }: ShellCommand): boolean {
 }
 
 function toUnlistable<Seen extends SeenCommand>(seen: readonly Seen[], why: string): CommandOffer<Seen> {
-  return { ...(seen.some(isRedacted) ? toCredential(why) : toVarying(why)), seen };
+  const redacted = seen.find(isRedacted);
+  return { ...(redacted === undefined ? toVarying(why) : toCredential(redacted, why)), seen };
 }
 
-function toCredential(why: string): Answer {
+function toCredential(command: ShellCommand, why: string): Extract<Answer, { kind: 'unlistable' }> {
   return {
     kind: 'unlistable',
     cause: 'credential',
-    why: `it has a credential, which no entry may hold, and ${why}; ${PASS_OTHERWISE}`,
+    why: `it has a credential, which no entry may hold, and ${why}; ${adviseOnCredential(structureOf(command))}`,
   };
 }
 

@@ -2,6 +2,7 @@ import { execFileSync } from 'node:child_process';
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { ContainerCredentials } from '../../credentials/container-credentials.ts';
+import { CREDENTIAL_PLACES } from '../../credentials/credential-places.ts';
 import { redactArguments } from '../../credentials/redaction.ts';
 import { escapeArgument, unescapeArgument } from '../../paths/executable-path.ts';
 import type { Settings } from '../../resources/rule-settings.ts';
@@ -10,6 +11,7 @@ import { reviewEntry } from '../../shell/shell-entry.ts';
 import { toProtectingRules } from '../effective-rules.ts';
 import { decideRecorded, isHiddenByRedaction, type RecordedExec } from '../recorded-exec.ts';
 import { shellAccessOf } from '../shell-access.ts';
+import { describeShellMismatch } from '../shell-mismatch.ts';
 import { offerCommands } from './command-offer.ts';
 import { quoteWord, toShellCommand } from './text-structure.ts';
 
@@ -41,8 +43,8 @@ function toRules(settings: Settings) {
   });
 }
 
-function isAllowed(entry: string, record: RecordedExec): boolean {
-  return decideRecorded(toRules({ allowedShellCommands: [entry] }), record).outcome === 'allowed';
+function isAllowed(entries: string | readonly string[], record: RecordedExec): boolean {
+  return decideRecorded(toRules({ allowedShellCommands: [entries].flat() }), record).outcome === 'allowed';
 }
 
 function offersFor(records: readonly RecordedExec[], rules?: Settings) {
@@ -50,6 +52,13 @@ function offersFor(records: readonly RecordedExec[], rules?: Settings) {
   return offerCommands(
     commands.map((command) => ({ ...command, count: 1 })),
     rules,
+  );
+}
+
+function entriesFor(...texts: readonly string[]): string[] {
+  const offers = offersFor(texts.map((text) => toRecord(text)));
+  return offers.flatMap((offer) =>
+    offer.kind === 'listed' ? (offer.settings.allowedShellCommands ?? []) : [],
   );
 }
 
@@ -69,15 +78,17 @@ it.each([
   ['redis-cli -a PW ping', 'redis-cli -a {}{} ping'],
 ])('%s gets an entry that outlasts a rotation, also from an older record', (form, entry) => {
   const withValue = (value: string) => form.replace('PW', () => value);
+  const signs = form.startsWith('PGPASSWORD=') ? ['-', '+', '@', '='] : [];
+  const signed = signs.map((sign) => entry.replace('{}{}', `${sign}{}{}?`));
   for (const record of [toRecord(withValue('first')), toPlainRecord(withValue('first'))]) {
     expect(offersFor([record])).toMatchObject([
-      { kind: 'listed', settings: { allowedShellCommands: [entry] } },
+      { kind: 'listed', settings: { allowedShellCommands: [entry, ...signed] } },
     ]);
     expect(isAllowed(entry, record)).toBe(true);
   }
   expect(isAllowed(entry, toPlainRecord(withValue('Second.2')))).toBe(true);
   expect(isAllowed(entry, toPlainRecord(withValue(`'$(id)'"$(id)"`)))).toBe(false);
-  expect(shellAccessOf([toRules({ allowedShellCommands: [entry] })])).toBe('limited');
+  expect(shellAccessOf([toRules({ allowedShellCommands: [entry, ...signed] })])).toBe('limited');
 });
 
 it.each([
@@ -106,7 +117,7 @@ it('offers a placeholder that was found by value alone only with its cost', () =
   ]);
 });
 
-it.each(['PGPASSWORD=ab!cd psql', 'PGPASSWORD=-ab psql', 'export TOKEN=a; tool', "su app -c 'mysql -pa'"])(
+it.each(['PGPASSWORD=ab!cd psql', 'export TOKEN=a; tool', "su app -c 'mysql -pa'"])(
   'has no entry for %s',
   (text) => {
     for (const [offer] of [offersFor([toRecord(text)]), offersFor([toPlainRecord(text)])]) {
@@ -118,6 +129,102 @@ it.each(['PGPASSWORD=ab!cd psql', 'PGPASSWORD=-ab psql', 'export TOKEN=a; tool',
     }
   },
 );
+
+it.each([
+  ['export TOKEN=a && tool', 'write TOKEN=VALUE directly before each program that needs it, without export'],
+  ['TOKEN=a; tool', 'without a separator'],
+  ['TOKEN=a!b tool', 'put the value in single quotes'],
+])('names the change that gives %s an entry', (text, change) => {
+  expect(offersFor([toRecord(text)])).toMatchObject([{ why: expect.stringContaining(change) as string }]);
+  expect(entriesFor("TOKEN='a!b' tool")).toContain('TOKEN={}{} tool');
+});
+
+it.each([
+  ["/app/retry 'PGPASSWORD=x pg_dump shop'", 'may run as a command'],
+  [String.raw`env A=1 /app/retry --job=TOKEN=x\ sync`, 'may run as a command'],
+  ["git clone 'https://Rw4zXq2LmVb77tk9@h/a'", 'SHELL says allowed'],
+  ["redis-cli -a '-Zq7' ping", 'for an option, so SHELL says allowed'],
+  ["TOKEN=+a tool --password '=b'", 'for an option'],
+])('offers %s only with its cost', (text, cost) => {
+  const [offer] = offersFor([toRecord(text)]);
+  const wider = offer?.kind === 'unlistable' ? offer.wider : undefined;
+  expect(wider?.costs[0]).toContain(cost);
+  expect(wider?.costs.at(-1)).toContain('the application may print it');
+  const records = [toRecord(text), toPlainRecord(text), toPlainRecord(`${text};id`)];
+  expect(records.map((record) => isAllowed(wider?.settings.allowedShellCommands ?? [], record))).toEqual([
+    true,
+    true,
+    false,
+  ]);
+});
+
+it.each([
+  "cd /a && TOKEN='a b' tool",
+  "sudo env TOKEN='-a b' tool",
+  "tool --password 'a b'",
+  "curl -d 'password=a b' h",
+  'tool token=a',
+])('offers %s plainly, and warns that a denial can publish it', (text) => {
+  const [offer] = offersFor([toRecord(text)]);
+  expect(offer?.kind === 'listed' && offer.caveats.at(-1)).toContain('the application may print it');
+});
+
+it.each([
+  [['git clone https://%@h/a'], 'git clone https://{}@h/a', 'can name another host'],
+  [
+    ['git clone https://%@h/a', 'git clone https://%@h/b'],
+    'git clone https://{}@h/{}',
+    'can name another host',
+  ],
+  [['curl https://me:%@h/2026-12-24'], 'curl https://me:{}{}@h/{}{}', 'can name another host'],
+  [['curl https://h/tk9Xq2LmVb77'], 'curl https://h/{}{}', 'another account'],
+])('keeps the host of %j', (forms, text, caveat) => {
+  const offers = offersFor(forms.map((form) => toRecord(form.replace('%', 'Rw4zXq2LmVb77tk9'))));
+  expect(offers).toMatchObject([{ kind: 'listed', text }]);
+  expect(JSON.stringify(offers)).toContain(caveat);
+});
+
+describe('a credential that begins with a sign', () => {
+  const signed = toRecord("TOKEN='-a' tool");
+
+  it('counts as allowed only with an entry for each sign, also as the whole value', () => {
+    const entries = entriesFor('TOKEN=a tool');
+    const settings = { allowedShellCommands: entries };
+    expect(isAllowed(entries, signed)).toBe(true);
+    expect(isHiddenByRedaction(settings, signed)).toBe(false);
+    expect(describeShellMismatch(settings, signed)).toBeUndefined();
+    for (const narrower of [entries.slice(0, -1), entries.map((entry) => entry.replace('?', 'x{}{}?'))]) {
+      expect(isAllowed(narrower, signed)).toBe(false);
+      expect(isHiddenByRedaction({ allowedShellCommands: narrower }, signed)).toBe(true);
+    }
+    const neverEmpty = entries.map((entry) => `${entry.replace('?', '')} {}{}?`);
+    expect(isAllowed(neverEmpty, toRecord("TOKEN='-' tool a"))).toBe(false);
+  });
+
+  it.each(['TOKEN=a!b tool', 'TOKEN=-a!b tool'])('leaves %s denied', (text) => {
+    const allowedShellCommands = entriesFor('TOKEN=a tool');
+    expect(isAllowed(allowedShellCommands, toRecord(text))).toBe(false);
+    expect(isHiddenByRedaction({ allowedShellCommands }, toRecord(text))).toBe(false);
+  });
+
+  it('fits in one of three variables at a time', () => {
+    const text = 'A_TOKEN=a B_TOKEN=+b C_TOKEN=c tool';
+    expect(entriesFor(text)).toHaveLength(13);
+    expect(JSON.stringify(offersFor([toRecord(text)]))).toContain('only one credential at a time');
+  });
+
+  it.each([
+    ['many', Array.from({ length: 30 }, (_, index) => `TOKEN=a job${index}`)],
+    ['large', [`TOKEN=a curl 'http://h/?token=b&q=${'x'.repeat(300)}'`]],
+    ['long', [`TOKEN=a echo ${'x'.repeat(984)}`]],
+  ])('does not crowd out %s entries', (_, texts) => {
+    const all = [...texts, 'TOKEN=-a last'];
+    const entries = entriesFor(...all);
+    expect(entries.length).toBeLessThan(100);
+    expect(all.filter((text) => !isAllowed(entries, toPlainRecord(text)))).toEqual([]);
+    expect(JSON.stringify(offersFor(texts.map((text) => toRecord(text))))).toContain('-+@= will be denied');
+  });
+});
 
 it('does not repeat the credential of an entry that a command adds to', () => {
   const [offer] = offersFor([toRecord('PGPASSWORD=x psql; id')], {
@@ -157,6 +264,13 @@ describe('for any form, quoting and secret', () => {
     'mysqldump -p% a',
     'curl -u me:% a',
     "tool -H 'Authorization: Bearer '% a",
+    'PGPASSWORD_STANDBY=% tool a',
+    'curl -u %: a',
+    'curl -H apikey:% a',
+    'sudo -H mysql -p% a',
+    'zip -rP % a',
+    'aws configure set aws_secret_access_key % a',
+    'tool redis://%@h a',
     'tool % a',
     'tool a-% a',
   );
@@ -181,6 +295,36 @@ describe('for any form, quoting and secret', () => {
       },
     );
     fc.assert(property, { seed: SEED, numRuns: 2000 });
+  });
+
+  it('a token in any place of the table reaches neither record nor entry, and hides no injection', () => {
+    const places = fc.constantFrom(...CREDENTIAL_PLACES);
+    const tokens = fc.stringMatching(/^[QZ7][QZ7_-]{12,40}Q7Z$/);
+    const property = fc.property(places, tokens, fc.option(quotings), ({ example }, token, outer) => {
+      const inner = example.replace('VALUE', token);
+      const record = toRecord(outer === null ? inner : `echo ${outer(inner)} | sh`);
+      expect(JSON.stringify([record, offersFor([record])])).not.toMatch(/[QZ7][QZ7_-]/);
+      const [quote = ''] = /['"]/.exec(example) ?? [];
+      const injection = `${quote}$(id)${quote}`;
+      expect(textOf(toRecord(example.replace('VALUE', () => token + injection)))).toContain(injection);
+    });
+    fc.assert(property, { seed: SEED, numRuns: 300 });
+  });
+
+  it('the entries for two variables outlast a rotation of both', () => {
+    const entries = entriesFor("PGPASSWORD='a' api_token=b tool");
+    const values = fc.string({
+      unit: fc.constantFrom(...Array.from('-+@=a \'"$;')),
+      minLength: 1,
+      maxLength: 4,
+    });
+    const property = fc.property(quotings, values, values, (quote, first, second) => {
+      const text = `PGPASSWORD=${quote(first)} api_token=${quote(second)} tool`;
+      expect(isAllowed(entries, toPlainRecord(text))).toBe(true);
+      expect(isAllowed(entries, toRecord(text))).toBe(true);
+      expect(isAllowed(entries, toPlainRecord(text.replace(/ tool$/, ';id tool')))).toBe(false);
+    });
+    fc.assert(property, { seed: SEED, numRuns: 100 });
   });
 
   it('an injection stays visible, and is an addition', () => {

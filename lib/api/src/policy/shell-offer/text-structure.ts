@@ -28,6 +28,8 @@ export interface Piece {
   readonly name: string;
   /** What follows the name, after quote removal. Undefined if nothing may vary. */
   readonly value: string | undefined;
+  /** For `NAME=VALUE` before a program, or without one: who sets that variable. */
+  readonly setBy?: 'shell' | 'wrapper';
 }
 
 /** How a shell or a wrapper was started. */
@@ -147,6 +149,10 @@ function readText(text: string): Piece[] {
       const place = places[index] ?? 0;
       pieces[place] = { ...toProgram(pieces[place]?.raw ?? ''), kind };
     }
+    for (const [index, setBy] of findVariables(words)) {
+      const place = places[index] ?? 0;
+      pieces[place] = { ...readWord(pieces[place]?.raw ?? ''), setBy };
+    }
   }
   return pieces;
 }
@@ -188,6 +194,14 @@ function* findPrograms(words: readonly string[]): Generator<[index: number, kind
   for (const at of findTaskWords(words.slice(last))) yield [last + at, 'subcommand'];
   const operand = findChoosingOperand(program, words.slice(last + 1));
   if (operand >= 0) yield [last + 1 + operand, operandUseOf(program) === 'script' ? 'program' : 'subcommand'];
+}
+
+function* findVariables(words: readonly string[]): Generator<[index: number, setBy: 'shell' | 'wrapper']> {
+  let setBy: Piece['setBy'] = 'shell';
+  for (const [index, word] of words.slice(0, findProgramWords(words).at(-1)).entries()) {
+    if (/^\w+=/.test(word)) yield [index, setBy];
+    else if (!precedesProgram(word)) setBy = 'wrapper';
+  }
 }
 
 function findChoosingOperand(program: string, operands: readonly string[]): number {

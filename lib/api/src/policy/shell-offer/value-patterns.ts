@@ -7,7 +7,7 @@ import { type CommandStructure, NUMBER, type Piece, PLAIN_WORD, programsOf } fro
 
 /** The place of a placeholder. */
 export interface ValuePattern {
-  /** The start of the word that all texts share, and that is worth keeping. It needs no quotes. */
+  /** The start of the word that all texts share, and that is worth keeping. It needs no quotes. NUL stands for a credential. */
   readonly prefix: string;
   /** If the word varies only in its credentials: the constant parts around them, after quote removal. */
   readonly aroundCredentials: readonly string[] | undefined;
@@ -41,6 +41,8 @@ const PREFIXES = [
   /^(?:[a-z][a-z\d+]*:\/\/|(?![\da-f]{1,4}:)[\w.@-]+:(?=\S))/,
   /^(?:\.{0,2}\/)?[\w.:@-]+\//,
 ];
+/** As `https://app:PASSWORD@host/`, with NUL for each credential. */
+const URL_WITH_USER = /^(?:[\w.]+=)?[a-z][a-z\d+]*:\/\/[\w.:%\0-]+@[\w.:-]+\//;
 
 /** A sample asks about its kept texts again for each new one. */
 const generatedPieces = new WeakMap<Piece, boolean>();
@@ -59,8 +61,8 @@ export function findPatterns(similar: readonly CommandStructure[]): (ValuePatter
     const isGenerated = isProcessId || pieces.some(isGeneratedPiece);
     if (!isGenerated && !hasMark(piece.raw) && pieces.every(({ raw }) => raw === piece.raw)) return undefined;
 
-    const kept = findSharedPrefix(values);
-    const rests = values.map((value) => value.slice(kept.length));
+    const kept = findHostWithCredential(values) ?? findSharedPrefix(values);
+    const rests = values.map((value) => replaceMarks(value, 'x').slice(kept.length));
     const isNumber = values.every((value) => NUMBER.test(value));
     const isFreeText =
       (kept === '' || kept.endsWith('=')) &&
@@ -103,6 +105,14 @@ export function holdsGeneratedName(value: string): boolean {
   return DATE.test(name) || PROCESS_FILE.test(name) || withoutGeneratedNames(name, '') !== name;
 }
 
+/** The start of URLs up to their path, if they share it and it has a credential. A listed entry's example has `x` for that. */
+function findHostWithCredential(values: readonly string[]): string | undefined {
+  if (!values.some(hasMark)) return undefined;
+  const starts = values.map((value) => URL_WITH_USER.exec(replaceMarks(value, '\0'))?.[0] ?? '');
+  const isShared = new Set(starts.map((start) => start.replaceAll('\0', 'x'))).size === 1;
+  return isShared ? starts.find((start) => start.includes('\0')) : undefined;
+}
+
 function findSharedPrefix(values: readonly string[]): string {
   let prefix = '';
   for (const pattern of PREFIXES) {
@@ -115,7 +125,7 @@ function findSharedPrefix(values: readonly string[]): string {
   return prefix;
 }
 
-/** For example, `a'b c'!` has `'` and `!`. The mark of a redacted value counts as one character. */
+/** For example, `a'b c'!` has `'` and `!`. A redaction mark counts as one character. */
 function unusualCharactersOf(piece: Piece): string[] {
   const raw = replaceMarks(piece.raw, 'x');
   const unquoted = raw.replaceAll(/'[^']*'|"(?:[^"\\]|\\.)*"|\\./gs, "'").replaceAll(/\P{ASCII}/gu, 'é');

@@ -4,8 +4,15 @@ import { MAX_PREFIX_ARGUMENTS } from '../../resources/limits.ts';
 import { escapeUnprintable } from '../../schema/printable-text.ts';
 import { PLACEHOLDER, WIDE_PLACEHOLDER } from '../../shell/placeholders.ts';
 import { hasMark, replaceMarks } from '../../shell/redaction-mark.ts';
-import { describeUnknownPrograms, findEntryProblem, reviewEntry } from '../../shell/shell-entry.ts';
+import {
+  describeUnknownPrograms,
+  findEntryProblem,
+  MAX_SIGNED_VALUES,
+  reviewEntry,
+} from '../../shell/shell-entry.ts';
 import { kindOfCommand } from '../shell-command.ts';
+import { describeCredential } from './redacted-values.ts';
+import { listSignedEntries, ONE_SIGN_FITS, SIGN_FITS, SIGN_IS_DENIED } from './signed-entries.ts';
 import { type CommandStructure, type Piece, PLAIN_WORD, quoteWord } from './text-structure.ts';
 import { holdsGeneratedName, type ValuePattern } from './value-patterns.ts';
 
@@ -17,17 +24,17 @@ export type VaryingEntry<Entry> =
       readonly caveats: readonly string[];
       /** With wide placeholders also where a program can run the value. No command applies it. */
       readonly widerEntry?: string;
+      /** The further entries for a variable's credential that begins with a sign. */
+      readonly signedVariables?: readonly string[];
+      /** The same for every credential, also one that a program could then take for an option. */
+      readonly signedWords?: readonly string[];
     }
-  | { readonly ok: false; readonly why: string };
+  | { readonly ok: false; readonly why: string; readonly widerEntry?: string };
 
 const PLAIN_ONLY =
   'only letters, digits and _./:,=+@%- fit {}, and a value with quotes or any other character will be denied';
 const UNCONFINED =
   'a value can contain ../, so a placeholder after a directory or a redirection can name any file';
-const UNQUOTED_CREDENTIAL =
-  'the credential has no quotes, so a new one with a space or one of !"#$&\'()*;<>?[\\]^`{|}~ will be denied';
-const SIGNED_CREDENTIAL = 'a new credential that begins with one of -+@= will be denied';
-const CREDENTIAL_IN_URL = 'the password of a URL can contain @ and /, so it can name another host';
 /** A path below a variable, as in `"$PGDATA/log/a.log"`. */
 const BELOW_VARIABLE = /^("?\$\{?\w+\}?"?\/)[\w./:,=+@%-]+("?)$/;
 /** A value that begins with a program and continues with its arguments is meant for a second shell. */
@@ -69,7 +76,7 @@ export function toShellEntry(
     words[index] = word;
     widerWords[index] = wide ?? word;
     hasPlainPlaceholder ||= !isWide;
-    for (const caveat of describeCredential(piece, pattern)) ofCredentials.add(caveat);
+    for (const caveat of describeCredential(piece)) ofCredentials.add(caveat);
     if (pattern.aroundCredentials !== undefined) continue;
     const previous = pieces.slice(0, index).findLast(({ kind }) => kind !== 'blank');
     namesFile ||= word.includes('/') || previous?.kind === 'redirection';
@@ -80,22 +87,40 @@ export function toShellEntry(
   if (!review.ok) return refuse(review.reason);
   const problem = findEntryProblem(entry);
   if (problem !== undefined) return refuse(problem.message);
-  if (review.opensShell) return refuse(review.risks.join('; '));
+  const wide = widerWords.join('');
+  const wider = reviewEntry(wide).ok ? { widerEntry: wide } : {};
+  if (review.opensShell) return { ok: false, why: review.risks.join('; '), ...wider };
   const caveats = [...review.risks, describeUnknownPrograms(entry) ?? [], namesFile ? UNCONFINED : []].flat();
-  caveats.push(...ofCredentials);
-  if (!hasPlainPlaceholder) return { ok: true, entry, caveats };
-  const plain = { ok: true, entry, caveats: [...caveats, PLAIN_ONLY] } as const;
-  const widerEntry = widerWords.join('');
-  return widerEntry !== entry && reviewEntry(widerEntry).ok ? { ...plain, widerEntry } : plain;
+  const { ofSigns, ...signed } = provideForSigns(pieces, words);
+  caveats.push(...ofCredentials, ...ofSigns);
+  if (hasPlainPlaceholder) caveats.push(PLAIN_ONLY);
+  return { ok: true, entry, caveats, ...signed, ...wider };
 }
 
-/** What a user must know before the credential in a word is rotated. */
-function* describeCredential({ raw }: Piece, { prefix, aroundCredentials }: ValuePattern): Generator<string> {
-  if (!hasMark(raw)) return;
-  const [before = prefix] = aroundCredentials ?? [];
-  if (!/['"]/.test(raw)) yield UNQUOTED_CREDENTIAL;
-  if (/^(?:[A-Z\d_]+=)?$/.test(before)) yield SIGNED_CREDENTIAL;
-  if (/:\/\/[^/]*:$/.test(before)) yield CREDENTIAL_IN_URL;
+/** The further entries for credentials that begin a value, and their caveats. @param words of the entry, one for each piece */
+function provideForSigns(
+  pieces: readonly Piece[],
+  words: readonly string[],
+): Record<'signedVariables' | 'signedWords' | 'ofSigns', string[]> {
+  const entry = words.join('');
+  const offsets: number[] = [];
+  const ofVariables: number[] = [];
+  let credentials = 0;
+  for (const [index, { kind, value = '', setBy }] of pieces.entries()) {
+    const start = setBy === 'shell' ? value.indexOf('=') + 1 : 0;
+    if (kind === 'option' || value[start] !== '\0') continue;
+    credentials++;
+    const offset = words.slice(0, index).join('').length + start;
+    if (!entry.startsWith(WIDE_PLACEHOLDER, offset)) continue;
+    offsets.push(offset);
+    if (setBy === 'shell') ofVariables.push(offset);
+  }
+  const signedVariables = listSignedEntries(entry, ofVariables);
+  const served = signedVariables.length > 0 ? ofVariables.length : 0;
+  const ofSigns: string[] = [];
+  if (served > 0) ofSigns.push(served > MAX_SIGNED_VALUES ? ONE_SIGN_FITS : SIGN_FITS);
+  if (served < credentials) ofSigns.push(served > 0 ? `elsewhere, ${SIGN_IS_DENIED}` : SIGN_IS_DENIED);
+  return { signedVariables, signedWords: listSignedEntries(entry, offsets), ofSigns };
 }
 
 function toWideWord({ prefix, aroundCredentials, mayBeEmpty, mayBeNegative }: ValuePattern): string {
@@ -105,12 +130,13 @@ function toWideWord({ prefix, aroundCredentials, mayBeEmpty, mayBeNegative }: Va
     const [name = ''] = /^[\w-]+=/.exec(word) ?? [];
     return PLAIN_WORD.test(aroundCredentials.join('x')) ? word : name + quoteWord(word.slice(name.length));
   }
-  return `${prefix}${mayBeNegative ? '-?' : ''}${WIDE_PLACEHOLDER}${mayBeEmpty ? '?' : ''}`;
+  const start = prefix.replaceAll('\0', WIDE_PLACEHOLDER);
+  return `${start}${mayBeNegative ? '-?' : ''}${WIDE_PLACEHOLDER}${mayBeEmpty ? '?' : ''}`;
 }
 
 function toPlainWord({ kind, raw }: Piece, { prefix, aroundCredentials }: ValuePattern): string | undefined {
   if (aroundCredentials !== undefined && hasMark(raw)) return replaceMarks(raw, PLACEHOLDER);
-  if (kind !== 'expansion') return prefix + PLACEHOLDER;
+  if (kind !== 'expansion') return prefix.replaceAll('\0', PLACEHOLDER) + PLACEHOLDER;
   return BELOW_VARIABLE.test(raw) ? raw.replace(BELOW_VARIABLE, `$1${PLACEHOLDER}$2`) : undefined;
 }
 

@@ -1,0 +1,87 @@
+// What a user must know or change before a placeholder stands for a redacted value. All texts are clauses.
+import { toUsualName } from '../../shell/operand-use.ts';
+import { hasMark, marksOf } from '../../shell/redaction-mark.ts';
+import type { CommandStructure, Piece } from './text-structure.ts';
+
+export const PASS_OTHERWISE = 'pass the credential by the environment or a file';
+export const MAY_BE_PRINTED =
+  'if a command is denied, the application may print it with its credential, in a log or a response';
+const UNQUOTED =
+  'the credential has no quotes, so a new one with a space or one of !"#$&\'()*;<>?[\\]^`{|}~ will be denied';
+
+/** In these patterns, NUL is the start of a redaction mark. */
+const BEFORE_HOST = /:\/\/[^/?]*\0/;
+const AFTER_HOST = /^[^\0]*:\/\/[^/?\0 ]+[/?][^ ]*$/;
+const ASSIGNED = /^(\w+)=\0/;
+const DECLARING_BUILTIN = /^(?:declare|export|readonly|typeset)$/;
+
+/** Why an entry needs a decision of its own, and what it permits. */
+interface HiddenCost {
+  readonly why: string;
+  readonly cost: string;
+}
+
+/** The caveats of a placeholder for the credentials in a word. */
+export function* describeCredential({ raw, value = '' }: Piece): Generator<string> {
+  if (!hasMark(raw)) return;
+  if (!/['"]/.test(raw)) yield UNQUOTED;
+  if (BEFORE_HOST.test(value))
+    yield 'the user or password of a URL can contain @ and /, so its placeholder can name another host';
+  else if (AFTER_HOST.test(value))
+    yield 'the host of the URL is fixed, but the placeholder also fits the credential of another account there';
+}
+
+/**
+ * Undefined if the place of each redacted value shows that it is only data. A redaction mark says that a value needs
+ * quotes, and not for which character, so each such value counts as one with a blank.
+ */
+export function findHiddenCost(structure: CommandStructure): HiddenCost | undefined {
+  for (const { piece, program } of listRedacted(structure)) {
+    const { raw, value = raw, setBy } = piece;
+    const marks = marksOf(raw);
+    // For curl, `NAME=VALUE` is the field of a form.
+    const mayBeCommand = setBy === undefined && program !== 'curl' && ASSIGNED.test(value);
+    if (mayBeCommand && marks.some(({ fit }) => fit !== 'plain')) {
+      return {
+        why: 'the hidden value of an operand may have a blank, so it may be a whole command',
+        cost: 'its placeholder takes any text, which the program may run as a command',
+      };
+    }
+    if (marks.some(({ isByValue }) => isByValue) && !AFTER_HOST.test(value)) {
+      return {
+        why: "it has a credential of the container's environment in a place that is not known to take one",
+        cost: 'its placeholder takes any value, which the program may use as a host or a file',
+      };
+    }
+  }
+  return undefined;
+}
+
+/** How to change a shell command for whose credential no placeholder can stand. */
+export function adviseOnCredential(structure: CommandStructure): string {
+  const changes = new Set<string>();
+  for (const { piece, program } of listRedacted(structure)) {
+    const [, name] = ASSIGNED.exec(piece.value ?? '') ?? [];
+    if (name !== undefined && (program === '' || DECLARING_BUILTIN.test(program)))
+      changes.add(
+        `write ${name}=VALUE directly before each program that needs it, without ${program || 'a separator'}`,
+      );
+    if (marksOf(piece.raw).some(({ fit }) => fit === 'unfit')) changes.add('put the value in single quotes');
+  }
+  if (changes.size === 0) return PASS_OTHERWISE;
+  return `${[...changes].join(', and ')}; or remove it from the shell command, and ${PASS_OTHERWISE}`;
+}
+
+/** The words with a redacted value. `program` is the last one of their simple command, or empty. */
+function* listRedacted({ pieces }: CommandStructure): Generator<{ piece: Piece; program: string }> {
+  const commands: Piece[][] = [[]];
+  for (const piece of pieces) {
+    if (piece.kind === 'separator') commands.push([]);
+    else commands.at(-1)?.push(piece);
+  }
+  for (const command of commands) {
+    const word = command.findLast(({ kind }) => kind === 'program')?.raw ?? '';
+    const program = toUsualName(word.replaceAll(/['"]/g, ''));
+    for (const piece of command) if (hasMark(piece.raw)) yield { piece, program };
+  }
+}

@@ -1,0 +1,39 @@
+// No placeholder takes a sign at the start of a value, and a generated password can begin with one. So an offer has
+// further entries with each sign as a constant, as `PGPASSWORD=-{}{}? pg_dump`.
+import { MAX_COMMANDS_PER_CONTAINER } from '../../resources/limits.ts';
+import { MAY_BE_EMPTY, WIDE_PLACEHOLDER } from '../../shell/placeholders.ts';
+import { findEntryProblem, MAX_SIGNED_VALUES } from '../../shell/shell-entry.ts';
+import { MAX_TRANSITIONS } from '../../shell/shell-table.ts';
+import { SIGNS } from '../../shell/symbols.ts';
+import { compileShellCommands } from '../../shell/table-compiler.ts';
+
+/** Of a container's limits. The rest is left for shell commands that have not been seen yet. */
+const USABLE_SHARE = 0.75;
+
+export const SIGN_IS_DENIED = 'a new credential that begins with one of -+@= will be denied';
+export const SIGN_FITS = 'further entries let the credential of a variable begin with one of -+@=';
+export const ONE_SIGN_FITS = `${SIGN_FITS}, but only one credential at a time`;
+
+/**
+ * The further entries for credentials that begin with a sign, or none if one of them would be invalid. With more than
+ * {@link MAX_SIGNED_VALUES} credentials, each entry has only one sign.
+ * @param offsets where the wide placeholders of those credentials stand in the entry
+ */
+export function listSignedEntries(entry: string, offsets: readonly number[]): string[] {
+  const signed: string[] = [];
+  for (const start of offsets.toSorted((one, other) => other - one)) {
+    const end = start + WIDE_PLACEHOLDER.length;
+    for (const base of offsets.length <= MAX_SIGNED_VALUES ? [entry, ...signed] : [entry]) {
+      for (const sign of SIGNS)
+        signed.push(base.slice(0, start) + sign + WIDE_PLACEHOLDER + MAY_BE_EMPTY + base.slice(end));
+    }
+  }
+  return signed.every((each) => findEntryProblem(each) === undefined) ? signed : [];
+}
+
+/** Whether a container with these entries still has room for others. */
+export function leavesRoom(entries: ReadonlySet<string>): boolean {
+  if (entries.size > MAX_COMMANDS_PER_CONTAINER * USABLE_SHARE) return false;
+  const table = compileShellCommands([...entries]);
+  return table !== undefined && table.transitions.length <= MAX_TRANSITIONS * USABLE_SHARE;
+}
