@@ -23,7 +23,7 @@ import { isEnabled } from '@runtime-enforcer/api/resources/rule-settings';
 import { isWorldWritable } from '@runtime-enforcer/api/paths/world-writable';
 import type { PlacedContainer, NarrowScope } from '@runtime-enforcer/api/policy/exceptions/narrow-scope';
 import type { Advice } from '@runtime-enforcer/api/advice/adviser';
-import { findApplied, listPrinted, type Place } from '@runtime-enforcer/api/advice/places';
+import { findApplied, listPrinted, type Option, type Place } from '@runtime-enforcer/api/advice/places';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { PluginError } from '../../base/plugin-error.ts';
@@ -56,6 +56,8 @@ import {
   remedyCommand,
   toChanges,
 } from '../../views/violation-remedies.ts';
+
+const NO_RULE = 'no rule can allow it';
 
 /** Which violations to resolve. An empty list selects all. Only `ids` can select an acknowledged one. */
 export interface ViolationChoice {
@@ -142,73 +144,100 @@ async function resolveViolations(
   records: readonly ViolationRecord[],
   choice: ViolationChoice,
 ): Promise<Resolution> {
-  const { container, ids, workload, scope, place } = choice;
+  const { container, workload, scope } = choice;
   const isScopeGiven = (scope ?? workload) !== undefined;
   const execs = isScopeGiven ? records : await withImageReasons(client, policy.metadata.namespace, records);
   const steps = adviseNow(policy, await listNeighbours(client, policy), execs).filter(
     (step) => !step.isAllowed,
   );
-  const needs: Need[] = [];
-  const unresolved = new Map<string, Sentence>();
-  const suspicious = new Set<string>();
-  const opened: StoredAdvice[] = [];
-  const remaining: StoredAdvice[] = [];
-  for (const step of steps) {
-    const { exec, suspicion } = step;
-    const subject = `${exec.containerName}: ${exec.executablePath || 'further violations'}`;
-    const option = findApplied(step.options, place);
-    const obstacle = findObstacle(step, choice);
-    if (option === undefined || obstacle !== undefined) {
-      const text = subject + (obstacle?.text ?? '');
-      unresolved.set(text, { ...obstacle, text });
-      remaining.push(step);
-      continue;
-    }
-    needs.push({ container: exec.containerName, settings: option.settings, scope: step.scope });
-    if (option.kind === 'shellPath') opened.push(step);
-    else if (ids.length === 0)
-      remaining.push({ ...step, options: step.options.filter((each) => each !== option) });
-    if (option.kind === 'injection') suspicious.add(`${subject} may be an attack: ${suspicion?.why ?? ''}`);
-    if (option.kind === 'suspectProgram') suspicious.add(`${subject}: ${suspicion?.why ?? ''}`);
-  }
-
+  const outcomes = steps.map((step) => toOutcome(step, choice));
+  const needs = outcomes.flatMap(({ step, applied }): Need | [] =>
+    applied === undefined
+      ? []
+      : { container: step.exec.containerName, settings: applied.settings, scope: step.scope },
+  );
   const changes = toChanges(policy, needs, container);
-  const narrowing = [...new Set(opened.flatMap((step) => listAllowCommands([step], place)))];
-  const text = 'A listed shell runs any command. To limit it to what was seen, also run:';
-  const advice = [
-    ...adviseOnRecording(remaining, place),
-    ...adviseOnDirectories(steps, place),
-    ...(narrowing.length > 0 ? [{ text, commands: narrowing }] : []),
-  ];
   const hints = steps.flatMap(({ exec, hint }) =>
     hint === undefined ? [] : `${exec.containerName}: ${hint}`,
   );
   return {
     changes: scope === undefined ? changes : changes.map((each) => ({ ...each, scope })),
     hints: [...hints, ...describeImageScopes(execs, changes)],
-    notes: [...describeOffers(findShellOffers(remaining), place), ...formatParagraphs(advice)],
-    unresolved: [...unresolved.values()],
-    suspicious: [...suspicious],
+    notes: adviseOnRest(outcomes, choice),
+    unresolved: listObstacles(outcomes),
+    suspicious: outcomes.flatMap((each) => describeSuspicion(each) ?? []),
   };
 }
 
-/** Why the command does not resolve a violation. The text continues the name of the violation's file. */
+/** What the command does about one violation. */
+type Outcome = { readonly step: StoredAdvice } & (
+  | { readonly applied: Option; readonly obstacle?: never }
+  | { readonly applied?: never; readonly obstacle: Sentence }
+);
+
+function toOutcome(step: StoredAdvice, choice: ViolationChoice): Outcome {
+  const applied = findApplied(step.options, choice.place);
+  if (applied === undefined) return { step, obstacle: describeMissingOption(step, choice.place) };
+  const obstacle = findObstacle(step, applied, choice);
+  return obstacle === undefined ? { step, applied } : { step, obstacle };
+}
+
+/** Each sentence once. */
+function listObstacles(outcomes: readonly Outcome[]): Sentence[] {
+  const sentences = outcomes.flatMap(({ step, obstacle }) =>
+    obstacle === undefined ? [] : { ...obstacle, text: nameFile(step) + obstacle.text },
+  );
+  return [...new Map(sentences.map((each) => [each.text, each])).values()];
+}
+
+function describeSuspicion({ step, applied }: Outcome): string | undefined {
+  const why = step.suspicion?.why ?? '';
+  if (applied?.kind === 'injection') return `${nameFile(step)} may be an attack: ${why}`;
+  return applied?.kind === 'suspectProgram' ? `${nameFile(step)}: ${why}` : undefined;
+}
+
+function nameFile({ exec }: StoredAdvice): string {
+  return `${exec.containerName}: ${exec.executablePath || 'further violations'}`;
+}
+
+/** The options that the command has not applied. */
+function adviseOnRest(outcomes: readonly Outcome[], { ids, place }: ViolationChoice): Note[] {
+  const remaining = outcomes.flatMap(({ step, applied }) => {
+    if (applied === undefined) return step;
+    if (applied.kind === 'shellPath' || ids.length > 0) return [];
+    return { ...step, options: step.options.filter((each) => each !== applied) };
+  });
+  const steps = outcomes.map(({ step }) => step);
+  const advice = [...adviseOnRecording(remaining, place), ...adviseOnDirectories(steps, place)];
+  const opened = outcomes.filter(({ applied }) => applied?.kind === 'shellPath');
+  const commands = [...new Set(opened.flatMap(({ step }) => listAllowCommands([step], place)))];
+  if (commands.length > 0)
+    advice.push({
+      text: 'A listed shell runs any command. To limit it to what was seen, also run:',
+      commands,
+    });
+  return [...describeOffers(findShellOffers(remaining), place), ...formatParagraphs(advice)];
+}
+
+/** The text continues the name of the violation's file. */
+function describeMissingOption(step: StoredAdvice, place: Place): Sentence {
+  const { exec, suspicion, cause = NO_RULE, entry } = step;
+  if (entry !== undefined)
+    return {
+      text: ` stays a violation for ${exec.caller ?? 'its caller'}; ${UNRESOLVED_TEXTS[entry.kind]}`,
+    };
+  if (suspicion?.kind === 'injection')
+    return { text: ` may be an attack: ${suspicion.why}; to allow it, name it with --id ${exec.id}` };
+  const [command] = listAllowCommands([step], place);
+  return { text: `: ${cause}${command === undefined ? '' : '; that takes'}`, command };
+}
+
+/** Why the command does not apply an option. The text continues the name of the violation's file. */
 function findObstacle(
-  step: StoredAdvice,
-  { container, place, consents }: ViolationChoice,
+  { policy, exec, cause = NO_RULE }: StoredAdvice,
+  option: Option,
+  { container, consents }: ViolationChoice,
 ): Sentence | undefined {
-  const { policy, exec, options, suspicion, cause = 'no rule can allow it', entry } = step;
-  const option = findApplied(options, place);
-  if (option === undefined) {
-    if (entry !== undefined)
-      return {
-        text: ` stays a violation for ${exec.caller ?? 'its caller'}; ${UNRESOLVED_TEXTS[entry.kind]}`,
-      };
-    if (suspicion?.kind === 'injection')
-      return { text: ` may be an attack: ${suspicion.why}; to allow it, name it with --id ${exec.id}` };
-    const [command] = listAllowCommands([step], place);
-    return { text: `: ${cause}${command === undefined ? '' : '; that takes'}`, command };
-  }
   const hasOwnRules =
     policy.spec.rulesByContainer.has(exec.containerName) && !followsDefault(policy, exec.containerName);
   if (container === OTHER_CONTAINERS && hasOwnRules)

@@ -42,7 +42,7 @@ import { followsDefault, remedyCommand } from '../../views/violation-remedies.ts
 import { type ChangedPolicy, describeCoverage, findOtherGrants, settingsInForce } from './exception-notes.ts';
 import { awaitEdit } from '../exception-waits.ts';
 import { describeLost, findLost, findLostCopies, findEvidence } from './lost-violations.ts';
-import { type Plan, saying, toWarnings } from '../plan.ts';
+import { type Plan, saying, toWarnings, type Wait } from '../plan.ts';
 import { readRuleSource, type RuleSource, toChangedPolicy } from './rule-source.ts';
 import { describeWithdrawn, type Withdrawal, withdrawing } from './withdrawal.ts';
 import { clusterNowMs } from '../../base/cluster-clock.ts';
@@ -96,6 +96,19 @@ interface RuleEdit {
   readonly excepted: readonly RuleChange[];
   readonly granted: readonly PolicyException[];
   readonly withdrawals: readonly Withdrawal[];
+  /** All but those that only take something out of exceptions. */
+  readonly written: readonly RuleChange[];
+}
+
+/** What an update would do. */
+interface RuleEffect {
+  readonly edit: RuleEdit;
+  readonly change: Change;
+  /** The object to write, which can be a cluster policy. Undefined if nothing changes. */
+  readonly edited: KubeObject | undefined;
+  readonly reach: 'namespace' | 'all';
+  /** See {@link withChanges}. */
+  readonly flattened: WorkloadPolicy;
 }
 
 /** Changes the rules or the exceptions of a policy, and warns of what the change opens. */
@@ -104,7 +117,7 @@ export async function planRuleUpdate(
   update: RuleUpdate,
   terminal: Terminal,
 ): Promise<Plan> {
-  const { addsContainer = false, isEverywhere = false } = update;
+  const { isEverywhere = false } = update;
   const stored = await findPolicy(connection, update.name);
   const source = await readRuleSource(connection, stored);
   const { target, handle, policy } = source;
@@ -113,36 +126,16 @@ export async function planRuleUpdate(
       `WorkloadPolicy ${quote(target.name)} applies in one namespace; --all-namespaces needs a cluster policy`,
     );
   const request = await update.request({ connection, policy, object: stored, isEverywhere });
-  const changes = request.changes.map((each) => ({ ...each, addsContainer }));
-  const edit = toRuleEdit(source, stored, update, changes);
-  const change = toChange(source, edit);
-  const edited = change(source.object);
-
-  const reach = isEverywhere ? 'all' : 'namespace';
-  const result = toChangedPolicy(source, edited ?? source.object, reach);
-  const current = toChangedPolicy(source, source.object, reach);
-  const withdrawn = describeWithdrawn(current.exceptions, edit.withdrawals);
-  if (edited === undefined && edit.plain.length === 0)
-    refuseFutileWithdrawal(source, result, edit.withdrawals);
-  const asWritten = changes.filter((each) => edit.plain.includes(each) || isGrant(each, update));
-  const after = withChanges(source, stored, asWritten);
-  const reviewed = edit.withdrawals.length > 0 ? result.policy : after;
-  const ofReview = update.withdraws === true ? [] : (request.review?.(reviewed) ?? []);
-  const warnings = [
-    ...ofReview,
-    ...findWarnings(policy, after, asWritten),
-    // Admission compares the same two policies, so its warnings are equal to these and are printed only once.
-    ...describePolicyLosses(current.policy.spec, result.policy.spec, clusterNowMs()),
-    ...checkEnds(result, edit.granted),
-    ...describeRemaining(result, edit),
-  ];
+  const effect = findEffect(source, stored, update, request);
+  const { edit, change, edited, reach } = effect;
+  const { warnings, withdrawn } = reviewEffect(
+    source,
+    effect,
+    update.withdraws === true ? undefined : request.review,
+  );
   const ofRequest = withdrawn.length > 0 ? [] : (request.notes ?? []);
   const notes = [...ofRequest, ...toWarnings(warnings)];
-  // A user who may not read the cluster policy can only wait for the managed one.
-  const awaited = source.object === stored ? target : handle;
-  const exceptions = [...edit.granted, ...edit.withdrawals.map(({ wanted }) => wanted)];
-  const scopes = edit.plain.length === 0 && exceptions.length > 0 ? exceptions : undefined;
-  const wait = awaitEdit({ policy: target, source: awaited, change, scopes });
+  const wait = awaitEffect(source, stored, effect);
   if (edited === undefined)
     return { notes, steps: [saying(describeUnchanged(target.title, request, notes)), wait] };
 
@@ -150,7 +143,7 @@ export async function planRuleUpdate(
   notes.push(...(await describeLostEvidence(connection, source, edited, reach)));
   const how = source.part === 'trial' ? ', by an exception in its trial' : ', by an exception';
   const what = `executables for ${handle.title}${handle === target ? '' : how}`;
-  const entries = describeEntries(stored, after, edit);
+  const entries = describeEntries(stored, effect.flattened, edit);
   const done = [`Successfully updated ${what}.`];
   if (request.listsEntries === true) done.push(...entries.added);
   done.push(...withdrawn.map((each) => `Withdrew ${each}.`));
@@ -161,6 +154,56 @@ export async function planRuleUpdate(
   ];
   const write = async () => await writeSource(source, change, edit.granted, terminal);
   return { notes, steps: [{ write, done, would }, wait] };
+}
+
+function findEffect(
+  source: RuleSource,
+  stored: KubeObject,
+  update: RuleUpdate,
+  request: RuleRequest,
+): RuleEffect {
+  const { addsContainer = false, isEverywhere = false } = update;
+  const changes = request.changes.map((each) => ({ ...each, addsContainer }));
+  const edit = toRuleEdit(source, stored, update, changes);
+  const change = toChange(source, edit);
+  return {
+    edit,
+    change,
+    edited: change(source.object),
+    reach: isEverywhere ? 'all' : 'namespace',
+    flattened: withChanges(source, stored, edit.written),
+  };
+}
+
+/** Compares the policy before and after the update. Throws a PluginError if the update cannot do what the user wants. */
+function reviewEffect(
+  source: RuleSource,
+  { edit, edited, reach, flattened }: RuleEffect,
+  review: RuleRequest['review'],
+): { readonly warnings: readonly (string | Sentence)[]; readonly withdrawn: readonly string[] } {
+  const before = toChangedPolicy(source, source.object, reach);
+  const after = toChangedPolicy(source, edited ?? source.object, reach);
+  if (edited === undefined && edit.plain.length === 0)
+    refuseFutileWithdrawal(source, after, edit.withdrawals);
+  const warnings = [
+    // The flattened policy still has the exceptions that are withdrawn.
+    ...(review?.(edit.withdrawals.length > 0 ? after.policy : flattened) ?? []),
+    ...findWarnings(source.policy, flattened, edit.written),
+    // Admission compares the same two policies, so its warnings are equal to these and are printed only once.
+    ...describePolicyLosses(before.policy.spec, after.policy.spec, clusterNowMs()),
+    ...checkEnds(after, edit.granted),
+    ...describeRemaining(after, edit),
+  ];
+  return { warnings, withdrawn: describeWithdrawn(before.exceptions, edit.withdrawals) };
+}
+
+function awaitEffect(source: RuleSource, stored: KubeObject, { edit, change }: RuleEffect): Wait {
+  const { target, handle } = source;
+  // A user who may not read the cluster policy can only wait for the managed one.
+  const awaited = source.object === stored ? target : handle;
+  const exceptions = [...edit.granted, ...edit.withdrawals.map(({ wanted }) => wanted)];
+  const scopes = edit.plain.length === 0 && exceptions.length > 0 ? exceptions : undefined;
+  return awaitEdit({ policy: target, source: awaited, change, scopes });
 }
 
 /** To allow a violation is the usual way to resolve it, so only those that can be evidence are listed. */
@@ -211,6 +254,7 @@ function toRuleEdit(
   const removals = changes.filter(({ verb }) => withdraws || verb === 'deny');
   return {
     plain: changes.filter(isPlain),
+    written: changes.filter((each) => isPlain(each) || isGrant(each, update)),
     excepted,
     granted: toExceptions(excepted, { ...place, ...common }),
     withdrawals: toExceptions(removals, place).map((wanted) => ({
