@@ -50,9 +50,13 @@ export function withdrawSettings(
 ): PolicyException[] {
   const result: PolicyException[] = [];
   for (const exception of exceptions) {
+    if (!isSelected(exception)) {
+      result.push(exception);
+      continue;
+    }
     const { executables, ...others } = exception;
     const { common, rest } = splitSettings(withoutServerDefault(executables), settings);
-    if (hasNoSettings(common) || !isSelected(exception)) result.push(exception);
+    if (hasNoSettings(common)) result.push(exception);
     else if (!hasNoSettings(rest)) result.push({ ...others, executables: rest });
     else if (others.mode !== undefined) result.push(others);
   }
