@@ -25,6 +25,7 @@ import { TRIAL_POLICY_NAME } from '@runtime-enforcer/api/policy/cluster-policy';
 import { isOpening } from '@runtime-enforcer/api/policy/exceptions/exception-edits';
 import { formatRelative } from '../../base/duration.ts';
 import { statusErrorOf } from '../../cluster/objects.ts';
+import { containerNames } from '../../cluster/workloads.ts';
 import { counted } from '../../output/named.ts';
 import { isWholeOpening, type NamespaceModel, reportedProblems, toNodeRow } from './namespace-model.ts';
 import { toPaged } from './paging.ts';
@@ -86,7 +87,7 @@ function listOwnExceptions(policy: WorkloadPolicy, model: NamespaceModel): Excep
   return listExceptions(policy, clusterNowMs()).map((each) => {
     const holder =
       manager === undefined ? each : ({ kind: 'ClusterWorkloadPolicy', policy: manager } as const);
-    const row = toExceptionRow(each, true, countCovered([model], holder, each));
+    const row = toExceptionRow(each, true, [model], holder);
     return { ...row, isCopy: manager !== undefined };
   });
 }
@@ -105,6 +106,18 @@ function countCovered(
     count += findCovered(containers, holder, exception).length;
   }
   return count;
+}
+
+/** Whether it names a workload that exists without a pod, or only an image, as the exception for a Job does. */
+function mayCoverNextRun(
+  models: readonly NamespaceModel[],
+  { namespace, workload, image, container }: ListedException,
+): boolean {
+  if (workload === undefined) return image !== undefined;
+  return models
+    .filter(({ name }) => name === (namespace ?? name))
+    .flatMap(({ workloads }) => workloads.filter(({ key }) => key === `${workload.kind}/${workload.name}`))
+    .some(({ template }) => container === undefined || containerNames(template).includes(container));
 }
 
 /** The rules of a container as they are written. */
@@ -270,12 +283,17 @@ export function listClusterExceptions(
     .filter(({ namespace = only }) => only === '' || namespace === only)
     .map((each) => {
       const hasEffect = each.namespace === undefined || covered.has(each.namespace);
-      return toExceptionRow(each, hasEffect, countCovered(models, each, each));
+      return toExceptionRow(each, hasEffect, models, each);
     });
 }
 
-/** @param containers how many it covers now; undefined if that is not known */
-function toExceptionRow(exception: ListedException, hasEffect: boolean, containers: number | undefined) {
+function toExceptionRow(
+  exception: ListedException,
+  hasEffect: boolean,
+  models: readonly NamespaceModel[],
+  holder: ExceptionHolder,
+) {
+  const containers = countCovered(models, holder, exception);
   const { executables, mode, ...target } = exception;
   const rules = withExecutables(mode && { mode }, executables ?? {});
   const { settings, lists, commands, shellCommands } = toRulesView('', rules);
@@ -291,7 +309,9 @@ function toExceptionRow(exception: ListedException, hasEffect: boolean, containe
     ...target,
     changes,
     hasEffect,
+    /** How many it covers now; undefined if that is not known. */
     containers,
+    isBetweenRuns: containers === 0 && mayCoverNextRun(models, exception),
     ends,
     isOpening: isOpening(exception),
     isClosable: isWholeOpening(exception) && !exception.hasEnded,

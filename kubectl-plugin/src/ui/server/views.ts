@@ -21,7 +21,7 @@ import { countStates, distinctNodes, type NamespaceModel, type ShownWorkload } f
 import { matching, toPaged } from './paging.ts';
 import { findNextProposal, toProposalsView, toProposalView } from './proposal-view.ts';
 import type { Route } from './route.ts';
-import { compareGroups } from './violation-groups.ts';
+import { selectWorst } from './violation-groups.ts';
 import { countViolations, reportingOf, toViolationPage, toViolationsView } from './violation-view.ts';
 import type { Place } from './actions.ts';
 import { groupByWorkload } from '../../views/workload-pods.ts';
@@ -240,7 +240,10 @@ function toOverview(models: readonly NamespaceModel[], route: Route) {
     workloads: toPaged(findWorkloads(models, route), route.page),
     namespaces: toPaged(namespaces, 0),
     nodes: toPaged(distinctNodes(models.flatMap((model) => model.nodeProblems)).sort(byName), 0, SHOWN_NODES),
-    worst: toPaged(models.flatMap((model) => model.violations).sort(compareGroups), 0, SUMMARY_ROWS),
+    worst: selectWorst(
+      models.flatMap((model) => model.violations),
+      SUMMARY_ROWS,
+    ),
     reporting: reportingOf(models),
   };
 }

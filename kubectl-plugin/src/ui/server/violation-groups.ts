@@ -22,6 +22,7 @@ import { describeNearby } from '../../views/violation-evidence.ts';
 import { distinctViolations, workloadOfViolation } from '../../views/workload-rows.ts';
 import { formatArguments } from '../../output/shell-word.ts';
 import type { Action } from './actions.ts';
+import type { Paged } from './paging.ts';
 import { adviseOnNeed, listAllowCommands, type StoredAdvice, toBranches } from '../../views/next-steps.ts';
 import { adviseNow, rulesFor } from '../../views/violation-remedies.ts';
 
@@ -146,6 +147,23 @@ function findShellMismatch(policy: WorkloadPolicy, record: ViolationRecord): str
 /** The worst comes first. */
 export function compareGroups(one: ViolationGroup, other: ViolationGroup): number {
   return compareViolations(one.record, other.record) || compareText(one.key, other.key);
+}
+
+/** The rows of the overview: one for each executable of a workload. No workload gets a second row before all have one. */
+export function selectWorst(groups: readonly ViolationGroup[], count: number): Paged<ViolationGroup> {
+  const sorted = groups.toSorted(compareGroups);
+  const firstBy = (keyOf: (group: ViolationGroup) => string): ViolationGroup[] =>
+    [...Map.groupBy(sorted, keyOf).values()].flatMap((equal) => equal.slice(0, 1));
+  const candidates = new Set([
+    ...firstBy(({ namespace, workload }) => `${namespace} ${workload}`),
+    ...firstBy(({ namespace, workload, executable }) => `${namespace} ${workload} ${executable}`),
+  ]);
+  return {
+    rows: [...candidates].slice(0, count).sort(compareGroups),
+    total: groups.length,
+    page: 0,
+    pages: 1,
+  };
 }
 
 /** Whom `allow` reaches. Only the preview can name the workload or image of an exception, because the plan chooses it. */

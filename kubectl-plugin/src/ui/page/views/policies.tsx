@@ -267,12 +267,12 @@ export function Exceptions({ rows }: { rows: readonly ExceptionRow[] }) {
               {!hasEffect && <Badge tone="amber">No effect: not covered</Badge>}
             </>
           ),
-          Container: ({ container, workload, image, containers, hasEffect, hasEnded }) => (
+          Container: ({ container, workload, image, containers, isBetweenRuns, hasEffect, hasEnded }) => (
             <>
               {container ?? <span class="muted">All</span>}
               {workload && <small>{`of ${describeWorkload(workload)}`}</small>}
               {image !== undefined && <small>{`with the image ${image}`}</small>}
-              {hasEffect && !hasEnded && <Coverage containers={containers} />}
+              {hasEffect && !hasEnded && <Coverage containers={containers} isBetweenRuns={isBetweenRuns} />}
             </>
           ),
           Change: ({ changes, trial, isOpening, hasEnded }) => (
@@ -304,7 +304,8 @@ export function Exceptions({ rows }: { rows: readonly ExceptionRow[] }) {
   );
 }
 
-function Coverage({ containers }: { containers: number | undefined }) {
+function Coverage({ containers, isBetweenRuns }: Pick<ExceptionRow, 'containers' | 'isBetweenRuns'>) {
+  if (isBetweenRuns) return <small>No pod runs now. The next one may need it</small>;
   if (containers === undefined) return null;
   if (containers > 0) return <small>{`Covers ${counted(containers, 'container')}`}</small>;
   return (
