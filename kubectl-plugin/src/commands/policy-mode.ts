@@ -1,9 +1,10 @@
 import type { PolicyMode } from '@runtime-enforcer/api/resources/container-rules';
 import { parseDuration } from '../base/duration.ts';
-import { UsageError } from '../base/plugin-error.ts';
+import { PluginError, UsageError } from '../base/plugin-error.ts';
 import type { RunCommand } from '../cluster/command-context.ts';
 import { policyName } from '../cluster/resource-names.ts';
 import { createWriteCommand, EDITING } from '../plans/apply-plan.ts';
+import { planDeletedNamespace } from '../plans/rules/deleted-namespace.ts';
 import { planCanary, planMode, planScopeMode } from '../plans/rules/policy-mode.ts';
 import { findPolicyName } from '../cluster/policy-lookup.ts';
 import { readScope } from './entries.ts';
@@ -15,16 +16,20 @@ export function createModeCommand(mode: PolicyMode): RunCommand {
   return createWriteCommand(EDITING, async ({ connect }, [operand = ''], options) => {
     policyName(operand);
     const connection = await connect();
-    const name = await findPolicyName(connection, operand);
     const container = options.text('container');
-    const scope = await readScope({ connect }, options);
-    if (scope === undefined) return await planMode(connection, name, mode, container);
-    return await planScopeMode(
-      connection,
-      name,
-      mode,
-      container === undefined ? scope : { ...scope, container },
-    );
+    const narrow = await readScope({ connect }, options);
+    const scope = container === undefined ? { ...narrow } : { ...narrow, container };
+    let name: string;
+    try {
+      name = await findPolicyName(connection, operand);
+    } catch (error) {
+      if (mode === 'monitor' || !(error instanceof PluginError)) throw error;
+      const plan = await planDeletedNamespace(connection, policyName(operand), scope);
+      if (plan === undefined) throw error;
+      return plan;
+    }
+    if (narrow === undefined) return await planMode(connection, name, mode, container);
+    return await planScopeMode(connection, name, mode, scope);
   });
 }
 

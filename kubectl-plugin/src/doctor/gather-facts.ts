@@ -51,7 +51,7 @@ import {
   type Secret,
 } from './facts.ts';
 import { portOf, PRIVILEGED_LABEL } from './platform-checks.ts';
-import { fetchWaiting } from './waiting-check.ts';
+import { fetchLeftoverWaiting, fetchWaiting } from './waiting-check.ts';
 import { readStream } from '../base/input-file.ts';
 import { readPodOwners } from '../cluster/pod-owners.ts';
 import { isReadable } from '@runtime-enforcer/api/resources/policy-outline';
@@ -151,6 +151,7 @@ export async function gatherFacts({ client }: Connection): Promise<ClusterFacts>
     ),
     unlabelledPods,
     workloads,
+    leftoverWaiting: await known(fetchLeftoverWaiting(client, itemsOf(clusterPolicies))),
     waiting: await known(fetchWaiting(client, [...policies.values()])),
   });
 }

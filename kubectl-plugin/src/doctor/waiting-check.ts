@@ -1,17 +1,22 @@
-// The one finding about the workloads that `protect --ready-after` has left in monitor mode.
+// The findings about the workloads that `protect --ready-after` has left in monitor mode.
+import { isWaiting } from '@runtime-enforcer/api/policy/exceptions/waiting';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
+import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
+import { NAMESPACES } from '@runtime-enforcer/kube/resource-path';
 import { pluginPrefix } from '../base/programs.ts';
+import { clusterPolicyOf, listObjects } from '../cluster/objects.ts';
 import { counted, shortList } from '../output/named.ts';
 import { CAUSE_NAMES } from '../output/readiness.ts';
+import { findLeftoverWaiting, type LeftoverWaiting } from '../views/deleted-namespaces.ts';
 import {
   fetchClusterPolicies,
   hasWaiting,
   listReadiness,
   type NamedReadiness,
 } from '../views/listed-readiness.ts';
-import { fetchWorkloadFacts } from '../views/protection-facts.ts';
-import type { ClusterFacts, Finding } from './facts.ts';
+import { fetchWorkloadFacts, isParsed, orError } from '../views/protection-facts.ts';
+import { type ClusterFacts, type Finding, itemsOf } from './facts.ts';
 
 const LISTING = 'workloads -A -o wide';
 
@@ -31,7 +36,35 @@ export async function fetchWaiting(
     .filter(({ readiness }) => readiness.isWaiting);
 }
 
-export function checkWaiting({ waiting }: ClusterFacts): readonly Finding[] {
+export async function fetchLeftoverWaiting(
+  client: ApiClient,
+  clusterPolicies: readonly KubeObject[],
+): Promise<LeftoverWaiting[]> {
+  const policies = clusterPolicies
+    .map(orError(clusterPolicyOf))
+    .filter(isParsed)
+    .filter(({ spec }) => spec.exceptions.some(isWaiting));
+  if (policies.length === 0) return [];
+  const namespaces = await listObjects(client, NAMESPACES, undefined);
+  const names = new Set(namespaces.map(({ metadata }) => metadata.name));
+  return policies.flatMap((policy) => findLeftoverWaiting(policy, names));
+}
+
+export function checkWaiting(facts: ClusterFacts): readonly Finding[] {
+  const leftovers = facts.leftoverWaiting === undefined ? [] : itemsOf(facts.leftoverWaiting);
+  return [
+    ...checkWorkloads(facts),
+    ...leftovers.map(({ policy, message, command }): Finding => ({
+      check: 'waiting',
+      severity: 'note',
+      subject: `ClusterWorkloadPolicy ${policy}`,
+      message,
+      repair: command,
+    })),
+  ];
+}
+
+function checkWorkloads({ waiting }: ClusterFacts): readonly Finding[] {
   const finding = { check: 'waiting', severity: 'note', repair: `${pluginPrefix()} ${LISTING}` } as const;
   if (waiting?.ok === false)
     return [{ ...finding, subject: 'waiting workloads', message: `cannot be checked: ${waiting.why}` }];

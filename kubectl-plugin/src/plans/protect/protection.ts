@@ -69,6 +69,7 @@ import {
   readNamespaces,
 } from './protection-writes.ts';
 import { rulesSinceOf } from '../../views/workload-readiness.ts';
+import { findLeftoverWaiting } from '../../views/deleted-namespaces.ts';
 import { planDraft } from './protection-plan.ts';
 import { toRoundEdit, toRoundRefusal } from './protection-round.ts';
 import { awaitClusterPolicy } from '../waits.ts';
@@ -203,7 +204,11 @@ export async function planClusterProtection(
       : [],
   );
   const platform = await previewPlatform(client, policy, namespaces);
-  const notes = [describeReach(covered), ...mistakes, ...platform, ...describeLost(lost)];
+  const leftovers = findLeftoverWaiting(policy, new Set(after.keys())).map(({ message, command }) => ({
+    warning: `${message}. To remove its exceptions:`,
+    details: [{ verbatim: `  ${command}` }],
+  }));
+  const notes = [describeReach(covered), ...mistakes, ...leftovers, ...platform, ...describeLost(lost)];
   const draft = { scope, notes, namespaces, shellTargets, initFilesObstacle, toWrites, describeNextSteps };
   return await planDraft(connection, draft, protection);
 }

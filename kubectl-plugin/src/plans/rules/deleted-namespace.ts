@@ -1,0 +1,73 @@
+// `policy protect` in a namespace that was deleted. It has no managed policy, so the cluster policy is edited directly.
+import { grantsOf, setExemption } from '@runtime-enforcer/api/policy/exceptions/exception-edits';
+import { describeScope, type ExceptionScope } from '@runtime-enforcer/api/policy/exceptions/exceptions';
+import { endWaiting } from '@runtime-enforcer/api/policy/exceptions/waiting';
+import { describeException } from '@runtime-enforcer/api/policy/setting-texts';
+import type { PolicyException } from '@runtime-enforcer/api/resources/policy-exception';
+import { LIST_NAMES, LISTS } from '@runtime-enforcer/api/resources/rule-settings';
+import { NAMESPACES } from '@runtime-enforcer/kube/resource-path';
+import type { Connection } from '../../cluster/connection.ts';
+import {
+  CLUSTER_POLICIES,
+  clusterPolicyOf,
+  findObject,
+  ignoreForbidden,
+  objectAt,
+} from '../../cluster/objects.ts';
+import { counted } from '../../output/named.ts';
+import { type ExceptionEdit, toExceptionChange } from '../../rules/policy-exceptions.ts';
+import { type Plan, reporting } from '../plan.ts';
+import { awaitClusterPolicy } from '../waits.ts';
+
+const PERMITTING_LISTS: ReadonlySet<string> = new Set([
+  ...LIST_NAMES.filter((name) => LISTS[name].effect === 'permits'),
+  'allowedCommands',
+  'allowedShellCommands',
+]);
+
+/**
+ * Ends the waiting or the exemption of `scope`. Without a scope, it removes all that waits, is exempt or was granted there.
+ * Undefined if nothing would change, or if the namespace is not known to be missing.
+ */
+export async function planDeletedNamespace(
+  connection: Connection,
+  name: string,
+  scope: ExceptionScope,
+): Promise<Plan | undefined> {
+  const { client, namespace } = connection;
+  const handle = objectAt(connection, CLUSTER_POLICIES, name);
+  const stored = await handle.find().catch(ignoreForbidden);
+  if (stored === undefined) return undefined;
+  const isMissing = await findObject(
+    client,
+    { ...NAMESPACES, singular: 'namespace' },
+    { name: namespace },
+  ).then((found) => found === undefined, ignoreForbidden);
+  if (isMissing !== true) return undefined;
+
+  const isOwn = (each: PolicyException): boolean => each.namespace === namespace;
+  const edit: ExceptionEdit = (all) =>
+    Object.keys(scope).length > 0
+      ? setExemption(all, { namespace, ...scope }, 'protect')
+      : endWaiting(all, isOwn).filter((each) => !isOwn(each) || mayRestrict(each));
+  const { exceptions } = clusterPolicyOf(stored).spec;
+  const changed = new Set(exceptions).difference(new Set(edit(exceptions)));
+  if (changed.size === 0) return undefined;
+  const change = toExceptionChange(edit);
+  const subject = `${counted(changed.size, 'exception')} of the deleted namespace ${namespace} from ${handle.title}`;
+  return {
+    notes: Array.from(changed, (each) => `For ${describeScope(each)}: ${describeException(each)}`),
+    steps: [
+      { write: async () => await handle.update(change), ...reporting('Withdrew', 'withdraw', subject) },
+      awaitClusterPolicy(handle, change),
+    ],
+  };
+}
+
+/** Such an exception stays, so that a new namespace of the same name never gets weaker rules. */
+function mayRestrict(exception: PolicyException): boolean {
+  return (
+    exception.mode === 'protect' ||
+    Object.keys(grantsOf(exception)).some((name) => !PERMITTING_LISTS.has(name))
+  );
+}
