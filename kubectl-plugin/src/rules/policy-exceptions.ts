@@ -30,6 +30,15 @@ import type { RuleChange } from './rule-edits.ts';
 import { clusterNowMs } from '../base/cluster-clock.ts';
 import { pluginPrefix } from '../base/programs.ts';
 
+/** The remedy for a policy with too many exceptions. @param namespace undefined for a cluster policy */
+export function adviseOnRoom(namespace: string | undefined): string {
+  const remedy =
+    namespace === undefined
+      ? 'use one cluster policy for each group of namespaces; "protect cluster" takes --name and --selector'
+      : 'withdraw exceptions, or grant by --image what several workloads need';
+  return `grants and waiting share this limit, so ${remedy}`;
+}
+
 /** The value of `--workload` for the workload of an exception. */
 export function workloadOperand(written: WorkloadReference): string {
   const { kind, name } = fromExceptedWorkload(written);
@@ -107,6 +116,11 @@ function withExceptionsStored(
 ): KubeObject {
   let edited = object;
   const lasting = lastingExceptions(after);
+  if (lasting.length > MAX_EXCEPTIONS)
+    throw new PluginError(
+      `policy ${quote(object.metadata.name)} would have ${lasting.length} exceptions, and can hold ${MAX_EXCEPTIONS}`,
+      adviseOnRoom(object.metadata.namespace),
+    );
   // An unused field is removed, because earlier agents reject it.
   if (!isSameList(lastingExceptions(before), lasting))
     edited = withSpec(edited, { exceptions: lasting.length > 0 ? lasting : undefined });

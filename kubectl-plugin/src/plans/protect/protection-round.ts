@@ -6,8 +6,9 @@ import { lastingExceptions } from '@runtime-enforcer/api/resources/temporary-exc
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { PluginError } from '../../base/plugin-error.ts';
 import type { Note } from '../../base/terminal.ts';
+import { containerNames } from '../../cluster/workloads.ts';
 import { counted } from '../../output/named.ts';
-import type { ExceptionEdit } from '../../rules/policy-exceptions.ts';
+import { adviseOnRoom, type ExceptionEdit } from '../../rules/policy-exceptions.ts';
 import { exceptionsOf } from '../../views/observed-workloads.ts';
 import type { JudgedWorkload } from '../../views/workload-readiness.ts';
 import type { Write } from '../plan.ts';
@@ -32,18 +33,46 @@ export function planRound(judged: readonly JudgedWorkload[], switched: ReadonlyS
   const added: ExceptionScope[] = [];
   const released = new Set<string>();
   const needed = new Set<string>();
-  for (const { namespace, verdict, scopes, waiting } of judged) {
+  const sidecars = findReadySidecars(judged);
+  for (const { namespace, verdict, scopes, waiting, denied, gaps } of judged) {
     const keyOf = (exception: PolicyException): string => scopeKey({ ...exception, namespace });
     if (verdict === 'ready') {
       for (const exception of waiting) released.add(keyOf(exception));
       continue;
     }
-    if (switched.has(namespace)) added.push(...scopes);
+    // The image of a mesh's sidecar would cover every neighbour, so it waits only for a cause of its own.
+    const isNeeded = (scope: ExceptionScope): boolean =>
+      !sidecars.has(keyOf(scope)) ||
+      gaps.length > 0 ||
+      denied.some(({ exec }) => exec.containerName === scope.container);
+    if (switched.has(namespace)) added.push(...scopes.filter(isNeeded));
     // A workload with an exception of its own does not hold back the Jobs that share its image.
     const own = waiting.filter(({ image, container }) => image === undefined && container === undefined);
-    for (const exception of own.length > 0 ? own : waiting) needed.add(keyOf(exception));
+    for (const exception of own.length > 0 ? own : waiting.filter(isNeeded)) needed.add(keyOf(exception));
   }
   return { added, ended: released.difference(needed) };
+}
+
+/** The {@link scopeKey} of each container, with its image, that was injected into a ready workload. */
+function findReadySidecars(judged: readonly JudgedWorkload[]): ReadonlySet<string> {
+  const keys = new Set<string>();
+  for (const { namespace, verdict, object, containers } of judged) {
+    if (verdict !== 'ready' || object === undefined) continue;
+    const written = containerNames(object.template);
+    for (const [container, image] of containers)
+      if (!written.includes(container)) keys.add(scopeKey({ namespace, image, container }));
+  }
+  return keys;
+}
+
+/** Whether these exceptions are for the images of others, and leave the workload's first container denying. */
+function coverOnlySidecars(
+  { object, pods }: JudgedWorkload,
+  exceptions: readonly PolicyException[],
+): boolean {
+  const main = (object?.template ?? pods[0])?.spec?.containers[0]?.name;
+  if (main === undefined || exceptions.length === 0) return false;
+  return exceptions.every(({ image, container = main }) => image !== undefined && container !== main);
 }
 
 /** @param namespace that of the policy; undefined for a cluster policy */
@@ -58,7 +87,7 @@ export function toRoundEdit({ added, ended }: Round, namespace?: string): Except
     if (count <= MAX_EXCEPTIONS) return edited;
     throw toRoundRefusal(
       `the policy would have ${count} exceptions, and can hold ${MAX_EXCEPTIONS}`,
-      'wait until more workloads are ready; --dry-run without --ready-after names the others',
+      adviseOnRoom(namespace),
     );
   };
 }
@@ -91,19 +120,35 @@ export function describeImageExceptions(waiting: Waiting): Note[] {
     ready.length === 0 ? `  ${scope}` : `  ${scope}; that also covers the ready ${ready.join(', ')}`,
   );
   const warning =
-    'Jobs and bare pods change their names, so these containers wait, also in workloads that are created later:';
+    'runs and revisions change their names, so these containers wait, also in workloads that are created later:';
+  if (readyByScope.values().some((ready) => ready.length > 0))
+    details.push(
+      '  In a ready workload, such a container is protected when the others with its image stop waiting.',
+    );
   return [{ warning, details }];
 }
 
 export function reportRound(judged: readonly JudgedWorkload[], waiting: Waiting): Write {
-  const ready = counted(
-    judged.filter((each) => each.verdict === 'ready' && !waiting.has(each)).length,
-    'workload',
-  );
+  let switched = 0;
+  let withSidecars = 0;
+  for (const workload of judged.filter(({ verdict }) => verdict === 'ready')) {
+    const exceptions = waiting.get(workload);
+    if (exceptions === undefined) {
+      switched++;
+    } else if (coverOnlySidecars(workload, exceptions)) {
+      withSidecars++;
+      if (!coverOnlySidecars(workload, workload.waiting)) switched++;
+    }
+  }
+  const ready = counted(switched, 'workload');
   const facts = ['No pod is restarted. A workload that is created later is protected at once.'];
   if (waiting.size > 0)
     facts.push('The policy denies nothing in a waiting workload, and its violations do not page.');
-  const rest = waiting.size === 0 ? 'none' : String(waiting.size);
+  if (withSidecars > 0)
+    facts.push(
+      `In ${counted(withSidecars, 'other workload')}, the main container denies, and a sidecar stays in monitor mode.`,
+    );
+  const rest = waiting.size === 0 ? 'none' : String(waiting.size - withSidecars);
   return {
     done: [`Switched ${ready} to protect mode, and left ${rest} waiting in monitor mode.`, ...facts],
     would: [`Would switch ${ready} to protect mode, and leave ${rest} waiting in monitor mode.`, ...facts],
