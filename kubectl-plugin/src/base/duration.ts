@@ -8,7 +8,7 @@ const SHOWN_UNITS = ['d', 'h', 'm', 's'] as const;
 export function parseDuration(text: string, flag: string): number {
   const ms = parseWithUnits(/^\d+$/.test(text) ? `${text}s` : text);
   if (ms !== undefined) return ms;
-  throw new UsageError(`${flag}: invalid duration ${quote(text)}; expected a value such as 90s or 1h30m`);
+  throw new UsageError(`${flag}: invalid duration ${quote(text)}; expected a value such as 90s, 1h30m or 7d`);
 }
 
 /** The end of the time of `--for`, in whole seconds (RFC 3339). Undefined for 0. Throws a UsageError. */

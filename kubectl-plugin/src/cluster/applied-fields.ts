@@ -23,6 +23,8 @@ const TOOL_MANAGERS: readonly unknown[] = [
 /** Of `kubectl apply --server-side`. */
 const KUBECTL_MANAGER = 'kubectl';
 const LAST_APPLIED = 'kubectl.kubernetes.io/last-applied-configuration';
+/** The API server allows 256 KiB for all annotations of an object. This leaves room for the rest of the file. */
+const MAX_APPLIED_SPEC_BYTES = 254 * 1024;
 const RULE_FIELDS = ['executables', 'defaultRules', 'rulesByContainer'];
 const CONTAINERS = 'f:rulesByContainer';
 
@@ -218,6 +220,15 @@ export function isAppliedField(object: Stored, path: FieldPath): boolean {
   return (object.metadata.managedFields ?? []).some(
     ({ operation, fieldsV1 }) => operation === 'Apply' && valueAt(recordOf(fieldsV1), keys) !== undefined,
   );
+}
+
+/** A warning if the policy does not fit the annotation of a client-side apply, unless a server-side apply has it. */
+export function describeApplyLimit(object: Stored): string[] {
+  if (findApplier(object) !== undefined) return [];
+  if (Buffer.byteLength(JSON.stringify(object['spec'] ?? {})) <= MAX_APPLIED_SPEC_BYTES) return [];
+  return [
+    `the file of policy ${object.metadata.name} can be too large for a client-side apply; use "kubectl apply --server-side", or ServerSideApply=true in Argo CD`,
+  ];
 }
 
 /** The command that passes all fields of a policy to the tool that applies it. */

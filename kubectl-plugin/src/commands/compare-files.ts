@@ -11,16 +11,17 @@ import { formatDocumentError, parseResources } from '@runtime-enforcer/api/resou
 import { parseWorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
+import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { quoteFile } from '../base/input-file.ts';
 import { EXIT_FINDING, EXIT_OK, type ExitCode } from '../base/exit-code.ts';
 import { readManifests, type Manifest } from '../base/manifest-files.ts';
 import { PluginError } from '../base/plugin-error.ts';
-import { type Terminal, writeNote } from '../base/terminal.ts';
+import { type Terminal, type Warning, writeNote } from '../base/terminal.ts';
 import { toHandoverCommand } from '../cluster/applied-fields.ts';
 import type { CommandContext } from '../cluster/command-context.ts';
 import { listAllPolicies, listClusterPolicies, listOwnPolicies } from '../cluster/exported-policies.ts';
-import { clusterPolicyOf, policyOf } from '../cluster/objects.ts';
+import { clusterPolicyOf, clusterPolicyOrOutlineOf, policyOf } from '../cluster/objects.ts';
 import { isClusterPolicy, isMeantAsPolicy, namespaceOf } from '../cluster/policy-file.ts';
 import { describeHeldFields, findHeldFields } from '../cluster/second-owners.ts';
 import { diffLines } from '../output/line-diff.ts';
@@ -31,6 +32,7 @@ import {
   readStoredExceptions,
   storedExceptionsOf,
 } from '@runtime-enforcer/api/resources/temporary-exceptions';
+import { previewClusterFileDenials, previewFileDenials } from '../plans/protect/file-denials.ts';
 import { diffTemporaryExceptions } from '../views/applied-exceptions.ts';
 
 interface FileComparison {
@@ -86,7 +88,36 @@ export async function diffFiles(
         'Namespaces that the files do not name were not compared. To compare the whole cluster, add -A.',
       );
   }
+  const differing = new Set(differences.map(({ policy }) => policy));
+  const changed = given.filter((each) => differing.has(titleOfPolicy(each)));
+  for (const warning of await previewApply(client, [...ofCluster, ...stored], changed))
+    writeNote(terminal, warning);
   return differences.length === 0 ? EXIT_OK : EXIT_FINDING;
+}
+
+async function previewApply(
+  client: ApiClient,
+  stored: readonly KubeObject[],
+  changed: readonly KubeObject[],
+): Promise<Warning[]> {
+  const inCluster = new Map(stored.map((each) => [titleOfPolicy(each), each]));
+  const isNamespaced = ({ kind }: KubeObject): boolean => kind === WORKLOAD_POLICY_KIND;
+  const changes = changed.filter(isNamespaced).flatMap((file) => {
+    const current = inCluster.get(titleOfPolicy(file));
+    return current === undefined ? [] : [[policyOf(current), policyOf(toBare(file)).spec] as const];
+  });
+  const warnings = previewFileDenials(changes);
+  if (changed.every(isNamespaced)) return warnings;
+  const parse = (objects: readonly KubeObject[]) =>
+    objects.filter((each) => !isNamespaced(each)).map((each) => clusterPolicyOrOutlineOf(toBare(each)));
+  return [
+    ...warnings,
+    ...(await previewClusterFileDenials(client, parse([...inCluster.values()]), parse(changed))),
+  ];
+}
+
+function toBare(object: KubeObject): KubeObject {
+  return { ...object, apiVersion: API_VERSION, status: undefined };
 }
 
 /** Throws a PluginError if no cluster policy has the name. */
@@ -181,7 +212,7 @@ function titleOfPolicy({ kind = '', metadata: { namespace = '', name } }: KubeOb
 }
 
 function specText(object: KubeObject): string {
-  const bare = { ...object, apiVersion: API_VERSION, status: undefined };
+  const bare = toBare(object);
   if (object.kind === WORKLOAD_POLICY_KIND) return toComparableText(workloadPolicyObject(policyOf(bare)));
   return toComparableText(clusterWorkloadPolicyObject(clusterPolicyOf(bare)));
 }

@@ -17,7 +17,7 @@ import {
 import { EXIT_FINDING, EXIT_OK, type ExitCode } from '../base/exit-code.ts';
 import { readManifests } from '../base/manifest-files.ts';
 import { UsageError } from '../base/plugin-error.ts';
-import type { Terminal } from '../base/terminal.ts';
+import { type Terminal, writeNote } from '../base/terminal.ts';
 import type { RunCommand } from '../cluster/command-context.ts';
 import { getProposal, policyOf } from '../cluster/objects.ts';
 import { connectionFor, isClusterPolicy, isMeantAsPolicy, policyFromFile } from '../cluster/policy-file.ts';
@@ -25,6 +25,7 @@ import { isClusterPolicyOperand, policyName, proposalName } from '../cluster/res
 import { counted } from '../output/named.ts';
 import { isDataFormat, type OutputFormat, parseOutputFormat, printData } from '../output/print.ts';
 import { findPolicy } from '../cluster/policy-lookup.ts';
+import { previewFileDenials } from '../plans/protect/file-denials.ts';
 import { diffFiles, warnOfSecondOwner } from './compare-files.ts';
 import { DOES_NOT_BELONG_IN_FILES } from '@runtime-enforcer/api/policy/changes/temporary-changes';
 import { diffTemporaryExceptions } from '../views/applied-exceptions.ts';
@@ -56,6 +57,7 @@ export const diffPolicy: RunCommand = async (context, [operand = '', other], opt
     });
   }
   warnOfSecondOwner(terminal, stored);
+  for (const warning of previewFileDenials([[policy, given.policy.spec]])) writeNote(terminal, warning);
   const differences = comparePolicies(
     lastingRules(policy),
     lastingRules(given.policy),

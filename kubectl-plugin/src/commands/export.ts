@@ -16,6 +16,7 @@ import { type KubeObject, objectKey } from '@runtime-enforcer/kube/kube-object';
 import { quoteFile } from '../base/input-file.ts';
 import { PluginError, UsageError, validValue } from '../base/plugin-error.ts';
 import { type Terminal, writeNote } from '../base/terminal.ts';
+import { describeApplyLimit } from '../cluster/applied-fields.ts';
 import type { RunCommand } from '../cluster/command-context.ts';
 import type { Connection } from '../cluster/connection.ts';
 import { listAllPolicies, listOwnPolicies } from '../cluster/exported-policies.ts';
@@ -100,6 +101,7 @@ export const exportPolicies: RunCommand = async ({ terminal, connect }, operands
     names.length === 0 ? isUnmanaged(terminal, object) : names.includes(object.metadata.name),
   );
   for (const object of exported) {
+    for (const warning of describeApplyLimit(object)) writeNote(terminal, { warning });
     for (const clause of describeListedCredentials(object['spec']))
       terminal.note(escapeUnprintable(`warning: ${titleOf(object)}: ${clause}`));
   }

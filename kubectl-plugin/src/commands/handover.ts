@@ -1,7 +1,14 @@
 import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
 import { PluginError } from '../base/plugin-error.ts';
 import { hasApplyRecord, isAppliedByTerraform } from '../cluster/applied-fields.ts';
-import { CLUSTER_POLICIES, objectAt, POLICIES } from '../cluster/objects.ts';
+import type { Connection } from '../cluster/connection.ts';
+import {
+  CLUSTER_POLICIES,
+  ignoreForbidden,
+  objectAt,
+  type ObjectHandle,
+  POLICIES,
+} from '../cluster/objects.ts';
 import { isClusterPolicyOperand, policyName } from '../cluster/resource-names.ts';
 import { findHeldFields, withHandedOverFields } from '../cluster/second-owners.ts';
 import { createWriteCommand, EDITING } from '../plans/apply-plan.ts';
@@ -9,9 +16,8 @@ import { CONTINUE, reporting, saying } from '../plans/plan.ts';
 
 /** `policy handover POLICY`: makes the tool that applies a policy the only owner of its spec. It changes no rule. */
 export const handOver = createWriteCommand(EDITING, async ({ connect }, [operand = '']) => {
-  const name = policyName(operand);
-  const resource = isClusterPolicyOperand(operand) ? CLUSTER_POLICIES : POLICIES;
-  const { title, get, update } = objectAt(await connect(), resource, name);
+  policyName(operand);
+  const { title, get, update } = await findHandle(await connect(), operand);
   const policy = await get();
   if (!hasApplyRecord(policy))
     throw new PluginError(
@@ -29,3 +35,12 @@ export const handOver = createWriteCommand(EDITING, async ({ connect }, [operand
     : 'the next sync removes these fields, unless you commit them first:';
   return { notes: [{ warning, details }], question: CONTINUE, steps };
 });
+
+/** As in other commands, a plain name means the cluster policy if the namespace has no policy of that name. */
+async function findHandle(connection: Connection, operand: string): Promise<ObjectHandle> {
+  const ofCluster = objectAt(connection, CLUSTER_POLICIES, policyName(operand));
+  if (isClusterPolicyOperand(operand)) return ofCluster;
+  const own = objectAt(connection, POLICIES, policyName(operand));
+  if ((await own.find()) !== undefined) return own;
+  return (await ofCluster.find().catch(ignoreForbidden)) === undefined ? own : ofCluster;
+}

@@ -95,7 +95,8 @@ function readProtection({ terminal }: CommandContext, options: CommandOptions): 
     mode: modeOf(options),
     converts: options.flag('convert'),
     allowsLearned,
-    readyAfter: readReadyAfter(options),
+    readyAfter: readReadyAfter(terminal, options),
+    isPreview: (options.text('dry-run') ?? 'none') !== 'none',
     additions: Object.keys(additions).length > 0 ? additions : undefined,
   };
   if (format.kind === 'table') return protection;
@@ -107,7 +108,10 @@ function readProtection({ terminal }: CommandContext, options: CommandOptions): 
 }
 
 /** @throws UsageError */
-function readReadyAfter(options: CommandOptions): Protection['readyAfter'] {
+function readReadyAfter(
+  terminal: CommandContext['terminal'],
+  options: CommandOptions,
+): Protection['readyAfter'] {
   const text = options.text('ready-after');
   if (text === undefined) return undefined;
   if (modeOf(options) !== 'protect') throw new UsageError('--ready-after requires --mode protect');
@@ -115,7 +119,12 @@ function readReadyAfter(options: CommandOptions): Protection['readyAfter'] {
     throw new UsageError(
       '--ready-after judges only the pods that the policy has monitored, so give --selector or --convert in an earlier command',
     );
-  return { text, ms: parseDuration(text, '--ready-after') };
+  const ms = parseDuration(text, '--ready-after');
+  if (ms > 0 && /^\d+$/.test(text))
+    terminal.note(
+      `warning: --ready-after ${text} has no unit, and so counts seconds; for days, write ${text}d`,
+    );
+  return { text, ms };
 }
 
 /** @throws UsageError */

@@ -111,6 +111,14 @@ it('lets a workload wait until it was observed for the given time', async () => 
   expect(listWaiting(cluster)).toEqual(['old']);
 });
 
+it('warns that a time without a unit counts seconds', async () => {
+  const { cluster } = await startScene();
+  const preview = async (time: string) =>
+    await cluster.run(`protect cluster --mode protect --dry-run --ready-after ${time}`);
+  expect(await preview('7')).toContain('counts seconds; for days, write 7d');
+  expect((await preview('7d')) + (await preview('0'))).not.toContain('counts seconds');
+});
+
 it('names an intruder first, with the command that protects the workload at once', async () => {
   const cluster = await startRecording();
   const [api, web, worker] = await Promise.all([
@@ -269,7 +277,11 @@ it('is reported by admission as a loss if somebody writes its reason for a prote
 });
 
 describe('nothing is written', () => {
-  async function expectRefusal(cluster: MemoryCluster, line: string, message: string): Promise<void> {
+  async function expectRefusal(
+    cluster: MemoryCluster,
+    line: string,
+    message: string | RegExp,
+  ): Promise<void> {
     const before = cluster.clusterPolicy('only-images')?.['spec'];
     await expect(cluster.run(line)).rejects.toThrow(message);
     expect(cluster.clusterPolicy('only-images')?.['spec']).toEqual(before);
@@ -278,6 +290,7 @@ describe('nothing is written', () => {
   it.each([
     ['protect cluster --ready-after 7d', 'requires --mode protect'],
     ['protect cluster --mode protect --ready-after soon', 'invalid duration'],
+    ['protect cluster --mode protect --ready-after 1w', 'such as 90s, 1h30m or 7d'],
     [`${ROUND} -l stage=live`, 'in an earlier command'],
     [`${ROUND} --deny /usr/bin/apt`, 'has not reported under these rules'],
     [`${ROUND} --name other`, 'has not reported under these rules'],
@@ -322,6 +335,6 @@ describe('nothing is written', () => {
         spec: { jobTemplate: { spec: { template } } },
       });
     }
-    await expectRefusal(cluster, ROUND, 'would have 1001 exceptions');
+    await expectRefusal(cluster, ROUND, /would have 1001 exceptions.*one cluster policy for each group/s);
   });
 });

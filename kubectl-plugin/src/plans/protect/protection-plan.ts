@@ -87,15 +87,19 @@ async function planWrites(
   client: ApiClient,
   draft: ProtectionDraft,
   survey: Survey,
-  { show, readyAfter }: Protection,
+  { show, readyAfter, isPreview = false }: Protection,
 ): Promise<Plan> {
   const { judged, waiting } = survey;
   const writes = readyAfter === undefined ? survey.writes : survey.writes.map(withUnchangedSpec);
-  for (const { handle, current, change } of writes) {
-    const refusal = await planRefusalForHelm(handle, current, change(current));
-    if (refusal !== undefined) return refusal;
-  }
   const preview = await previewSurvey(client, survey, draft);
+  // The preview of a round is the way to its file, so it succeeds under Helm 3 too.
+  if (readyAfter === undefined || !isPreview) {
+    for (const { handle, current, change } of writes) {
+      const refusal = await planRefusalForHelm(handle, current, change(current));
+      if (refusal !== undefined)
+        return readyAfter === undefined ? refusal : { ...refusal, notes: preview.notes ?? [] };
+    }
+  }
   const report = waiting === undefined ? {} : reportRound(judged, waiting);
   if (show) {
     const changed = writes.map(({ change, current }) => change(current));

@@ -4,6 +4,7 @@ import { isWaiting } from '@runtime-enforcer/api/policy/exceptions/waiting';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import type { Note } from '../../base/terminal.ts';
+import { describeApplyLimit } from '../../cluster/applied-fields.ts';
 import { anyPolicyOf, PROPOSALS } from '../../cluster/objects.ts';
 import { errorsOf, findAgents, findContainerEvents } from '../../views/protection-facts.ts';
 import { judgeWorkloads, withoutWaiting } from '../../views/workload-readiness.ts';
@@ -169,7 +170,10 @@ export async function previewSurvey(
   const losses = writes.flatMap((each) => each.losses);
   const applies = writes
     .filter(({ verb }) => verb === 'update')
-    .flatMap(({ handle, current, change }) => describeNextApply(handle, current, change(current)));
+    .flatMap(({ handle, current, change }) => [
+      ...describeNextApply(handle, current, change(current)),
+      ...describeApplyLimit(change(current)),
+    ]);
   const switched = [...judged, ...(untried ?? [])]
     .filter((each) => !waiting.has(each))
     .map((each) => ({ ...each, template: each.object?.template }));

@@ -56,19 +56,23 @@ export function describeNextApply(
   ];
 }
 
-/** A plan that writes nothing and prints the file, if no record can tie the new rules to the new exceptions. */
+/** A plan that writes nothing and prints the file, if no record can tie new rules, or protect mode, to the new exceptions. */
 export async function planRefusalForHelm(
   { title }: ObjectHandle,
   before: Stored,
   after: KubeObject,
 ): Promise<Plan | undefined> {
-  const exceptionsOf = (object: KubeObject) => recordOf(object['spec'])['exceptions'];
+  const [previous, next] = [recordOf(before['spec']), recordOf(after['spec'])];
+  const addsRules = findChangedRules(before, after).length > 0;
+  const beginsToDeny = previous['mode'] !== 'protect' && next['mode'] === 'protect';
   const addsBoth =
-    findChangedRules(before, after).length > 0 &&
-    !isDeepStrictEqual(exceptionsOf(before), exceptionsOf(after));
+    (addsRules || beginsToDeny) && !isDeepStrictEqual(previous['exceptions'], next['exceptions']);
   if (!addsBoth || !isOfHelm(before) || hasApplyRecord(before)) return undefined;
+  const risk = addsRules
+    ? 'these rules and remove their exceptions'
+    : 'protect mode and remove the new exceptions';
   const failure = new PluginError(
-    `nothing was changed: Helm manages ${title}, and an upgrade could keep these rules and remove their exceptions`,
+    `nothing was changed: Helm manages ${title}, and an upgrade could keep ${risk}`,
     'put the policy above into the chart, and run helm upgrade',
   );
   return { summary: await toFileText(after), steps: [{ findFailure: () => failure }] };

@@ -1,0 +1,89 @@
+// The warning of `policy diff`: what monitor mode has reported in this cluster, and a file would begin to deny.
+import { isDeepStrictEqual } from 'node:util';
+import { isTrial } from '@runtime-enforcer/api/policy/applied-policies';
+import { selectClusterPolicies, toManagedPolicy } from '@runtime-enforcer/api/policy/cluster-policy';
+import { scopeKey } from '@runtime-enforcer/api/policy/exceptions/waiting';
+import { CLUSTER_POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
+import type { ClusterWorkloadPolicy } from '@runtime-enforcer/api/resources/cluster-workload-policy';
+import type { PolicyException } from '@runtime-enforcer/api/resources/policy-exception';
+import type { WorkloadPolicy, WorkloadPolicySpec } from '@runtime-enforcer/api/resources/workload-policy';
+import type { ApiClient } from '@runtime-enforcer/kube/api-client';
+import { NAMESPACES } from '@runtime-enforcer/kube/resource-path';
+import { labelsOf } from '../../base/kube-types.ts';
+import type { Warning } from '../../base/terminal.ts';
+import { ignoreForbidden, listObjects } from '../../cluster/objects.ts';
+import { listPolicies } from '../../views/protection-facts.ts';
+import { describeUnknownDenials, previewDenials } from './protection-preview.ts';
+
+type FileChange = readonly [stored: WorkloadPolicy, next: WorkloadPolicySpec];
+
+/** It knows only the stored violations, and is no verdict: a workload that has reported nothing may still not be ready. */
+export function previewFileDenials(changes: readonly FileChange[]): Warning[] {
+  const switched = changes.filter(([{ spec }, next]) => {
+    const modes = listModes(next);
+    return modes.flat().includes('protect') && !isDeepStrictEqual(listModes(spec), modes);
+  });
+  return previewDenials(switched).map((each) => ({ ...each, warning: `after an apply, ${each.warning}` }));
+}
+
+/** {@link previewFileDenials} for the managed policies. Reads them only if a mode, a selection or a trial changes. */
+export async function previewClusterFileDenials(
+  client: ApiClient,
+  stored: readonly ClusterWorkloadPolicy[],
+  given: readonly ClusterWorkloadPolicy[],
+): Promise<Warning[]> {
+  const byName = new Map(stored.map((each) => [each.metadata.name, each]));
+  const changed = given.filter((each) => {
+    const previous = byName.get(each.metadata.name);
+    return previous === undefined || !isDeepStrictEqual(reachOf(previous), reachOf(each));
+  });
+  if (stored.length === 0 || changed.length === 0) return [];
+  const [copies, namespaces] = await Promise.all([
+    listPolicies(client, undefined, CLUSTER_POLICY_LABEL).catch(ignoreForbidden),
+    listObjects(client, NAMESPACES, undefined).catch(ignoreForbidden),
+  ]);
+  if (copies === undefined || namespaces === undefined)
+    return [{ warning: describeUnknownDenials('you may not list the namespaces or their policies') }];
+
+  for (const policy of given) byName.set(policy.metadata.name, policy);
+  const copiesIn = Map.groupBy(copies, ({ metadata }) => metadata.namespace);
+  const changes: FileChange[] = [];
+  for (const namespace of namespaces) {
+    const { name } = namespace.metadata;
+    const [next] = selectClusterPolicies([...byName.values()], { name, labels: labelsOf(namespace) }, []);
+    if (next === undefined) continue;
+    // A file that ends a trial may have adopted its rules.
+    const own = copiesIn.get(name)?.filter((copy) => !isTrial(copy) || next.spec.trial === undefined) ?? [];
+    for (const copy of own) changes.push([copy, toManagedPolicy(next, name).spec]);
+  }
+  return previewFileDenials(changes);
+}
+
+/** What decides where a cluster policy denies. */
+function reachOf({ spec }: ClusterWorkloadPolicy): unknown[] {
+  return [
+    spec.mode,
+    spec.priority,
+    spec.namespaceSelector,
+    spec.trial === undefined,
+    listExceptedModes(spec.exceptions),
+  ];
+}
+
+type PlacedMode = readonly [place: string, mode: string | undefined];
+
+function listModes({
+  mode,
+  defaultRules,
+  rulesByContainer,
+  exceptions = [],
+}: WorkloadPolicySpec): PlacedMode[] {
+  const ofContainers = Array.from(rulesByContainer, ([name, rules]): PlacedMode => [name, rules.mode]);
+  return [['', mode], ['*', defaultRules?.mode], ...ofContainers, ...listExceptedModes(exceptions)];
+}
+
+function listExceptedModes(exceptions: readonly PolicyException[]): PlacedMode[] {
+  return exceptions
+    .filter(({ mode, until }) => mode !== undefined && until === undefined)
+    .map((each) => [scopeKey(each), each.mode]);
+}
