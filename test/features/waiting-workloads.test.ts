@@ -6,6 +6,7 @@ import { ClusterCache } from '../../kubectl-plugin/src/ui/server/cluster-cache.t
 import { parseRoute } from '../../kubectl-plugin/src/ui/server/route.ts';
 import { toFrame } from '../../kubectl-plugin/src/ui/server/views.ts';
 import { type MemoryCluster, startCluster } from '../harness/memory-cluster/cluster.ts';
+import { shell, startRecording } from './rounds/scene.ts';
 
 const ROUND = 'protect cluster --mode protect --ready-after 5s --yes';
 const SHELL = { command: ['sh', '-c', 'date'] };
@@ -40,6 +41,21 @@ async function viewOf(cluster: MemoryCluster, query: string) {
   await cluster.finish(cache.stop());
   return view;
 }
+
+it('gives a busy workload one row of the overview, and knows the exception of an idle CronJob', async () => {
+  const cluster = await startRecording();
+  const [api, web] = await Promise.all([cluster.deploy('api'), cluster.deploy('web')]);
+  for (const command of ['date', 'df', 'uptime']) web.exec(...shell(command));
+  api.exec(...shell('date'));
+  await cluster.deploy('report', { kind: 'CronJob' });
+  for (const name of ['report', 'misspelled'])
+    await cluster.run(`policy allow only-images app /data/tool --workload cronjob/${name}`);
+  await cluster.untilQuiet();
+  expect(await viewOf(cluster, 'namespace=shop')).toMatchObject({
+    worst: { rows: { length: 2 }, total: 4 },
+    exceptions: [{ isBetweenRuns: true }, { isBetweenRuns: false }],
+  });
+});
 
 it('shows each verdict before the switch', async () => {
   const cluster = await startShop();

@@ -24,6 +24,7 @@ import { counted } from '../output/named.ts';
 import { shellWord } from '../output/shell-word.ts';
 import { adviseOnAttack } from './attack-response.ts';
 import { withImageReasons } from './lasting-scope.ts';
+import { adviseOnGrantedElsewhere } from './shared-entries.ts';
 import { listPodsByName } from './protection-facts.ts';
 import { workloadOfViolation } from './workload-rows.ts';
 import type { ViolationRow } from './violation-table.ts';
@@ -66,7 +67,15 @@ export async function describeNextSteps(client: ApiClient, listing: Listing): Pr
   const advised = groups.slice(0, MAX_ADVISED_POLICIES);
   const ofPolicies: Needs[] = [];
   for (const group of advised) ofPolicies.push(await findNeeds(client, group, listing));
-  const needs = [...describeNeeds(ofPolicies), ...describeUnadvised(groups.slice(MAX_ADVISED_POLICIES))];
+  const shared = await adviseOnGrantedElsewhere(
+    client,
+    ofPolicies.flatMap(({ offers }) => offers),
+  );
+  const needs = [
+    ...describeNeeds(ofPolicies),
+    ...formatParagraphs(shared),
+    ...describeUnadvised(groups.slice(MAX_ADVISED_POLICIES)),
+  ];
   // `workloads` suggests `violations --workload` as a next step, so this command must suggest a step too.
   const acknowledging = listing.isOfWorkload
     ? advised.filter(({ policy }) => isReadable(policy)).map(ackCommand)

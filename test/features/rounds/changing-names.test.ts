@@ -112,6 +112,37 @@ describe('a namespace for each pull request', () => {
     return cluster;
   }
 
+  function listOffers(output: string): string[] {
+    return findCommands(output, 'policy set').filter((command) => / --image \S+ -A/.test(command));
+  }
+
+  it('is offered the entries that the namespaces share, with their cost', async () => {
+    const cluster = await startTwo();
+    cluster.pods('pr-1')[0]?.exec(...shell('date'));
+    (await cluster.deploy('other')).exec(...TASK);
+    await cluster.untilQuiet();
+    const output = await cluster.run(ALLOW);
+    expect(output).toContain('at the cost that everybody who can create a pod with that image');
+    expect(listOffers(output)).toHaveLength(1);
+    await follow(cluster, output, 'policy set');
+    const next = await cluster.deploy('web', { namespace: 'pr-3', containers });
+    expect([next.exec(...TASK), next.exec(...shell('date'))]).toEqual(['allowed', 'denied']);
+  });
+
+  it('is offered after a denial only what another namespace was granted', async () => {
+    const cluster = await startTwo();
+    await cluster.run(ALLOW);
+    for (const namespace of ['pr-3', 'pr-4']) {
+      const web = await cluster.deploy('web', { namespace, containers });
+      expect([web.exec(...TASK), web.exec(...shell('date'))]).toEqual(['denied', 'denied']);
+    }
+    await cluster.untilQuiet();
+    for (const command of listOffers(await cluster.run('violations -A')))
+      await cluster.run(`${command} --wait`);
+    const next = await cluster.deploy('web', { namespace: 'pr-5', containers });
+    expect([next.exec(...TASK), next.exec(...shell('date'))]).toEqual(['allowed', 'denied']);
+  });
+
   it('leaves exceptions that the round and doctor name, with the command that removes them', async () => {
     const cluster = await startTwo();
     await cluster.run(ALLOW);

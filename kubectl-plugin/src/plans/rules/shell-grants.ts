@@ -8,6 +8,7 @@ import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { PluginError } from '../../base/plugin-error.ts';
 import { escapeLine, type Line } from '../../base/line.ts';
 import { type Note, printLine } from '../../base/terminal.ts';
+import { describeApplyLimit } from '../../cluster/applied-fields.ts';
 import type { Connection } from '../../cluster/connection.ts';
 import {
   type Change,
@@ -23,6 +24,7 @@ import { adviseOnSeparate, GRANT_REASON, LEFT_CAUSES, listBulkGrants } from '../
 import { describeDisplaced } from '../../views/displaced-violations.ts';
 import { adviseOnRecording } from '../../views/next-steps.ts';
 import { fetchWorkloadFacts } from '../../views/protection-facts.ts';
+import { adviseOnAllNamespaces } from '../../views/shared-entries.ts';
 import { describeCovered } from '../../views/shell-offer.ts';
 import { grantCommand } from '../../views/violation-remedies.ts';
 import { pluginPrefix } from '../../base/programs.ts';
@@ -54,7 +56,8 @@ export async function planShellGrants(
     target.get(),
     fetchWorkloadFacts(client, namespace, (line) => notes.push(line)),
   ]);
-  const hasTrial = clusterPolicyOf(stored).spec.trial !== undefined;
+  const source = clusterPolicyOf(stored);
+  const hasTrial = source.spec.trial !== undefined;
   const isCopy = (policy: WorkloadPolicy): boolean =>
     managerOf(policy) === name && (hasTrial || !isTrial(policy));
   const copies = namespaces.flatMap(({ policies }) => policies.filter(isCopy));
@@ -74,10 +77,18 @@ export async function planShellGrants(
   );
   if (forbidden.includes(PROPOSALS.plural)) notes.push({ warning: NO_PROPOSALS });
   const change = toChange(grants, reason);
-  if (change(stored) === undefined)
+  const changed = change(stored);
+  if (changed === undefined)
     return { notes, steps: [saying(`No shell command to grant in ${target.title}.`)] };
 
   if (namespace !== undefined) notes.push(...adviseOnCopying(grants, reason));
+  const served = grants.flatMap(({ steps, entries }) =>
+    steps.filter(({ entry }) => entry !== undefined && entries.includes(entry)),
+  );
+  notes.push(
+    ...formatParagraphs(adviseOnAllNamespaces(served, source)),
+    ...toWarnings(describeApplyLimit(changed)),
+  );
   const entryCount = grants.reduce((sum, { entries }) => sum + entries.length, 0);
   const what = `${counted(entryCount, 'shell command')} in ${target.title}, by ${counted(grants.length, 'exception')}`;
   const write = async () => await target.update(change);

@@ -1,0 +1,41 @@
+// Offers one exception for all namespaces, where several need the same shell commands.
+import type { Advice } from '@runtime-enforcer/api/advice/adviser';
+import { ALL_NAMESPACES_COST, findSharedEntries } from '@runtime-enforcer/api/advice/shared-entries';
+import { isTrial, managerOf } from '@runtime-enforcer/api/policy/applied-policies';
+import type { ClusterWorkloadPolicy } from '@runtime-enforcer/api/resources/cluster-workload-policy';
+import type { ApiClient } from '@runtime-enforcer/kube/api-client';
+import { joinEqualParagraphs, type Paragraph } from '../output/paragraphs.ts';
+import { fetchClusterPolicies } from './listed-readiness.ts';
+import type { ShellOffer } from './shell-offer.ts';
+import { grantCommand } from './violation-remedies.ts';
+
+export function adviseOnAllNamespaces(
+  steps: readonly Advice[],
+  { metadata, spec }: ClusterWorkloadPolicy,
+): Paragraph[] {
+  const own = steps.filter(({ policy }) => managerOf(policy) === metadata.name && !isTrial(policy));
+  const commands = findSharedEntries(own, spec.exceptions).map(({ policy, container, settings, image }) => {
+    const scope = { image, isEverywhere: true };
+    return grantCommand(policy, container, settings, scope);
+  });
+  const text = `Several namespaces need the same shell commands. To allow them in all, also in later ones, at the cost that ${ALL_NAMESPACES_COST}:`;
+  return commands.length === 0 ? [] : [{ text, commands }];
+}
+
+/** For the denied commands that another namespace was granted. Equal denials alone can be one attack on several. */
+export async function adviseOnGrantedElsewhere(
+  client: ApiClient,
+  offers: readonly ShellOffer[],
+): Promise<Paragraph[]> {
+  const denied = offers
+    .filter(({ policy }) => managerOf(policy) !== undefined)
+    .flatMap(({ steps }) =>
+      steps.filter(({ entry }) => entry?.starts.some(({ action }) => action === 'protect')),
+    );
+  if (denied.length === 0) return [];
+  const sources = await fetchClusterPolicies(client);
+  const byNamespace = [...Map.groupBy(denied, ({ policy }) => policy).values()];
+  return joinEqualParagraphs(
+    byNamespace.flatMap((steps) => sources.flatMap((source) => adviseOnAllNamespaces(steps, source))),
+  );
+}

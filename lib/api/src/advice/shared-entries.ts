@@ -1,0 +1,68 @@
+// The shell commands that one image needs in several namespaces, as with a namespace for each pull request. An exception
+// for each namespace misses the next one.
+import { scopeKey } from '../policy/exceptions/waiting.ts';
+import { repositoryOfRecord } from '../resources/pod-workload.ts';
+import { clusterException, type PolicyException } from '../resources/policy-exception.ts';
+import { joinSettings, type Settings } from '../resources/rule-settings.ts';
+import type { WorkloadPolicy } from '../resources/workload-policy.ts';
+import { parseWith } from '../schema/validators.ts';
+import type { Advice } from './adviser.ts';
+
+export const ALL_NAMESPACES_COST =
+  'everybody who can create a pod with that image and container name, in any namespace, can run them';
+
+export interface SharedEntries {
+  /** The managed policy of one of the namespaces. */
+  readonly policy: WorkloadPolicy;
+  readonly image: string;
+  readonly container: string;
+  readonly settings: Settings;
+}
+
+/**
+ * The plain entries that `steps` need for one image in two namespaces, or that another namespace was granted already. An
+ * exception for a workload does not name an image, so there the same workload name stands for the same image. The result
+ * is only an offer: no command applies it unasked.
+ *
+ * @param steps under one cluster policy
+ * @param exceptions of that policy
+ */
+export function findSharedEntries(
+  steps: readonly Advice[],
+  exceptions: readonly PolicyException[],
+): SharedEntries[] {
+  const granted = Map.groupBy(
+    exceptions.filter(({ until }) => until === undefined),
+    ({ namespace: _any, ...scope }) => scopeKey(scope),
+  );
+  const isGranted = ({ scope, container, settings }: Need): boolean =>
+    (granted.get(scopeKey({ ...scope, container })) ?? []).some(
+      ({ executables }) =>
+        settings.allowedShellCommands?.every((entry) =>
+          executables?.allowedShellCommands?.includes(entry),
+        ) === true,
+    );
+  const keyOf = ({ image, container }: Need): string => `${container} ${image}`;
+  const byEntry = Map.groupBy(steps.flatMap(toNeed), (need) => keyOf(need) + JSON.stringify(need.settings));
+  const shared = new Map<string, SharedEntries>();
+  for (const equal of byEntry.values()) {
+    const [need] = equal;
+    const namespaces = new Set(equal.map(({ policy }) => policy.metadata.namespace));
+    if (need === undefined || (namespaces.size === 1 && !equal.some(isGranted))) continue;
+    shared.set(keyOf(need), {
+      ...need,
+      settings: joinSettings(shared.get(keyOf(need))?.settings ?? {}, need.settings),
+    });
+  }
+  // A tenant can write any text as an image.
+  return [...shared.values()].filter(({ image }) => parseWith(clusterException, { image }).ok);
+}
+
+type Need = SharedEntries & Pick<Advice, 'scope'>;
+
+function toNeed({ policy, exec, scope, options }: Advice): Need[] {
+  const image = repositoryOfRecord(exec);
+  const option = options.find(({ kind, doubts = [] }) => kind === 'text' && !doubts.includes('intrusion'));
+  if (image === undefined || option === undefined) return [];
+  return [{ policy, image, scope, container: exec.containerName, settings: option.settings }];
+}
