@@ -2,11 +2,8 @@
 import { ApiError } from '@runtime-enforcer/kube/api-error';
 import { expect, it } from 'vitest';
 import type { ListedWorkload } from '../../kubectl-plugin/src/output/workload-row.ts';
-import { ClusterCache } from '../../kubectl-plugin/src/ui/server/cluster-cache.ts';
-import { parseRoute } from '../../kubectl-plugin/src/ui/server/route.ts';
-import { toFrame } from '../../kubectl-plugin/src/ui/server/views.ts';
 import { type MemoryCluster, startCluster } from '../harness/memory-cluster/cluster.ts';
-import { shell, startRecording } from './rounds/scene.ts';
+import { shell, startRecording, viewOf } from './rounds/scene.ts';
 
 const ROUND = 'protect cluster --mode protect --ready-after 5s --yes';
 const SHELL = { command: ['sh', '-c', 'date'] };
@@ -31,15 +28,6 @@ async function startShop() {
 async function listRows(cluster: MemoryCluster): Promise<Record<string, ListedWorkload>> {
   const rows = JSON.parse((await cluster.tryRun('workloads -o json')).stdout) as ListedWorkload[];
   return Object.fromEntries(rows.map((row) => [row.name, row]));
-}
-
-async function viewOf(cluster: MemoryCluster, query: string) {
-  const cache = new ClusterCache(cluster.api.client, undefined);
-  cache.start();
-  await cluster.advance('1s');
-  const { view } = toFrame(cache.snapshot(), parseRoute(query), { context: '', scope: '' });
-  await cluster.finish(cache.stop());
-  return view;
 }
 
 it('gives a busy workload one row of the overview, and knows the exception of an idle CronJob', async () => {
@@ -79,7 +67,7 @@ it('shows who waits and for what, also a Job that has ended', async () => {
   await cluster.untilQuiet();
   const ofHook = 'Job shop/hook (no running pod) waits: shell command not allowed';
   const table = await cluster.run('workloads');
-  expect(table).toMatch(/ old .* monitored .* waits: no start seen\n/);
+  expect(table).toMatch(/ old .* monitored .* waits: no start seen +It needs a new start.*\n/);
   expect(table).toContain(ofHook);
   expect((await listRows(cluster))['quiet']).not.toHaveProperty('readiness');
   expect(await viewOf(cluster, '')).toMatchObject({
@@ -101,9 +89,7 @@ it.each(['cluster', 'namespace shop'])(
     await cluster.run(`protect ${scope} --yes`);
     await cluster.run(ROUND.replace('cluster', scope));
     await cluster.untilQuiet();
-    expect(await cluster.run((await listRows(cluster))['old']?.nextStep ?? '')).toContain(
-      'Deployment shop/old',
-    );
+    expect((await listRows(cluster))['old']?.nextStep).toBe('kubectl rollout restart deployment/old -n shop');
     await old.rollOut();
     await cluster.skip('8d');
     await cluster.advance('3m');

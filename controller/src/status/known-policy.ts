@@ -9,6 +9,8 @@ import { pickGrantAnnotations } from '@runtime-enforcer/api/policy/exceptions/gr
 import { digestInSteps } from '@runtime-enforcer/api/policy/policy-digest';
 import type { SpecReading } from '@runtime-enforcer/api/status/merge-status';
 import { differsOnlyInExceptions } from '@runtime-enforcer/api/status/nodes/observed-rules';
+import { addLosses } from '@runtime-enforcer/api/status/violations/lost-evidence';
+import { findLossesOfEdit, hasUnseenEdit } from '@runtime-enforcer/api/status/violations/narrowed-rules';
 import { readStoredStatus } from '@runtime-enforcer/api/status/stored-status';
 import { statusMessage } from '@runtime-enforcer/api/status/status-message';
 import { CLUSTER_POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
@@ -18,7 +20,10 @@ import {
   type WorkloadPolicy,
   type WorkloadPolicySpec,
 } from '@runtime-enforcer/api/resources/workload-policy';
-import type { WorkloadPolicyStatus } from '@runtime-enforcer/api/resources/workload-policy-status';
+import type {
+  LostEvidence,
+  WorkloadPolicyStatus,
+} from '@runtime-enforcer/api/resources/workload-policy-status';
 import {
   storedExceptionsOf,
   withStoredExceptions,
@@ -38,12 +43,14 @@ export interface KnownPolicy {
   readonly digest: string;
   /** The version before the last edit, if that changed only exceptions. */
   readonly previous: { readonly spec: WorkloadPolicySpec; readonly digest: string } | undefined;
+  /** Where and when its edits have narrowed the rules. Each write of the status includes them, so a failed one loses none. */
+  readonly narrowings: readonly LostEvidence[];
   readonly requests: readonly AcknowledgementRequest[];
   /** Milliseconds since 1970. */
   readonly createdAt: number;
 }
 
-type ReadSpec = Pick<KnownPolicy, 'reading' | 'policy' | 'digest'>;
+type ReadSpec = Pick<KnownPolicy, 'reading' | 'policy' | 'digest' | 'narrowings'>;
 
 /** By the object of a watch event, which its store transforms next. */
 const readSpecs = new WeakMap<KubeObject, ReadSpec>();
@@ -52,7 +59,7 @@ const readSpecs = new WeakMap<KubeObject, ReadSpec>();
 export async function readAhead(object: KubeObject, previous?: KnownPolicy): Promise<void> {
   if (previous !== undefined && hasSameSpec(previous, object)) return;
   // The transform meets the same error, and its store reports it.
-  const read = await runInSlices(readSpec(object)).catch(() => undefined);
+  const read = await runInSlices(readSpec(object, previous)).catch(() => undefined);
   if (read !== undefined) readSpecs.set(object, read);
 }
 
@@ -64,15 +71,16 @@ function hasSameSpec(known: KnownPolicy, object: KubeObject): boolean {
 export function toKnownPolicy(object: KubeObject, previous?: KnownPolicy): KnownPolicy {
   const { generation, creationTimestamp, annotations } = object.metadata;
   const isSame = previous !== undefined && hasSameSpec(previous, object);
-  const { reading, policy, digest } = isSame
+  const { reading, policy, digest, narrowings } = isSame
     ? previous
-    : (readSpecs.get(object) ?? finishSteps(readSpec(object)));
+    : (readSpecs.get(object) ?? finishSteps(readSpec(object, previous)));
   return {
     object: withoutManagedFields(object),
     generation: typeof generation === 'number' ? generation : undefined,
     reading,
     policy,
     digest,
+    narrowings,
     previous: isSame ? previous.previous : toPreviousVersion(previous, policy),
     requests: acknowledgementRequests(annotations),
     createdAt: Date.parse(String(creationTimestamp)) || 0,
@@ -88,14 +96,34 @@ function toPreviousVersion(
   return differsOnlyInExceptions(spec, next.spec) ? { spec, digest: known.digest } : undefined;
 }
 
-function* readSpec(object: KubeObject): Steps<ReadSpec> {
+function* readSpec(object: KubeObject, previous: KnownPolicy | undefined): Steps<ReadSpec> {
   const parsed = yield* parsePolicyInSteps(specOf(object));
   if (parsed.ok) {
     const { spec } = parsed.value;
-    return { reading: { ok: true, spec }, policy: parsed.value, digest: yield* digestInSteps(spec) };
+    const digest = yield* digestInSteps(spec);
+    const narrowings = yield* findNarrowings(object, parsed.value, previous);
+    return { reading: { ok: true, spec }, policy: parsed.value, digest, narrowings };
   }
   const problem = statusMessage(parsed.errors.map(formatFieldError).join('; '));
-  return { reading: { ok: false, problem }, policy: undefined, digest: '' };
+  return { reading: { ok: false, problem }, policy: undefined, digest: '', narrowings: [] };
+}
+
+/** Only a policy for all pods has verdicts that depend on them. */
+function* findNarrowings(
+  object: KubeObject,
+  policy: WorkloadPolicy,
+  previous: KnownPolicy | undefined,
+): Steps<LostEvidence[]> {
+  if (policy.spec.binding.allPods !== true) return [];
+  const now = new Date().toISOString();
+  if (previous !== undefined && previous.object.metadata.uid === object.metadata.uid)
+    return addLosses(previous.narrowings, yield* findLossesOfEdit(previous.policy?.spec, policy.spec, now));
+  // Admission comes here for each write of a status, so the records are not parsed.
+  const { observedGeneration, observedTemporaryExceptions } = isJsonObject(object['status'])
+    ? object['status']
+    : {};
+  const status = statusOf({ ...object, status: { observedGeneration, observedTemporaryExceptions } });
+  return hasUnseenEdit(policy, status) ? [{ lostAt: now }] : [];
 }
 
 /** What can be read of the status of a policy. A writer needs {@link readStoredStatus}. */

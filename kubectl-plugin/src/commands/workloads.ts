@@ -9,6 +9,7 @@ import { inNamespace } from '../output/named.ts';
 import { parseOutputFormat, printRows } from '../output/print.ts';
 import { formatTable } from '../output/table.ts';
 import {
+  ADVICE_COLUMN,
   createOpeningColumn,
   CSV_COLUMNS,
   type ListedWorkload,
@@ -18,6 +19,7 @@ import {
   type WorkloadState,
 } from '../output/workload-row.ts';
 import { listWorkloadSteps } from '../plans/next-commands.ts';
+import { withSteps } from '../plans/protect/waiting-steps.ts';
 import { describeAbsentWaiting, fetchClusterPolicies, listReadiness } from '../views/listed-readiness.ts';
 import { fetchWorkloadFacts } from '../views/protection-facts.ts';
 import { UNCHECKED_NOTE } from '../views/workload-rows.ts';
@@ -62,7 +64,7 @@ export const workloads: RunCommand = async ({ terminal, connect, now }, _operand
     .flatMap((facts) => {
       const managed = facts.policies.filter((each) => managerOf(each) === policy);
       const names = [policy, ...managed.map(({ metadata }) => metadata.name)];
-      const verdicts = listReadiness(facts, { clusterPolicies, forbidden });
+      const verdicts = withSteps(facts, listReadiness(facts, { clusterPolicies, forbidden }));
       const listed = listWorkloadSteps(facts, verdicts, selector);
       if (showsAllMonitored)
         for (const line of describeAbsentWaiting(verdicts, listed))
@@ -94,6 +96,7 @@ export const workloads: RunCommand = async ({ terminal, connect, now }, _operand
     if (rows.some(({ openUntil }) => openUntil !== undefined))
       columns.push(createOpeningColumn(now().getTime()));
     if (rows.some(({ readiness }) => readiness !== undefined)) columns.push(...READINESS_COLUMNS);
+    if (rows.some(({ readiness }) => readiness?.step !== undefined)) columns.push(ADVICE_COLUMN);
     const width = terminal.screen?.widths.stdout;
     const isFitted = format.kind === 'table' && !format.wide && width !== undefined;
     const exempt = rows.filter(({ state }) => state === 'exempt');

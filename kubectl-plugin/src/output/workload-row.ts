@@ -94,6 +94,17 @@ export const READINESS_COLUMNS: readonly Column<ListedWorkload>[] = [
   { title: 'REASON', wide: true, cell: ({ readiness }) => readiness?.reason ?? '' },
 ];
 
+/** The sentences up to the command that NEXT STEP has. */
+export const ADVICE_COLUMN: Column<ListedWorkload> = {
+  title: 'ADVICE',
+  cell({ readiness }) {
+    const advice = readiness?.step?.advice ?? [];
+    const last = advice.findIndex(({ commands }) => commands !== undefined);
+    const texts = advice.slice(0, last + 1).map(({ text }) => text);
+    return texts.join(' ').replace(/:$/, ': see NEXT STEP');
+  },
+};
+
 /** Programs read these, so `unknown` keeps its released name. */
 export const CSV_COLUMNS = WORKLOAD_COLUMNS.map((column): Column<ListedWorkload> => ({
   ...column,

@@ -15,6 +15,7 @@ import {
   type WorkloadFacts,
   workloadOfViolation,
 } from '../views/workload-rows.ts';
+import { toRoundWords } from './protect/waiting-steps.ts';
 import {
   commandFor,
   findBinding,
@@ -47,7 +48,12 @@ export function listWorkloadSteps(
       const command = findNextCommand(workload, violations, verdict);
       const inGit = command[0] === 'export' ? describeNextCommit(workload) : undefined;
       const note = [row.note, inGit ?? ''].filter((each) => each !== '').join('; ');
-      const listed = { ...row, note, violations, nextStep: formatClusterCommand(command) };
+      const listed = {
+        ...row,
+        note,
+        violations,
+        nextStep: findStepCommand(verdict) ?? formatClusterCommand(command),
+      };
       return verdict === undefined ? listed : { ...listed, readiness: verdict.readiness };
     });
 }
@@ -69,9 +75,7 @@ function findNextCommand(
   if (state === 'notEnforceable' || state === 'unknown') return findCauseCommand(workload);
   const missed = findMissedPods(workload);
   if (missed !== undefined && missed.length > 0) return findReplacement(row, workload.object, missed) ?? [];
-  // A violation can be left of a ready workload, such as that of a session.
-  if (verdict?.readiness.isWaiting === true && (violations === 0 || verdict.readiness.verdict === 'ready'))
-    return findRoundCommand(verdict);
+  if (verdict?.readiness.isWaiting === true && violations === 0) return toPreviewWords(verdict);
   if (violations !== 0) return violationsCommand(row);
   // A workload under a policy that only monitors should switch that policy before it gets an allow-list.
   const shouldPromote = state === 'learning' || (state === 'protected' && row.allowList === 'learning');
@@ -83,13 +87,15 @@ function findNextCommand(
   return findSwitchCommand(workload);
 }
 
-/** The next round protects a waiting workload that is ready. For any other, its preview says what to do. */
-function findRoundCommand({ policy, readiness }: NamedReadiness): readonly string[] {
-  const manager = managerOf(policy);
-  const scope =
-    manager === undefined ? ['namespace', policy.metadata.namespace] : ['cluster', '--name', manager];
-  const command = ['protect', ...scope, '--mode', 'protect', '--ready-after', '7d'];
-  return readiness.verdict === 'ready' ? command : [...command, '--dry-run'];
+/** The first command of a waiting workload's step. Where it only has to wait, the preview of the next round. */
+function findStepCommand(verdict: NamedReadiness | undefined): string | undefined {
+  if (verdict?.readiness.step === undefined) return undefined;
+  const [command] = verdict.readiness.step.advice.flatMap(({ commands = [] }) => commands);
+  return command?.replace(/^kubectl runtime-enforcer /, '') ?? formatClusterCommand(toPreviewWords(verdict));
+}
+
+function toPreviewWords({ policy }: NamedReadiness): string[] {
+  return [...toRoundWords(policy), '--dry-run'];
 }
 
 /** The command that brings the workload's own allow-list closer to a mode. */

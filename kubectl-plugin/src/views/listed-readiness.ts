@@ -10,7 +10,7 @@ import { describeGap } from '@runtime-enforcer/api/status/violations/evidence-ga
 import { ignoreUnreadable } from '@runtime-enforcer/kube/api-error';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { CLUSTER_POLICIES, clusterPolicyOf, listObjects, statusErrorOf } from '../cluster/objects.ts';
-import { describeReadiness, type ListedReadiness } from '../output/readiness.ts';
+import { describeReadiness, formatStep, type ListedReadiness } from '../output/readiness.ts';
 import type { WorkloadRow } from '../output/workload-row.ts';
 import { isParsed, orError } from './protection-facts.ts';
 import type { WorkloadKey } from './workload-pods.ts';
@@ -29,6 +29,7 @@ export interface NamedReadiness {
   /** Such as `Deployment shop/web`. Not escaped. */
   readonly title: string;
   readonly policy: WorkloadPolicy;
+  readonly judged: JudgedWorkload;
   readonly readiness: ListedReadiness;
 }
 
@@ -67,7 +68,11 @@ export function describeAbsentWaiting(
   return verdicts
     .filter(({ key, readiness }) => readiness.isWaiting && !listed.has(key))
     .map(({ title, readiness }) =>
-      [`${title} (no running pod) ${describeReadiness(readiness)}`, readiness.reason]
+      [
+        `${title} (no running pod) ${describeReadiness(readiness)}`,
+        readiness.reason,
+        formatStep(readiness.step),
+      ]
         .filter(Boolean)
         .join('; '),
     );
@@ -83,7 +88,7 @@ function judgeUnder(
   // An exception of the cluster policy can keep a whole namespace in monitor mode.
   const switched =
     source && toManagedPolicy({ ...source, spec: { ...source.spec, mode: 'protect' } }, facts.name);
-  const spec = { ...policy.spec, mode: switched?.spec.mode ?? 'protect' };
+  const spec = switched?.spec ?? { ...policy.spec, mode: 'protect' as const };
   const unread = [...context.forbidden];
   if (manager !== undefined && source === undefined) unread.push(`ClusterWorkloadPolicy ${manager}`);
   if (statusErrorOf(policy) !== undefined) unread.push(`the status of ${policy.metadata.name}`);
@@ -96,12 +101,13 @@ function judgeUnder(
     key: judged.key,
     title: judged.title,
     policy,
+    judged,
     readiness: toListed(judged, unread),
   }));
 }
 
 function toListed(
-  { verdict, obstacle, gaps, observedMs, waiting }: JudgedWorkload,
+  { verdict, obstacle, observation, observedMs, waiting }: JudgedWorkload,
   unread: readonly string[],
 ): ListedReadiness {
   const common = { observedSeconds: Math.floor(observedMs / 1_000), isWaiting: waiting.length > 0 };
@@ -111,10 +117,9 @@ function toListed(
     const reason = `no obstacle is known, but you cannot read ${unread.join(', ')}`;
     return { verdict: 'cannotBeJudged', cause: 'unreadable', reason, ...common };
   }
-  const reasons = gaps
-    .filter(({ isBlocking }) => !isBlocking)
-    .map((gap) => `${describeGap(gap)}, before its last start`);
-  if (obstacle?.cause === 'lostEvidence') reasons.unshift('it must start again without a loss');
-  if (obstacle !== undefined) reasons.unshift(obstacle.reason);
+  const { gap, lastStartMs } = observation;
+  const reasons = obstacle === undefined ? [] : [obstacle.reason];
+  if (gap !== undefined && lastStartMs !== undefined)
+    reasons.push(`${describeGap(gap)}, before its last start`);
   return { verdict, cause: obstacle?.cause, reason: reasons.join('; '), ...common };
 }

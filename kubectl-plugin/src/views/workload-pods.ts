@@ -7,12 +7,14 @@ import {
   type ReadOwner,
 } from '@runtime-enforcer/api/resources/pod-workload';
 import type { WorkloadReference } from '@runtime-enforcer/api/resources/workload';
+import type { SucceededRun } from '@runtime-enforcer/api/status/workloads/observation';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import {
   controllerOf,
   isFinished,
   ownerOf,
   type Pod,
+  recordOf,
   type Stored,
   type Workload,
 } from '../base/kube-types.ts';
@@ -35,6 +37,8 @@ export interface WorkloadObject {
   readonly key: WorkloadKey;
   readonly owner: WorkloadKey | undefined;
   readonly creationTimestamp?: string | undefined;
+  /** Of a Job, or the last one of a CronJob. */
+  readonly succeededRun?: SucceededRun | undefined;
   /** The pod template as a pod. Its name is the key, which no real pod can have. */
   readonly template: Pod;
   readonly labels: Readonly<Record<string, string>>;
@@ -78,6 +82,7 @@ export function toWorkloadObject(object: Workload, resource: WorkloadResource): 
     key,
     owner: toWorkloadKey(readController(object.metadata)),
     creationTimestamp: object.metadata.creationTimestamp,
+    succeededRun: findSucceededRun(object),
     template,
     labels,
     progress: hasRollouts(resource) ? progressOf(object, resource) : undefined,
@@ -86,6 +91,17 @@ export function toWorkloadObject(object: Workload, resource: WorkloadResource): 
     keeper: findKeeper(object),
     tool: findTool(object),
   };
+}
+
+/** If a later Job of a CronJob is active or has failed, only the CronJob's creation limits when its last success began. */
+function findSucceededRun({ metadata, status }: Workload): SucceededRun | undefined {
+  const { completionTime, lastScheduleTime, lastSuccessfulTime, active } = recordOf(status);
+  const toMs = (time: unknown): number => (typeof time === 'string' ? Date.parse(time) : NaN);
+  const endedMs = toMs(completionTime ?? lastSuccessfulTime);
+  if (Number.isNaN(endedMs)) return undefined;
+  const isActive = Array.isArray(active) && active.length > 0;
+  const isLastScheduled = !isActive && toMs(lastScheduleTime) <= endedMs;
+  return { beganMs: toMs(isLastScheduled ? lastScheduleTime : metadata.creationTimestamp), endedMs };
 }
 
 /** Who restores the pod template after a change. An operator need not be the controller of what it owns. */

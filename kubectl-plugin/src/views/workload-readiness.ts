@@ -1,7 +1,9 @@
 // Gathers what a namespace shows of each workload, for the verdict of lib/api's `judgeReadiness`.
-import { findIntrusions } from '@runtime-enforcer/api/advice/intrusions';
+import { isIntrusion } from '@runtime-enforcer/api/advice/intrusions';
+import { finishSteps } from '@runtime-enforcer/api/base/steps';
 import { compareText } from '@runtime-enforcer/api/base/text-order';
 import { hookCommands } from '@runtime-enforcer/api/learning/hook-command';
+import { findNarrowedScopes } from '@runtime-enforcer/api/policy/changes/narrowing';
 import { AFTER_ALL_ENDS, resolveRules } from '@runtime-enforcer/api/policy/effective-rules';
 import type { ExceptionScope } from '@runtime-enforcer/api/policy/exceptions/exceptions';
 import { recordsOf } from '@runtime-enforcer/api/policy/links';
@@ -16,15 +18,10 @@ import {
   type EnforcementProblem,
   findEnforcementProblem,
 } from '@runtime-enforcer/api/status/nodes/confirmation';
-import { EvidenceGaps } from '@runtime-enforcer/api/status/violations/evidence-gaps';
-import {
-  eventsOfPod,
-  findPodProblem,
-  toPodContainers,
-} from '@runtime-enforcer/api/status/workloads/pod-containers';
+import { EvidenceGaps, type LostScope } from '@runtime-enforcer/api/status/violations/evidence-gaps';
+import type { WorkloadHistory } from '@runtime-enforcer/api/status/workloads/observation';
 import {
   judgeReadiness,
-  type ObservedPod,
   type ProtectionChange,
   type Readiness,
 } from '@runtime-enforcer/api/status/workloads/readiness';
@@ -40,13 +37,17 @@ import {
   toAbsentTraces,
   type WorkloadTraces,
 } from './observed-workloads.ts';
-import { describeUncheckedStarts } from './pod-protection.ts';
 import { type Finding, findUnreported } from './workload-findings.ts';
+import { subjectsOf, toHistory, toMs } from './workload-history.ts';
 import type { WorkloadKey } from './workload-pods.ts';
 import { type WorkloadFacts, workloadKeyOf, workloadOfViolation } from './workload-rows.ts';
 
 /** Policy annotation: when `protect` last added rules. */
 export const RULES_SINCE_ANNOTATION = `${EVIDENCE_ANNOTATION}-since`;
+const NOT_COPIED: EnforcementProblem = {
+  kind: 'notConfirmed',
+  note: 'the controller has not copied the latest change of the cluster policy',
+};
 
 export interface ReadinessQuestion {
   /** The policy for all pods as it will be. */
@@ -71,7 +72,7 @@ export interface JudgedWorkload extends WorkloadTraces, Readiness<Finding> {
   readonly rulesSinceMs: number;
 }
 
-/** Since when a policy has its present rules, in milliseconds since 1970. An edit by another tool does not count. */
+/** When a policy was created, or `protect` last added rules, in milliseconds since 1970. The status shows other edits. */
 export function rulesSinceOf({
   creationTimestamp,
   annotations,
@@ -100,11 +101,17 @@ class NamespaceEvidence {
   /** What the other policies have let run. */
   readonly #otherRecords: ReadonlyMap<WorkloadKey, readonly ViolationRecord[]>;
   readonly #policiesAfter: readonly WorkloadPolicy[];
+  /** The witness still reports under wider rules. */
+  readonly #isWitnessBehind: boolean;
+  /** The workloads of which only a loss of evidence under their name is left. */
+  readonly #vanished: readonly WorkloadTraces[];
+  readonly #histories = new Map<WorkloadTraces, WorkloadHistory>();
 
   constructor(facts: WorkloadFacts, question: ReadinessQuestion) {
     const { policy, witness, rulesSinceMs = 0, leastObservedMs = 0 } = question;
     const stored = facts.policies.find(({ metadata }) => metadata.name === policy.metadata.name);
     const others = facts.policies.filter((each) => each !== stored);
+    const evidence = { policy, policies: facts.policies };
     this.#facts = facts;
     this.#question = question;
     this.#change = {
@@ -112,8 +119,10 @@ class NamespaceEvidence {
       before: stored?.spec.binding.allPods === true ? stored.spec : undefined,
       after: policy.spec,
       rulesSinceMs: witness === undefined ? Infinity : Math.max(rulesSinceMs, rulesSinceOf(witness.metadata)),
-      gaps: new EvidenceGaps(witness?.status, policy.spec),
-      intrusions: new Set(witness && findIntrusions({ policy: witness, policies: facts.policies })),
+      gaps: new EvidenceGaps(witness?.status, policy.spec, witness?.spec),
+      showsIntruder: ({ source, exec }) =>
+        (source === 'violation' && isIntrusion(exec, evidence)) ||
+        (source === 'learning' && isIntrusion({ ...exec, isLearned: true }, evidence)),
       leastObservedMs,
       nowMs: clusterNowMs(),
     };
@@ -126,13 +135,20 @@ class NamespaceEvidence {
       workloadOfViolation,
     );
     this.#policiesAfter = [...others, policy];
+    this.#isWitnessBehind =
+      witness !== undefined &&
+      rulesSinceMs !== Infinity &&
+      finishSteps(findNarrowedScopes(witness.spec, policy.spec)).length > 0;
+    const keys = new Set(this.#traces.map(({ key }) => key));
+    this.#vanished = (witness?.status?.lostEvidence ?? [])
+      .map(toAbsentTraces)
+      .filter(({ key, workload }) => !keys.has(key) && workload.kind !== 'Job' && workload.kind !== 'Pod');
   }
 
   judgeAll(): JudgedWorkload[] {
     const judged = this.#traces.flatMap((each) => this.#judge(each) ?? []).filter(isRelevant);
-    const losses = this.#question.witness?.status?.lostEvidence ?? [];
+    const losses = this.#change.gaps.listLostScopes().filter((loss) => !this.#hasHeir(loss));
     for (const scope of [...(this.#waiting.exceptions ?? []), ...losses]) {
-      if (scope.workload === undefined && scope.image === undefined) continue;
       const absent = toAbsentTraces(scope);
       const isSame = (each: WorkloadTraces): boolean =>
         scope.workload === undefined ? isOfFamily(each, absent.containers) : each.key === absent.key;
@@ -160,12 +176,12 @@ class NamespaceEvidence {
       source: 'violation',
       exec,
     }));
-    const witnessPods = this.#listWitnessPods(traces);
     const readiness = judgeReadiness(this.#change, {
-      workload,
+      ...this.#historyOf(traces),
+      naming: traces.naming,
       images: containers,
-      createdMs: this.#findCreation(traces, witnessPods),
-      pods: witnessPods.map((pod) => this.#observe(pod, traces)),
+      relatives: this.#listRelatives(traces).map((each) => this.#historyOf(each)),
+      statusProblem: this.#findStatusProblem(traces),
       records,
       otherExecs: [...findUnreported(sources, subject, this.#proposals.get(key)), ...ofOthers],
       enteredContainers: findEntered(object === undefined ? pods : [object.template, ...pods]),
@@ -185,63 +201,51 @@ class NamespaceEvidence {
     };
   }
 
-  /** A run that has ended never starts again, so the other runs with its images stand for it. */
-  #listWitnessPods(traces: WorkloadTraces): readonly Pod[] {
-    if (traces.pods.some(isRunning)) return traces.pods;
-    return familyOf(traces, this.#traces).flatMap((each) => each.pods);
+  /** A loss by name shows no image, so that of a vanished run or revision counts for all others of its kind. */
+  #listRelatives(traces: WorkloadTraces): WorkloadTraces[] {
+    if (traces.naming === 'lasting') return [];
+    const vanished = this.#vanished.filter(({ workload }) => workload.kind === traces.workload.kind);
+    return [...familyOf(traces, this.#traces).slice(1), ...vanished];
   }
 
-  /** The object of a custom kind is not read, so the oldest of its traces counts. */
-  #findCreation({ key, naming, object, records }: WorkloadTraces, pods: readonly Pod[]): number {
-    // Each run is new, and one that has succeeded has done all of its tasks.
-    if (naming === 'run' && pods.some(({ status }) => status?.phase === 'Succeeded')) return 0;
-    if (object !== undefined) return toMs(object.creationTimestamp);
-    const times = [
-      ...pods.map(({ metadata }) => metadata.creationTimestamp),
-      ...this.#facts.workloads.filter(({ owner }) => owner === key).map((each) => each.creationTimestamp),
-      ...records.map(({ firstObservedTimestamp }) => firstObservedTimestamp),
-      this.#proposals.get(key)?.metadata.creationTimestamp,
-    ].filter((time) => time !== undefined);
-    return times.length === 0 ? 0 : Math.min(...times.map(toMs));
+  /** Whether an existing workload bears the loss, so that no absent one needs a verdict for it. */
+  #hasHeir(loss: LostScope): boolean {
+    const absent = toAbsentTraces(loss);
+    if (this.#vanished.some(({ key }) => key === absent.key))
+      return this.#traces.some(
+        ({ naming, workload }) => naming !== 'lasting' && workload.kind === absent.workload.kind,
+      );
+    const isSame = ([container, image]: ContainerImage): boolean =>
+      container === loss.container && image === loss.image;
+    return loss.isOfAnyKind && this.#traces.some(({ containers }) => containers.some(isSame));
   }
 
-  #observe(pod: Pod, traces: WorkloadTraces): ObservedPod {
-    const createdMs = toMs(pod.metadata.creationTimestamp);
-    // The condition last changed when the pod became ready, or when it ended.
-    const ready = pod.status?.conditions?.find(({ type }) => type === 'Ready');
-    const hasStarted = ready?.status === 'True' || pod.status?.phase === 'Succeeded';
-    return {
-      createdMs,
-      startedMs: hasStarted ? Math.max(createdMs, toMs(ready?.lastTransitionTime)) : undefined,
-      isRunning: isRunning(pod),
-      problem: this.#findProblem(pod, traces),
+  #historyOf(traces: WorkloadTraces): WorkloadHistory {
+    const sources = {
+      facts: this.#facts,
+      witness: this.#question.witness,
+      proposal: this.#proposals.get(traces.key),
     };
+    const history = this.#histories.get(traces) ?? toHistory(traces, sources);
+    this.#histories.set(traces, history);
+    return history;
   }
 
-  #findProblem(pod: Pod, { workload, containers }: WorkloadTraces): EnforcementProblem | undefined {
-    const { agentNodes, outage, containerEvents } = this.#facts;
+  #findStatusProblem(traces: WorkloadTraces): EnforcementProblem | undefined {
     const { witness } = this.#question;
-    const name = pod.spec?.nodeName;
-    if (!name || witness === undefined) return undefined;
-    const events = containerEvents && eventsOfPod(pod.metadata, name, containerEvents);
-    const note = findPodProblem(toPodContainers(pod), events);
-    if (note !== undefined) return { kind: 'failed', note };
-    const subjects = containers.map(([container, image]) => ({ container, image, workload }));
-    const node = { name, hasReadyAgent: agentNodes?.has(name) };
-    const problem = findEnforcementProblem({ node, outage, subjects }, [witness]);
-    if (problem !== undefined) return { ...problem, note: `node ${name}: ${problem.note}` };
-    const [unchecked] = describeUncheckedStarts([pod], events);
-    return unchecked === undefined ? undefined : { kind: 'failed', note: unchecked };
+    if (this.#isWitnessBehind) return NOT_COPIED;
+    const facts = { node: undefined, outage: this.#facts.outage, subjects: subjectsOf(traces) };
+    return witness && findEnforcementProblem(facts, [witness]);
   }
 }
 
 /** A workload without an object and without pods matters only for what it has left. */
 function isRelevant(judged: JudgedWorkload): boolean {
-  const { naming, object, pods, records, waiting, denied, gaps } = judged;
+  const { naming, object, pods, records, waiting, denied, observation } = judged;
   if (object !== undefined || pods.length > 0 || denied.length > 0) return true;
   if (waiting.length > 0 && records.length === 0) return true;
   if (isDeleted(judged)) return false;
-  return naming === 'lasting' || gaps.some(({ isBlocking }) => isBlocking);
+  return naming === 'lasting' || (observation.gap !== undefined && observation.lastStartMs === undefined);
 }
 
 function findEntered(pods: readonly Pod[]): ReadonlySet<string> {
@@ -259,12 +263,4 @@ function toTitle(namespace: string, traces: WorkloadTraces): string {
   const [container, image] = traces.containers[0] ?? [];
   if (name === '') return `Jobs and pods in ${namespace} with the image ${image} in container ${container}`;
   return `${kind} ${namespace}/${name}`;
-}
-
-function isRunning({ status }: Pod): boolean {
-  return status?.phase === 'Running';
-}
-
-function toMs(timestamp: string | undefined): number {
-  return Date.parse(timestamp ?? '') || 0;
 }

@@ -2,6 +2,9 @@
 import { isWaiting } from '@runtime-enforcer/api/policy/exceptions/waiting';
 import type { PolicyException } from '@runtime-enforcer/api/resources/policy-exception';
 import { anyPolicyOf } from '../../../kubectl-plugin/src/cluster/objects.ts';
+import { ClusterCache } from '../../../kubectl-plugin/src/ui/server/cluster-cache.ts';
+import { parseRoute } from '../../../kubectl-plugin/src/ui/server/route.ts';
+import { toFrame } from '../../../kubectl-plugin/src/ui/server/views.ts';
 import {
   type ClusterOptions,
   type MemoryCluster,
@@ -51,6 +54,16 @@ export function listWaiting(cluster: MemoryCluster): string[] {
     .filter(isWaiting)
     .map(({ workload, image = '' }) => workload?.name ?? image)
     .sort();
+}
+
+/** What the server of the page sends. */
+export async function viewOf(cluster: MemoryCluster, query: string) {
+  const cache = new ClusterCache(cluster.api.client, undefined);
+  cache.start();
+  await cluster.advance('1s');
+  const { view } = toFrame(cache.snapshot(), parseRoute(query), { context: '', scope: '' });
+  await cluster.finish(cache.stop());
+  return view;
 }
 
 /** The printed commands that begin with these words. */

@@ -431,7 +431,7 @@ spec:
                         description: The last occurrence of any of them.
                 lostEvidence:
                   type: array
-                  description: The workloads of which the status lost a violation that the rules do not allow. An entry without workload and image concerns the whole namespace.
+                  description: The workloads of which the status lost a violation that the rules do not allow, or whose rules have narrowed. An entry with only a time concerns the whole namespace.
                   maxItems: 500
                   x-kubernetes-list-type: atomic
                   items:
@@ -457,11 +457,11 @@ spec:
                       image:
                         type: string
                         maxLength: 1024
-                        description: For a Job or a bare pod, the repository of its image, in place of workload.
+                        description: The repository of an image, in place of workload. With container, it concerns only Jobs and bare pods.
                       container:
                         type: string
                         maxLength: 253
-                        description: With image, the name of the container.
+                        description: The name of a container, in place of workload.
                       lostAt:
                         type: string
                         format: date-time

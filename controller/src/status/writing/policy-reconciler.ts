@@ -328,7 +328,7 @@ export class PolicyReconciler {
       pods: using.length,
       podNodes: namesPodNodes ? podNodes : undefined,
       batches,
-      rejected: this.#rejected.get(key) ?? [],
+      unrecorded: [...(this.#rejected.get(key) ?? []), ...known.narrowings],
       nodeNames: fleet().nodes().byName.keys(),
       recentNodes: pods.recentNodes(),
       requests: known.requests,

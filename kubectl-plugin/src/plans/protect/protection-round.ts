@@ -34,7 +34,7 @@ export function planRound(judged: readonly JudgedWorkload[], switched: ReadonlyS
   const released = new Set<string>();
   const needed = new Set<string>();
   const sidecars = findReadySidecars(judged);
-  for (const { namespace, verdict, scopes, waiting, denied, gaps } of judged) {
+  for (const { namespace, verdict, scopes, waiting, denied, observation } of judged) {
     const keyOf = (exception: PolicyException): string => scopeKey({ ...exception, namespace });
     if (verdict === 'ready') {
       for (const exception of waiting) released.add(keyOf(exception));
@@ -43,7 +43,7 @@ export function planRound(judged: readonly JudgedWorkload[], switched: ReadonlyS
     // The image of a mesh's sidecar would cover every neighbour, so it waits only for a cause of its own.
     const isNeeded = (scope: ExceptionScope): boolean =>
       !sidecars.has(keyOf(scope)) ||
-      gaps.length > 0 ||
+      observation.gap !== undefined ||
       denied.some(({ exec }) => exec.containerName === scope.container);
     if (switched.has(namespace)) added.push(...scopes.filter(isNeeded));
     // A workload with an exception of its own does not hold back the Jobs that share its image.

@@ -45,6 +45,7 @@ export interface Survey {
   readonly untried: readonly PreviewedWorkload[] | undefined;
   /** Undefined without `--ready-after`. */
   readonly waiting: Waiting | undefined;
+  readonly readyAfter: ReadyAfter | undefined;
 }
 
 /** @throws PluginError if `--ready-after` cannot judge the workloads, or its exceptions exceed a limit */
@@ -86,7 +87,7 @@ export async function surveyDraft(
       }
     }
   }
-  const survey = { writes, facts, monitored, judged, untried, waiting: undefined };
+  const survey = { writes, facts, monitored, judged, untried, readyAfter, waiting: undefined };
   if (readyAfter === undefined) return survey;
 
   const switched = writes.filter(({ current }) => anyPolicyOf(current).spec.mode === 'monitor');
@@ -153,7 +154,7 @@ export async function previewSurvey(
   survey: Survey,
   { initFilesObstacle, shellTargets }: ProtectionDraft,
 ): Promise<Pick<Plan, 'notes' | 'question'>> {
-  const { writes, facts, monitored, judged, untried, waiting = new Map() } = survey;
+  const { writes, facts, monitored, judged, untried, readyAfter, waiting = new Map() } = survey;
   const { productNamespaces } = facts.agents;
   const targets = targetsOf(writes);
   const context = {
@@ -179,7 +180,7 @@ export async function previewSurvey(
     .map((each) => ({ ...each, template: each.object?.template }));
   const notes = [
     ...toWarnings(facts.gaps),
-    ...previewReadiness(judged, waiting, context),
+    ...previewReadiness(judged, readyAfter && { waiting, readyAfter }, context),
     ...describeImageExceptions(waiting),
     ...previewReach(targets, productNamespaces),
     ...tasks,

@@ -1,5 +1,5 @@
 // The verdicts in the preview of a switch to protect mode: three counts, and then every workload that is not ready,
-// grouped by cause. Each group ends with what to do.
+// grouped by cause. A workload that waits has its own step, and the advice for the others ends their group.
 import { RECORDING_COST } from '@runtime-enforcer/api/advice/adviser';
 import { managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import { isEnabled } from '@runtime-enforcer/api/resources/rule-settings';
@@ -12,23 +12,28 @@ import { pluginPrefix } from '../../base/programs.ts';
 import type { Note } from '../../base/terminal.ts';
 import { type Paragraph, formatParagraphs, joinEqualParagraphs } from '../../output/paragraphs.ts';
 import { counted } from '../../output/named.ts';
+import type { ListedStep } from '../../output/readiness.ts';
 import { shellWord } from '../../output/shell-word.ts';
 import { workloadOperand } from '../../rules/policy-exceptions.ts';
 import { findUnlistable } from '../../views/shell-offer.ts';
-import { clusterRecordingCommand, policyOperand, rulesFor } from '../../views/violation-remedies.ts';
+import { clusterRecordingCommand, rulesFor } from '../../views/violation-remedies.ts';
 import type { JudgedWorkload } from '../../views/workload-readiness.ts';
 import { clusterScope } from './namespace-policy.ts';
 import type { PreviewTarget } from './protection-preview.ts';
-import type { Waiting } from './protection-round.ts';
+import type { ReadyAfter, Waiting } from './protection-round.ts';
+import { adviseOnBulkGrant, WaitingGrants } from './waiting-grants.ts';
+import { describeStep } from './waiting-steps.ts';
 import { findFirstCommand, type TaskContext } from './workload-tasks.ts';
 
+/** Asking the bulk grant takes as long as running it. For more workloads that do not wait, it names what it leaves out itself. */
+const MAX_ASKED_GRANTS = 100;
 /** Each is followed by the number of its workloads. */
 const HEADINGS: Readonly<Record<ReadinessCause, string>> = {
   intrusion: 'a dropped program or an injected shell command may have run in',
   file: 'protect mode would deny a file in',
   shell: 'protect mode would deny a shell command in',
   unconfirmed: 'the rules are not confirmed for',
-  lostEvidence: 'evidence was lost for',
+  lostEvidence: 'rules have narrowed, or evidence was lost, for',
   unknownCommand: 'a shell command is not known in',
   notStarted: 'a start under these rules is missing for',
   tooShort: 'the time of --ready-after has not passed for',
@@ -37,6 +42,11 @@ const HEADINGS: Readonly<Record<ReadinessCause, string>> = {
 /** A workload with the policy that its namespace will have. */
 export interface PreviewedWorkload extends JudgedWorkload {
   readonly target: PreviewTarget;
+}
+
+interface PreviewedRound {
+  readonly waiting: Waiting;
+  readonly readyAfter: ReadyAfter;
 }
 
 export function describeCounts(judged: readonly JudgedWorkload[]): string {
@@ -53,44 +63,85 @@ export function describeCounts(judged: readonly JudgedWorkload[]): string {
   );
 }
 
+/** @param round undefined without `--ready-after` */
 export function previewReadiness(
   judged: readonly PreviewedWorkload[],
-  waiting: Waiting,
+  round: PreviewedRound | undefined,
   context: TaskContext,
 ): Note[] {
+  const steps = listSteps(
+    judged.filter(({ verdict }) => verdict !== 'ready'),
+    round,
+    context,
+  );
   const byCause = Map.groupBy(judged, ({ obstacle }) => obstacle?.cause);
   const notes: Note[] = [];
   for (const cause of Object.keys(READINESS_CAUSES) as ReadinessCause[]) {
     const group = byCause.get(cause);
     if (group === undefined) continue;
-    const lines = group.flatMap((each) => describeWorkload(each, waiting, context));
-    const advice = joinEqualParagraphs(group.flatMap((each) => adviseOnCause(cause, each, waiting, context)));
-    if (cause !== 'intrusion' && group.some((each) => waiting.has(each) && isLeftOver(each)))
-      advice.push({ text: 'Where no pod is left, "policy protect" ends the waiting without a verdict.' });
+    const lines = group.flatMap((each) => describeWorkload(each, steps.get(each)?.advice, context));
+    // The advice on these two causes shows evidence, which no step does.
+    const advised =
+      cause === 'intrusion' || cause === 'file' ? group : group.filter((each) => !steps.has(each));
+    const advice = joinEqualParagraphs(advised.flatMap((each) => adviseOnCause(cause, each, context)));
     notes.push({
       warning: `${HEADINGS[cause]} ${counted(group.length, 'workload')}:`,
       details: [...lines, ...formatParagraphs(advice)].map(indentLine),
     });
   }
+  if ([...steps].some(([{ waiting }, { kind }]) => kind === 'protect' && waiting.length === 0))
+    notes.push('Run a "policy protect" command from above only after this switch.');
   const ready = byCause.get(undefined) ?? [];
   return [...notes, ...describeObservation(ready), ...describePastGaps(ready), ...describeSessions(judged)];
 }
 
-function describeWorkload(workload: PreviewedWorkload, waiting: Waiting, context: TaskContext): Line[] {
+/** For the workloads that wait, and for those that the bulk grant of their group would leave out. */
+function listSteps(
+  unready: readonly PreviewedWorkload[],
+  round: PreviewedRound | undefined,
+  context: TaskContext,
+): Map<PreviewedWorkload, ListedStep> {
+  const steps = new Map<PreviewedWorkload, ListedStep>();
+  const needShells = new Set(unready.filter(({ obstacle }) => obstacle?.cause === 'shell'));
+  const asksGrant = !context.offersShells && needShells.size <= MAX_ASKED_GRANTS;
+  for (const [target, own] of Map.groupBy(unready, (each) => each.target)) {
+    const { name, namespace } = target.policy.metadata;
+    const policy = target.policies.find(({ metadata }) => metadata.name === name) ?? target.policy;
+    const facts = { ...target, name: namespace, proposals: context.proposals?.get(namespace) ?? [] };
+    const grants = new WaitingGrants(facts, policy, context);
+    for (const each of own) {
+      const exceptions = round?.waiting.get(each);
+      if (round !== undefined && exceptions !== undefined) {
+        steps.set(each, describeStep(each, exceptions, { policy, grants, readyAfter: round.readyAfter }));
+      } else if (asksGrant && needShells.has(each) && hasActiveCommand(each) && grants.isLeftOut(each)) {
+        const text = 'Its shell commands need a decision of their own. To see them, with their options:';
+        steps.set(each, {
+          kind: 'grant',
+          advice: [{ text, commands: [`${pluginPrefix()} violations -n ${namespace}`] }],
+        });
+      }
+    }
+  }
+  return steps;
+}
+
+function describeWorkload(
+  workload: PreviewedWorkload,
+  step: readonly Paragraph[] | undefined,
+  context: TaskContext,
+): Line[] {
   const { title, obstacle, observedMs, scopes } = workload;
   const reason = obstacle?.cause === 'tooShort' ? `observed for ${formatAge(observedMs)}` : obstacle?.reason;
   const summary = `${title}${scopes.length === 0 ? ' (not found)' : ''}: ${reason}`;
-  return [summary, ...describeRemedy(workload, waiting, context).map(indentLine)];
+  const remedy = step === undefined ? describeRemedy(workload, context) : formatParagraphs(step);
+  return [summary, ...remedy.map(indentLine)];
 }
 
 /** Only for a workload that the advice of its group does not serve, because advice takes time to compute. */
-function describeRemedy(workload: PreviewedWorkload, waiting: Waiting, context: TaskContext): Line[] {
+function describeRemedy(workload: PreviewedWorkload, context: TaskContext): Line[] {
   const { obstacle, denied, target, records, scopes } = workload;
-  const cause = obstacle?.cause;
-  if (waiting.has(workload) && (cause === 'intrusion' || isLeftOver(workload)))
-    return listProtectCommands(workload, waiting).map((verbatim) => ({ verbatim }));
   let [finding] = denied;
-  if (cause === 'shell') {
+  if (obstacle?.cause === 'shell') {
     if (hasActiveCommand(workload) && !context.offersShells) return [];
     const unlistable = findUnlistable(target.policy, records);
     if (unlistable !== undefined) return [unlistable];
@@ -106,27 +157,9 @@ function hasActiveCommand({ target, denied }: PreviewedWorkload): boolean {
   return denied.some(({ exec }) => exec.arguments !== undefined && active.includes(exec));
 }
 
-/** Whether only a pod that may never come can make it ready. */
-function isLeftOver({ object, pods, denied, scopes }: JudgedWorkload): boolean {
-  return object === undefined && pods.length === 0 && (denied.length === 0 || scopes.length === 0);
-}
-
-/** The commands that end the waiting of a workload, whatever its verdict. */
-function listProtectCommands(judged: PreviewedWorkload, waiting: Waiting): string[] {
-  const { namespace, target } = judged;
-  return (waiting.get(judged) ?? []).map(({ workload, image, container }) => {
-    const words = ['policy', 'protect', policyOperand(target.policy)];
-    if (workload !== undefined) words.push('--workload', workloadOperand(workload));
-    if (image !== undefined) words.push('--image', image);
-    if (container !== undefined) words.push('--container', container);
-    return `${pluginPrefix()} ${[...words, '-n', namespace].map(shellWord).join(' ')}`;
-  });
-}
-
 function adviseOnCause(
   cause: ReadinessCause,
   workload: PreviewedWorkload,
-  waiting: Waiting,
   context: TaskContext,
 ): Paragraph[] {
   const { policy } = workload.target;
@@ -134,16 +167,13 @@ function adviseOnCause(
     case 'intrusion': {
       const { kind, name } = workload.workload;
       const operand = shellWord(workloadOperand({ kind, name }));
-      const lead = waiting.has(workload)
-        ? 'After the switch, the command below a workload protects it at once. '
-        : '';
       const [first] = workload.denied;
       const words =
         first?.source === 'learning'
           ? `proposal review ${first.proposal}`
           : `violations --workload ${operand}`;
       const commands = [`${pluginPrefix()} ${words} -n ${workload.namespace}`];
-      return [{ text: `${lead}To see the evidence:`, commands }];
+      return [{ text: 'To see the evidence:', commands }];
     }
     case 'file': {
       const text =
@@ -162,7 +192,7 @@ function adviseOnCause(
     case 'lostEvidence':
       return [
         {
-          text: 'A status has room for 100 violations. Allow the expected ones; each workload can then be judged after its next start.',
+          text: 'The observation of each begins again, and needs a new start. A status has room for 100 violations, so allow the expected ones first.',
         },
       ];
     case 'unknownCommand':
@@ -187,10 +217,11 @@ function adviseOnShell(workload: PreviewedWorkload): Paragraph {
       text: 'To see how to allow their commands:',
       commands: [`${pluginPrefix()} violations -n ${namespace}`],
     };
-  if (hasActiveCommand(workload)) {
-    const commands = [`${pluginPrefix()} policy allow ${manager} --from-violations -A`];
-    return { text: 'To review the recorded commands, and allow them:', commands };
-  }
+  if (hasActiveCommand(workload))
+    return {
+      ...adviseOnBulkGrant(manager),
+      text: 'To allow the plain commands, and to see which others are left out:',
+    };
   if (denied.some(({ exec }) => exec.arguments !== undefined))
     return { text: 'Read a shell command before you allow it.' };
   if (denied.every(({ exec }) => isEnabled(rulesFor(policy, exec).executables, 'violationArguments')))
@@ -216,14 +247,11 @@ function describeObservation(ready: readonly JudgedWorkload[]): string[] {
 }
 
 function describePastGaps(ready: readonly JudgedWorkload[]): string[] {
-  const lines = ready
-    .filter(({ gaps }) => gaps.length > 0)
-    .map(({ title, gaps }) => `  ${title}: ${gaps.map(describeGap).join('; ')}`);
+  const lines = ready.flatMap(({ title, observation: { gap } }) =>
+    gap === undefined ? [] : `  ${title}: ${describeGap(gap)}`,
+  );
   if (lines.length === 0) return [];
-  return [
-    'These are ready because they have started again. A rare task from before may still be denied:',
-    ...lines,
-  ];
+  return ['These have started again, and the time before does not count as observed:', ...lines];
 }
 
 function describeSessions(judged: readonly JudgedWorkload[]): string[] {

@@ -23,7 +23,7 @@ import { pluginPrefix } from '../../base/programs.ts';
 import type { PreviewTarget } from './protection-preview.ts';
 
 /** For each workload. The next preview shows the further ones. */
-const SHOWN_FILES = 10;
+export const SHOWN_FILES = 10;
 const HOST_FILES = { foreignRoot: 'Allow' } as const;
 
 export interface TaskContext {
@@ -35,6 +35,9 @@ export interface TaskContext {
   /** The same preview has an offer for the shells of applications. */
   readonly offersShells: boolean;
 }
+
+type TaskAdvice = Paragraph & { readonly showsEvidence?: true };
+type ClusterSupport = Pick<TaskContext, 'offersInitFiles'>;
 
 /** One warning for each workload that needs something. */
 export function previewTasks(targets: readonly PreviewTarget[], context: TaskContext): Warning[] {
@@ -73,7 +76,25 @@ export function previewTasks(targets: readonly PreviewTarget[], context: TaskCon
 }
 
 /** The command that allows the file, or else one that shows more of it. None if no command helps. */
-export function findFirstCommand(finding: Finding, target: PreviewTarget, context: TaskContext): string[] {
+export function findFirstCommand(finding: Finding, target: PreviewTarget, context: ClusterSupport): string[] {
+  return findFirstAdvice(finding, target, context)?.commands?.slice(0, 1) ?? [];
+}
+
+/** Undefined unless the preview may print a command that allows the exec, or that records its arguments. */
+export function findGrantCommand(
+  finding: Finding,
+  target: PreviewTarget,
+  context: ClusterSupport,
+): Paragraph | undefined {
+  const advice = findFirstAdvice(finding, target, context);
+  return advice?.showsEvidence === true ? undefined : advice;
+}
+
+function findFirstAdvice(
+  finding: Finding,
+  target: PreviewTarget,
+  context: ClusterSupport,
+): TaskAdvice | undefined {
   const exec = new WorkloadOrigins(target).place(finding.exec);
   const advice = adviseOn(
     { ...finding, exec },
@@ -81,7 +102,7 @@ export function findFirstCommand(finding: Finding, target: PreviewTarget, contex
     target.policies,
     context,
   );
-  return advice.flatMap(({ commands = [] }) => commands).slice(0, 1);
+  return advice.find(({ commands = [] }) => commands.length > 0);
 }
 
 /** A task remains while an exception with an end covers it. */
@@ -118,8 +139,8 @@ function adviseOn(
   finding: Finding,
   policy: WorkloadPolicy,
   neighbours: readonly WorkloadPolicy[],
-  { offersInitFiles }: TaskContext,
-): Paragraph[] {
+  { offersInitFiles }: ClusterSupport,
+): TaskAdvice[] {
   const { exec } = finding;
   const commandFor = (settings: typeof HOST_FILES | typeof INIT_FILES) =>
     grantCommand(policy, exec.containerName, settings, scopeFor(policy, exec));
@@ -175,7 +196,7 @@ function describeFilling(filling: InitFilling | undefined): string {
 }
 
 /** Where the table of places leaves the preview no option, it points to the evidence. */
-function describeAdvice(finding: Finding, step: Advice): Paragraph[] {
+function describeAdvice(finding: Finding, step: Advice): TaskAdvice[] {
   const { suspicion, policy } = step;
   const { namespace } = policy.metadata;
   const signs = suspicion === undefined ? [] : [{ text: `Check it first: ${suspicion.why}.` }];
@@ -187,9 +208,16 @@ function describeAdvice(finding: Finding, step: Advice): Paragraph[] {
       'Monitor mode reports its next start, and the preview then shows more. To see what was learned:';
     return [
       ...signs,
-      { text, commands: [`${pluginPrefix()} proposal review ${finding.proposal} -n ${namespace}`] },
+      {
+        text,
+        commands: [`${pluginPrefix()} proposal review ${finding.proposal} -n ${namespace}`],
+        showsEvidence: true,
+      },
     ];
   }
   const commands = [explainCommand(namespace, finding.exec)];
-  return [...signs, { text: 'To see why it is a violation, and what would allow it:', commands }];
+  return [
+    ...signs,
+    { text: 'To see why it is a violation, and what would allow it:', commands, showsEvidence: true },
+  ];
 }

@@ -11,6 +11,7 @@ import type { NodeIssue } from '@runtime-enforcer/api/resources/workload-policy-
 import { clusterNowMs } from '../../base/cluster-clock.ts';
 import { type CheckedContainers, listCheckedContainers } from '../../views/exception-coverage.ts';
 import { isFinished } from '../../base/kube-types.ts';
+import { withSteps } from '../../plans/protect/waiting-steps.ts';
 import { describeAbsentWaiting, listReadiness, type ReadinessContext } from '../../views/listed-readiness.ts';
 import { withUnlistableNotes } from '../../views/unlistable-workloads.ts';
 import { ownersIn } from '../../views/workload-pods.ts';
@@ -60,7 +61,7 @@ export type NamespaceModel = Readonly<ReturnType<typeof toNamespaceModel>>;
 
 export function toNamespaceModel(stored: NamespaceContents, context: ReadinessContext) {
   // Only the verdicts need the finished pods.
-  const verdicts = listReadiness(stored, context);
+  const verdicts = withSteps(stored, listReadiness(stored, context));
   const contents = { ...stored, pods: stored.pods?.filter((pod) => !isFinished(pod)) };
   const { policies, pods = [], agentNodes } = contents;
   const { clusterWide, namespaceWide, namespaceDefault } = summarizePolicies(policies);

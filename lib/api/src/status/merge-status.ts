@@ -55,8 +55,8 @@ export interface StatusInput {
   /** The name of an older policy that applies to all pods in this one's place. */
   readonly allPodsSupersededBy?: string | undefined;
   readonly batches: readonly ViolationLogBatch[];
-  /** The losses of violations that were rejected because the status could not be written. */
-  readonly rejected?: readonly LostEvidence[];
+  /** The losses that no record shows: the status could not be written, or the rules have narrowed. */
+  readonly unrecorded?: readonly LostEvidence[];
   /** The nodes that have an agent. Their cursors are the last to be dropped. */
   readonly nodeNames?: Iterable<string>;
   /** If they are known, the cursors of all other nodes are dropped with the next violation. */
@@ -116,7 +116,7 @@ export function policyStatus(input: StatusInput): StatusOutcome {
     if (!acknowledged.acknowledgedViolations.includes(entry)) removed.push(entry.violation);
   const spec = reading.ok ? reading.spec : undefined;
   return {
-    status: withLostEvidence(counted, { before, removed, rejected: input.rejected ?? [], spec, now }),
+    status: withLostEvidence(counted, { before, removed, unrecorded: input.unrecorded ?? [], spec, now }),
     added: added.filter(({ id }) => remaining.has(id)),
     acknowledged: acknowledged.taken,
     unknownRequests: acknowledged.unknown,

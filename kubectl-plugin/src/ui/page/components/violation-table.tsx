@@ -180,7 +180,7 @@ function Details({ group }: { group: ViolationGroup }) {
   );
 }
 
-function NextSteps({ title, advice }: Branch) {
+export function NextSteps({ title, advice }: Branch) {
   return (
     <div class="branch">
       <strong>{title}</strong>

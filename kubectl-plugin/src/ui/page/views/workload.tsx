@@ -1,7 +1,7 @@
 import { Card, Heading, Item } from '../components/elements.tsx';
 import { More } from '../components/lists.tsx';
 import { State } from '../components/states.tsx';
-import { ViolationTable } from '../components/violation-table.tsx';
+import { NextSteps, ViolationTable } from '../components/violation-table.tsx';
 import {
   AllowList,
   CommonPolicies,
@@ -31,14 +31,11 @@ export function Workload({ view: { workload, violations, pods } }: { view: ViewO
       >
         {hasStep && <ProtectWorkloads workloads={[workload]} />}
       </Heading>
-      {workload.readiness?.isWaiting === true && workload.nextStep !== '' && (
-        <Card
-          title="Next step"
-          lead="It waits until a further round finds it ready. Run this command of the kubectl plugin"
-        >
-          <p class="padded">
-            <code>{workload.nextStep}</code>
-          </p>
+      {workload.readiness?.step !== undefined && (
+        <Card title="Next step">
+          <div class="padded">
+            <NextSteps title="It waits in monitor mode" advice={workload.readiness.step.advice} />
+          </div>
         </Card>
       )}
       <Card title="Violations" lead={violations.total > 0 && 'Open a row to allow or acknowledge it'}>

@@ -288,7 +288,7 @@ function findLosses(before: readonly Guard[], after: readonly Guard[]): string[]
 }
 
 /** Whether rules keep the files of an entry from the application: they restrict them, or do not allow them at all. */
-function createRestrictionTest(settings: Settings | undefined): (entry: ListEntry) => boolean {
+export function createRestrictionTest(settings: Settings | undefined): (entry: ListEntry) => boolean {
   const closed = new Set([...entriesOf(settings, 'allowedInScripts'), ...entriesOf(settings, 'denied')]);
   const { allowed = [], allowedPatterns = [] } = settings ?? {};
   const listed = new Set<ListEntry>(allowed);

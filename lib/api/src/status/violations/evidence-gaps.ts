@@ -1,5 +1,7 @@
-// What a status does not show of a workload: violations that it lost, and records that lack what the rules decide by.
-// Such a gap keeps the workload from being judged until it has started again.
+// What a status does not show of a workload: violations that it lost, execs that wider rules have allowed, and records
+// that lack what the rules decide by. The observation of the workload begins again after each such gap.
+import { finishSteps } from '../../base/steps.ts';
+import { findHidingGrants } from '../../policy/changes/narrowing.ts';
 import { AFTER_ALL_ENDS, rulesForRecord, type WrittenRules } from '../../policy/effective-rules.ts';
 import { isHiddenByRedaction, mayBeDropped } from '../../policy/recorded-exec.ts';
 import { listedTexts } from '../../policy/shell-offer/command-offer.ts';
@@ -8,13 +10,14 @@ import type { ViolationRecord } from '../../resources/violation.ts';
 import { isSameWorkload, type PodWorkload } from '../../resources/workload.ts';
 import type { LostEvidence, WorkloadPolicyStatus } from '../../resources/workload-policy-status.ts';
 import { repositoryOf } from '../../schema/image-reference.ts';
-import { later } from '../../schema/timestamp.ts';
 import { hasUntrackedLosses, isKnownSession, isOfNamespace, toLoss } from './lost-evidence.ts';
+import { toLosses } from './narrowed-rules.ts';
 import { isAllowedNow } from './violation-status.ts';
 
 const GAP_DESCRIPTIONS = {
-  record: 'the status lost one of its violations',
-  namespace: 'the status lost violations of unknown workloads',
+  record: 'its rules became stricter or the status lost one of its violations',
+  namespace: 'the rules of its namespace became stricter or the status lost violations of unknown workloads',
+  grant: 'an exception hides its violations until it ends',
   overflow: 'its node counted violations without their paths',
   shellCommand: 'it started a shell whose command was not recorded in full',
 } as const;
@@ -23,31 +26,40 @@ type GapCause = keyof typeof GAP_DESCRIPTIONS;
 
 export interface EvidenceSubject {
   readonly workload: PodWorkload;
-  /** They identify a Job or a bare pod. */
+  /** The other runs or revisions that stand for it. Their losses are its own. */
+  readonly relatives?: readonly PodWorkload[];
   readonly images: readonly (readonly [container: string, image: string])[];
-  /** The creation of its newest pod that has become ready or has succeeded, in milliseconds since 1970. */
-  readonly lastStartMs: number | undefined;
 }
 
 export interface EvidenceGap {
   readonly cause: GapCause;
-  /** Milliseconds since 1970. */
+  /** Milliseconds since 1970. The end of a grant can lie in the future. */
   readonly lostMs: number;
-  /** False once the workload has started again. */
-  readonly isBlocking: boolean;
+  /** The record that lacks its path or its shell command. */
+  readonly record?: ViolationRecord | undefined;
+}
+
+export interface LostScope extends LostEvidence {
+  /** The rules of its image have narrowed, and nothing shows that a run has used them. */
+  readonly isOfAnyKind: boolean;
 }
 
 /** The gaps in the status of one policy. */
 export class EvidenceGaps {
   readonly #spec: WrittenRules;
-  readonly #losses: { readonly cause: GapCause; readonly loss: LostEvidence }[] = [];
-  /** The controller does not note losses, so no start is known to have had none. */
-  readonly #isUntracked: boolean;
+  readonly #losses: (Omit<EvidenceGap, 'lostMs'> & { readonly loss: LostEvidence })[] = [];
+  /** The controller does not note losses, so no time is known to have had none. */
+  readonly isUntracked: boolean;
 
-  /** @param spec the rules by which the workloads are judged */
-  constructor(status: WorkloadPolicyStatus | undefined, spec: WrittenRules) {
+  /**
+   * @param spec the rules by which the workloads are judged
+   * @param reporting the rules under which the status was written
+   */
+  constructor(status: WorkloadPolicyStatus | undefined, spec: WrittenRules, reporting = spec) {
     this.#spec = spec;
-    this.#isUntracked = status !== undefined && hasUntrackedLosses(status);
+    this.isUntracked = status !== undefined && hasUntrackedLosses(status);
+    for (const grant of finishSteps(findHidingGrants(reporting.exceptions ?? [], spec)))
+      for (const loss of toLosses(grant, grant.until)) this.#losses.push({ cause: 'grant', loss });
     if (status === undefined) return;
     for (const loss of status.lostEvidence ?? [])
       this.#losses.push({ cause: isOfNamespace(loss) ? 'namespace' : 'record', loss });
@@ -58,30 +70,30 @@ export class EvidenceGaps {
     for (const record of records) {
       if (!this.isGap(record)) continue;
       const cause = record.executablePath === '' ? 'overflow' : 'shellCommand';
-      this.#losses.push({ cause, loss: toLoss(record, record.lastObservedTimestamp) });
-    }
-    if (this.#isUntracked && records.length > 0) {
-      const lostAt = records.map(({ lastObservedTimestamp }) => lastObservedTimestamp).reduce(later);
-      this.#losses.push({ cause: 'namespace', loss: { lostAt } });
+      this.#losses.push({ cause, record, loss: toLoss(record, record.lastObservedTimestamp) });
     }
   }
 
-  /** The latest gap of each cause. Those that block come first. */
+  /** The latest comes first. */
   of(subject: EvidenceSubject): EvidenceGap[] {
-    const latestMs = new Map<GapCause, number>();
-    for (const { cause, loss } of this.#losses) {
-      if (concerns(loss, subject))
-        latestMs.set(cause, Math.max(latestMs.get(cause) ?? 0, Date.parse(loss.lostAt)));
-    }
-    const { lastStartMs = -Infinity } = subject;
-    const gaps = Array.from(latestMs, ([cause, lostMs]) => ({
-      cause,
-      lostMs,
-      isBlocking: lastStartMs <= lostMs || (cause === 'namespace' && this.#isUntracked),
-    }));
-    return gaps.sort(
-      (one, other) => Number(other.isBlocking) - Number(one.isBlocking) || other.lostMs - one.lostMs,
+    return this.#losses
+      .filter(({ loss }) => concerns(loss, subject))
+      .map(({ loss, ...gap }) => ({ ...gap, lostMs: Date.parse(loss.lostAt) }))
+      .sort((one, other) => other.lostMs - one.lostMs);
+  }
+
+  /** The workloads and runs that a loss names. They may have left neither a pod nor a record. */
+  listLostScopes(): LostScope[] {
+    const losses = this.#losses.filter(({ record }) => record === undefined).map(({ loss }) => loss);
+    const wholeImages = new Set(
+      losses.flatMap(({ image, container }) => (container === undefined ? (image ?? []) : [])),
     );
+    return losses
+      .filter(
+        ({ workload, image, container }) =>
+          workload !== undefined || (image !== undefined && container !== undefined),
+      )
+      .map((loss) => ({ ...loss, isOfAnyKind: wholeImages.has(loss.image ?? '') }));
   }
 
   /** Whether the record does not show if protect mode denies its exec. */
@@ -97,13 +109,6 @@ export class EvidenceGaps {
         : isHiddenByRedaction(executables, record);
     return mayFitEntry && !isAllowedNow(record, this.#spec, AFTER_ALL_ENDS);
   }
-
-  /** The Jobs and bare pods that have lost a record. They may have neither a pod nor another record. */
-  lostRuns(): { readonly image: string; readonly container: string }[] {
-    return this.#losses.flatMap(({ cause, loss: { image, container } }) =>
-      cause === 'record' && image !== undefined && container !== undefined ? [{ image, container }] : [],
-    );
-  }
 }
 
 /** A clause about the workload. */
@@ -111,13 +116,16 @@ export function describeGap({ cause, lostMs }: EvidenceGap): string {
   return `${GAP_DESCRIPTIONS[cause]} at ${new Date(lostMs).toISOString().slice(0, 19)}Z`;
 }
 
-function concerns(loss: LostEvidence, { workload, images }: EvidenceSubject): boolean {
-  // Either name can be one that was derived from a pod's name, and so cut short.
-  if (loss.workload !== undefined)
-    return isSameWorkload(loss.workload, workload) || isSameWorkload(workload, loss.workload);
-  if (loss.image === undefined) return true;
-  return (
-    isPerRunKind(workload.kind) &&
-    images.some(([container, image]) => container === loss.container && repositoryOf(image) === loss.image)
+function concerns(loss: LostEvidence, { workload, relatives = [], images }: EvidenceSubject): boolean {
+  const { workload: named, image, container } = loss;
+  if (named !== undefined) {
+    // Either name can be one that was derived from a pod's name, and so cut short.
+    const isNamed = (each: PodWorkload): boolean =>
+      isSameWorkload(named, each) || isSameWorkload(each, named);
+    return isNamed(workload) || relatives.some(isNamed);
+  }
+  if (image !== undefined && container !== undefined && !isPerRunKind(workload.kind)) return false;
+  return images.some(
+    ([name, own]) => (container ?? name) === name && (image === undefined || repositoryOf(own) === image),
   );
 }

@@ -71,8 +71,8 @@ function write(
   return stored.status;
 }
 
-function startedAt(second: number, name = 'web', kind = 'Deployment'): EvidenceSubject {
-  return { workload: { kind, name }, images: [['app', 'shop/app:2']], lastStartMs: msAt(second) };
+function subject(name = 'web', kind = 'Deployment'): EvidenceSubject {
+  return { workload: { kind, name }, images: [['app', 'shop/app:2']] };
 }
 
 describe('a record without room', () => {
@@ -86,14 +86,11 @@ describe('a record without room', () => {
     });
   });
 
-  it('blocks only that workload, until it has started again', () => {
+  it('is a gap of only that workload', () => {
     const gaps = new EvidenceGaps(crowded, SPEC);
-    expect(gaps.of(startedAt(0, 'quiet'))).toEqual([]);
-    expect(gaps.of(startedAt(10))).toMatchObject([{ isBlocking: true }]);
-    expect(gaps.of({ ...startedAt(11), lastStartMs: undefined })).toMatchObject([{ isBlocking: true }]);
-    expect(gaps.of(startedAt(11))).toMatchObject([{ isBlocking: false }]);
-    expect(gaps.of(startedAt(11)).map(describeGap)).toEqual([
-      'the status lost one of its violations at 2026-01-31T12:00:10Z',
+    expect(gaps.of(subject('quiet'))).toEqual([]);
+    expect(gaps.of(subject()).map(describeGap)).toEqual([
+      'its rules became stricter or the status lost one of its violations at 2026-01-31T12:00:10Z',
     ]);
   });
 
@@ -143,9 +140,9 @@ describe('a record without room', () => {
 
   it('of a Job is remembered by image and container', () => {
     const gaps = new EvidenceGaps(write(NO_STATUS, programs(101, { workloadKind: 'Job' })), SPEC);
-    const nextRun = startedAt(0, 'next-run', 'Job');
-    expect(gaps.lostRuns()).toEqual([{ image: 'shop/app', container: 'app' }]);
-    expect(gaps.of(nextRun)).toMatchObject([{ cause: 'record', isBlocking: true }]);
+    const nextRun = subject('next-run', 'Job');
+    expect(gaps.listLostScopes()).toMatchObject([{ image: 'shop/app', container: 'app' }]);
+    expect(gaps.of(nextRun)).toMatchObject([{ cause: 'record', lostMs: msAt(10) }]);
     expect(
       gaps.of({
         ...nextRun,
@@ -155,7 +152,7 @@ describe('a record without room', () => {
         ],
       }),
     ).toEqual([]);
-    expect(gaps.of(startedAt(0))).toEqual([]);
+    expect(gaps.of(subject())).toEqual([]);
   });
 });
 
@@ -189,8 +186,7 @@ it.each([1, 240])(
     expect(status.lostEvidence?.length).toBeLessThanOrEqual(MAX_LOST_EVIDENCE);
     expect(JSON.stringify(status.lostEvidence).length).toBeLessThan(MAX_LOST_EVIDENCE_BYTES + 100);
     const gaps = new EvidenceGaps(write(status, [], { second: 50 }), SPEC);
-    expect(gaps.of(startedAt(0, 'quiet'))).toMatchObject([{ cause: 'namespace', isBlocking: true }]);
-    expect(gaps.of(startedAt(11, 'quiet'))).toMatchObject([{ cause: 'namespace', isBlocking: false }]);
+    expect(gaps.of(subject('quiet'))).toMatchObject([{ cause: 'namespace', lostMs: msAt(10) }]);
   },
 );
 
@@ -205,9 +201,7 @@ describe('a status of an earlier controller', () => {
   ])(
     'with %s blocks every workload until it starts after the upgrade',
     (_, { lostEvidence: _field, ...status }) => {
-      expect(new EvidenceGaps(status, SPEC).of(startedAt(99, 'quiet'))).toMatchObject([
-        { cause: 'namespace', isBlocking: true },
-      ]);
+      expect(new EvidenceGaps(status, SPEC).isUntracked).toBe(true);
       const upgraded = write(status, [], { second: 20 });
       expect(write(upgraded, [], { second: 30 }).lostEvidence).toEqual([{ lostAt: at(20) }]);
     },
@@ -221,10 +215,11 @@ describe('an incomplete record', () => {
     [SHELL, 'shellCommand'],
     [{ ...SHELL, argumentsTruncated: true }, 'shellCommand'],
     [{ executablePath: '' }, 'overflow'],
-  ])('%o blocks until the next start, also when it is acknowledged', (facts, cause) => {
+  ])('%o is a gap, also when it is acknowledged', (facts, cause) => {
     const gaps = new EvidenceGaps(write(write(NO_STATUS, [facts]), [], { acknowledges: true }), withEntry);
-    expect(gaps.of(startedAt(9))).toEqual([{ cause, lostMs: msAt(10), isBlocking: true }]);
-    expect(gaps.of(startedAt(11))).toEqual([{ cause, lostMs: msAt(10), isBlocking: false }]);
+    expect(gaps.of(subject())).toEqual([
+      { cause, lostMs: msAt(10), record: expect.objectContaining(facts) as unknown },
+    ]);
   });
 
   it.each<Facts>([
@@ -243,14 +238,14 @@ describe('an incomplete record', () => {
     const status = write(NO_STATUS, [
       { ...SHELL, arguments: ['sh', '-c', String.raw`PGPASSWORD=\{redacted} psql`] },
     ]);
-    expect(new EvidenceGaps(status, spec).of(startedAt(0))).toMatchObject([{ cause: 'shellCommand' }]);
-    expect(new EvidenceGaps(status, withEntry).of(startedAt(0))).toEqual([]);
+    expect(new EvidenceGaps(status, spec).of(subject())).toMatchObject([{ cause: 'shellCommand' }]);
+    expect(new EvidenceGaps(status, withEntry).of(subject())).toEqual([]);
   });
 
   it('is no gap once its caller may start any shell', () => {
     const spec = specWith({
       executables: { allowedShellCommands: ['uname -s'], shellCallers: ['/app/server'] },
     });
-    expect(new EvidenceGaps(write(NO_STATUS, [SHELL]), spec).of(startedAt(0))).toEqual([]);
+    expect(new EvidenceGaps(write(NO_STATUS, [SHELL]), spec).of(subject())).toEqual([]);
   });
 });

@@ -1,6 +1,6 @@
 // Writes `status.lostEvidence`: for each workload, when the status last lost a violation that the rules do not allow.
-// Protect mode would deny that exec, and no record shows it any more. An entry has no end: evidence-gaps.ts compares
-// its time with the workload's last start.
+// Protect mode would deny that exec, and no record shows it any more. An entry has no end: the observation of the
+// workload begins again at its time.
 import { unescapeArgument } from '../../paths/executable-path.ts';
 import { AFTER_ALL_ENDS } from '../../policy/effective-rules.ts';
 import { toFileFacts } from '../../resources/file-state.ts';
@@ -29,7 +29,7 @@ interface Removal {
   /** The records that leave either list, or find no room in it. */
   readonly removed: readonly ViolationRecord[];
   /** The losses of violations that never reached the status. */
-  readonly rejected: readonly LostEvidence[];
+  readonly unrecorded: readonly LostEvidence[];
   /** Undefined if it is invalid. */
   readonly spec: WorkloadPolicySpec | undefined;
   /** RFC 3339 */
@@ -38,8 +38,8 @@ interface Removal {
 
 /** A full status always gets the field, even empty. That distinguishes it from one that {@link hasUntrackedLosses}. */
 export function withLostEvidence(status: WorkloadPolicyStatus, removal: Removal): WorkloadPolicyStatus {
-  const { before, rejected, now } = removal;
-  const losses = [...findLostRecords(status, removal).map((record) => toLoss(record, now)), ...rejected];
+  const { before, unrecorded, now } = removal;
+  const losses = [...findLostRecords(status, removal).map((record) => toLoss(record, now)), ...unrecorded];
   if (hasUntrackedLosses(before)) losses.push({ lostAt: now });
   if (losses.length === 0 && !hasUntrackedLosses(status)) return status;
   return {
@@ -62,8 +62,8 @@ export function toLoss(record: ViolationFacts, lostAt: string): LostEvidence {
   return { image, container: record.containerName, lostAt };
 }
 
-export function isOfNamespace({ workload, image }: LostEvidence): boolean {
-  return workload === undefined && image === undefined;
+export function isOfNamespace({ workload, image, container }: LostEvidence): boolean {
+  return workload === undefined && image === undefined && container === undefined;
 }
 
 /** Keeps the latest loss of each workload, the latest first. Those without room become one loss of the namespace. */

@@ -1,0 +1,171 @@
+// Words the step of each waiting workload, which lib/api's `chooseStep` decides. The preview of a round, `workloads` and
+// the page all print this text.
+import { managerOf } from '@runtime-enforcer/api/policy/applied-policies';
+import type { PolicyException } from '@runtime-enforcer/api/resources/policy-exception';
+import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
+import { chooseStep, type ProtectCause } from '@runtime-enforcer/api/status/workloads/waiting-step';
+import { clusterNowMs } from '../../base/cluster-clock.ts';
+import { isFinished } from '../../base/kube-types.ts';
+import { kubectlPrefix, pluginPrefix } from '../../base/programs.ts';
+import { shortList } from '../../output/named.ts';
+import type { Paragraph } from '../../output/paragraphs.ts';
+import type { ListedStep } from '../../output/readiness.ts';
+import { formatArguments, shellWord } from '../../output/shell-word.ts';
+import { workloadOperand } from '../../rules/policy-exceptions.ts';
+import { findReplacement } from '../../views/binding-step.ts';
+import type { NamedReadiness } from '../../views/listed-readiness.ts';
+import { policyOperand } from '../../views/violation-remedies.ts';
+import type { JudgedWorkload } from '../../views/workload-readiness.ts';
+import type { ReadyAfter } from './protection-round.ts';
+import { type GrantFacts, WaitingGrants } from './waiting-grants.ts';
+
+/** The time of the manual. No object stores the one that the last round used. */
+const USUAL_READY_AFTER: ReadyAfter = { text: '7d', ms: 7 * 86_400_000 };
+const MINUTE_MS = 60_000;
+const PROTECT_CAUSES: Readonly<Record<ProtectCause, string>> = {
+  acknowledged: 'Its violations are acknowledged.',
+  intruder: 'No round protects a workload that may have an intruder.',
+  noGrant: 'No narrow rule allows what it runs; "violations" shows the wider ones.',
+  notRepeated: 'Its shell has not run again since the recording began.',
+  unrecordable: 'A redacted credential hides whether an entry allows its shell command.',
+  noStart: 'Nothing shows a start, so no round can judge it.',
+  youngRun: 'Each of its pods is young, so a round can judge it only once one has succeeded or grown old.',
+  notEnforced: 'Its node does not check it, so no round can judge it.',
+};
+
+export interface StepContext {
+  readonly policy: WorkloadPolicy;
+  readonly grants: WaitingGrants;
+  readonly readyAfter: ReadyAfter;
+}
+
+/** @param exceptions those by which the workload waits */
+export function describeStep(
+  judged: JudgedWorkload,
+  exceptions: readonly PolicyException[],
+  context: StepContext,
+): ListedStep {
+  const { policy, grants, readyAfter } = context;
+  let granting: Paragraph[] = [];
+  const step = chooseStep(judged, {
+    kind: judged.workload.kind,
+    naming: judged.naming,
+    isAcknowledged: isAcknowledged(judged, policy),
+    hasGrant() {
+      granting = grants.of(judged);
+      return granting.length > 0;
+    },
+    leastObservedMs: readyAfter.ms,
+    nowMs: clusterNowMs(),
+  });
+  const saying = (text: string, commands: string[] = []): ListedStep => ({
+    kind: step.kind,
+    advice: [{ text, commands }],
+  });
+  switch (step.kind) {
+    case 'grant':
+      return { kind: step.kind, advice: granting };
+    case 'round':
+      return saying('The next round protects it:', [toCommand(toRoundWords(policy, readyAfter))]);
+    case 'restart':
+      return saying('It needs a new start. Wait for its next rollout, or restart it:', listRestarts(judged));
+    case 'start':
+      return saying(
+        `It can be judged once a new pod has ${judged.workload.kind === 'CronJob' ? 'succeeded' : 'started'}.`,
+      );
+    case 'check':
+      return saying('An edit takes a few seconds. To check the nodes and the controller:', [
+        toCommand(['doctor']),
+      ]);
+    case 'date': {
+      const date = `${new Date(Math.ceil(step.atMs / MINUTE_MS) * MINUTE_MS).toISOString().slice(0, 19)}Z`;
+      if (step.awaits === 'endOfGrant') return saying(`Its observation begins at ${date}.`);
+      if (step.awaits === 'command')
+        return saying(`Its shell command can be allowed once it has run again. Wait for that until ${date}.`);
+      return saying(`A round with --ready-after ${readyAfter.text} can protect it from ${date}.`);
+    }
+    case 'protect':
+      return saying(
+        `${PROTECT_CAUSES[step.cause]} To protect it, which ${describeCost(judged)}:`,
+        exceptions.map((each) => toProtectCommand(policy, each)),
+      );
+  }
+}
+
+/** Gives each waiting workload its step. A ready one that shares an exception has the step of the workload that needs it. */
+export function withSteps(facts: GrantFacts, verdicts: readonly NamedReadiness[]): NamedReadiness[] {
+  const steps = new Map<NamedReadiness, ListedStep>();
+  const waiting = verdicts.filter(({ readiness }) => readiness.isWaiting && readiness.cause !== 'unreadable');
+  for (const [policy, own] of Map.groupBy(waiting, (each) => each.policy)) {
+    const grants = new WaitingGrants(facts, policy, { offersInitFiles: true });
+    const context = { policy, grants, readyAfter: USUAL_READY_AFTER };
+    for (const each of own) steps.set(each, describeStep(each.judged, each.judged.waiting, context));
+  }
+  const holders = [...steps].filter(
+    ([{ judged }, { kind }]) => kind !== 'round' && judged.waiting.every(({ image }) => image !== undefined),
+  );
+  return verdicts.map((each) => {
+    let step = steps.get(each);
+    if (step?.kind === 'round') {
+      const held = holders.find(([{ judged }]) =>
+        judged.waiting.some((one) => each.judged.waiting.includes(one)),
+      );
+      if (held !== undefined)
+        step = { ...held[1], advice: [{ text: `It waits for ${held[0].title}.` }, ...held[1].advice] };
+    }
+    return step === undefined ? each : { ...each, readiness: { ...each.readiness, step } };
+  });
+}
+
+export function toRoundWords(policy: WorkloadPolicy, { text } = USUAL_READY_AFTER): string[] {
+  const manager = managerOf(policy);
+  const scope =
+    manager === undefined ? ['namespace', policy.metadata.namespace] : ['cluster', '--name', manager];
+  return ['protect', ...scope, '--mode', 'protect', '--ready-after', text];
+}
+
+function isAcknowledged({ records, denied, sessions }: JudgedWorkload, { status }: WorkloadPolicy): boolean {
+  const active: readonly object[] = status?.violations ?? [];
+  const own = records.filter((record) => !sessions.some(({ exec }) => exec === record));
+  return own.some((each) => !active.includes(each)) && !denied.some(({ exec }) => active.includes(exec));
+}
+
+function describeCost({ denied }: JudgedWorkload): string {
+  if (denied.length === 0) return 'may deny a task that monitor mode has not shown';
+  const recorded = new Set(
+    denied.flatMap(({ exec }) => (exec.arguments === undefined ? [] : exec.executablePath)),
+  );
+  const shown = denied.filter(
+    ({ exec }) => exec.arguments !== undefined || !recorded.has(exec.executablePath),
+  );
+  const names = shown.map(({ source, exec }) => {
+    if (source === 'host') return 'the files of the host';
+    const path = exec.executablePath || 'a file without a path';
+    return (exec.arguments?.length ?? 0) > 1 ? `${path} (${formatArguments(exec)})` : path;
+  });
+  return `denies ${shortList([...new Set(names)], 'violations')}`;
+}
+
+/** Empty if only a relative of the workload has a pod. That one has the command. */
+function listRestarts({ workload, namespace, object, pods }: JudgedWorkload): string[] {
+  const running = pods.filter((pod) => !isFinished(pod));
+  // The controller of an object takes a change of its pod template back.
+  const words = findReplacement(
+    { ...workload, namespace },
+    object?.owner === undefined ? object : undefined,
+    running,
+  );
+  return words === undefined ? [] : [[kubectlPrefix(), ...words.slice(1).map(shellWord)].join(' ')];
+}
+
+function toProtectCommand(policy: WorkloadPolicy, { workload, image, container }: PolicyException): string {
+  const words = ['policy', 'protect', policyOperand(policy)];
+  if (workload !== undefined) words.push('--workload', workloadOperand(workload));
+  if (image !== undefined) words.push('--image', image);
+  if (container !== undefined) words.push('--container', container);
+  return toCommand([...words, '-n', policy.metadata.namespace]);
+}
+
+function toCommand(words: readonly string[]): string {
+  return [pluginPrefix(), ...words.map(shellWord)].join(' ');
+}

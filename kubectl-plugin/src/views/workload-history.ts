@@ -1,0 +1,89 @@
+// Converts the objects that a workload has left into the times and pods that lib/api's `observeWorkload` reads.
+import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
+import type { WorkloadPolicyProposal } from '@runtime-enforcer/api/resources/workload-policy-proposal';
+import { findEnforcementProblem } from '@runtime-enforcer/api/status/nodes/confirmation';
+import type {
+  ObservedPod,
+  PodProblem,
+  WorkloadHistory,
+} from '@runtime-enforcer/api/status/workloads/observation';
+import {
+  eventsOfPod,
+  findPodProblem,
+  toPodContainers,
+} from '@runtime-enforcer/api/status/workloads/pod-containers';
+import type { Pod } from '../base/kube-types.ts';
+import type { WorkloadTraces } from './observed-workloads.ts';
+import { describeUncheckedStarts } from './pod-protection.ts';
+import type { WorkloadFacts } from './workload-rows.ts';
+
+const UNKNOWN_NODE: PodProblem = {
+  kind: 'notConfirmed',
+  note: 'the node of its last run is not known, and not every node has confirmed the rules',
+};
+
+interface HistorySources {
+  readonly facts: WorkloadFacts;
+  /** The policy that reports under the rules. */
+  readonly witness: WorkloadPolicy | undefined;
+  readonly proposal: WorkloadPolicyProposal | undefined;
+}
+
+export function toHistory(traces: WorkloadTraces, sources: HistorySources): WorkloadHistory {
+  const { key, workload, object, pods, records } = traces;
+  const owned = sources.facts.workloads.filter(({ owner }) => owner === key);
+  let times = [object?.creationTimestamp];
+  // The object of a custom kind is not read.
+  if (object === undefined) {
+    times = [
+      ...pods.map(({ metadata }) => metadata.creationTimestamp),
+      ...owned.map(({ creationTimestamp }) => creationTimestamp),
+      ...records.map(({ firstObservedTimestamp }) => firstObservedTimestamp),
+      sources.proposal?.metadata.creationTimestamp,
+    ];
+  }
+  const problem = sources.witness?.status?.phase === 'Ready' ? undefined : UNKNOWN_NODE;
+  return {
+    workload,
+    knownAtMs: times.filter((time) => time !== undefined).map(toMs),
+    pods: pods.map((pod) => toObservedPod(pod, findProblem(pod, traces, sources))),
+    runs: [object, ...owned].flatMap((each) => each?.succeededRun ?? []).map((run) => ({ ...run, problem })),
+  };
+}
+
+/** Its containers as exceptions see them. */
+export function subjectsOf({ workload, containers }: WorkloadTraces) {
+  return containers.map(([container, image]) => ({ container, image, workload }));
+}
+
+/** 0 without a valid time. */
+export function toMs(timestamp: string | undefined): number {
+  return Date.parse(timestamp ?? '') || 0;
+}
+
+function toObservedPod({ metadata, status }: Pod, problem: PodProblem | undefined): ObservedPod {
+  const createdMs = toMs(metadata.creationTimestamp);
+  // The condition last changed when the pod became ready, or when it ended.
+  const ready = status?.conditions?.find(({ type }) => type === 'Ready');
+  const hasStarted = ready?.status === 'True' || status?.phase === 'Succeeded';
+  const startedMs = hasStarted ? Math.max(createdMs, toMs(ready?.lastTransitionTime)) : undefined;
+  return { createdMs, startedMs, phase: status?.phase, problem };
+}
+
+function findProblem(
+  pod: Pod,
+  traces: WorkloadTraces,
+  { facts, witness }: HistorySources,
+): PodProblem | undefined {
+  const { agentNodes, outage, containerEvents } = facts;
+  const name = pod.spec?.nodeName;
+  if (!name || witness === undefined) return undefined;
+  const events = containerEvents && eventsOfPod(pod.metadata, name, containerEvents);
+  const note = findPodProblem(toPodContainers(pod), events);
+  if (note !== undefined) return { kind: 'unsupported', note };
+  const node = { name, hasReadyAgent: agentNodes?.has(name) };
+  const problem = findEnforcementProblem({ node, outage, subjects: subjectsOf(traces) }, [witness]);
+  if (problem !== undefined) return { ...problem, note: `node ${name}: ${problem.note}` };
+  const [unchecked] = describeUncheckedStarts([pod], events);
+  return unchecked === undefined ? undefined : { kind: 'startedUnchecked', note: unchecked };
+}
