@@ -100,7 +100,7 @@ export async function readOrigins(
   for (const resource of WORKLOADS) {
     const names = wanted.filter(({ kind }) => kind === resource.kind).map(({ name }) => name);
     let needsAll = hasCustomKind && resource.kind === 'Job';
-    for (const name of new Set(names.filter(isDnsSubdomain))) {
+    for (const name of new Set(names.filter((each) => isDnsSubdomain(each)))) {
       const object = await findObject(client, resource, { namespace, name }).catch(ignoreForbidden);
       if (object !== undefined) workloads.push(toWorkloadObject(object, resource));
       else if (resource.kind === 'Deployment') needsAll = true;
