@@ -14,6 +14,7 @@ const CASES: Readonly<Record<string, { readonly entry: string; readonly later?: 
   '0.4.0': { entry: 'true {}', later: { allowedShellCommands: ['ping -c1 {}{}'] } },
   '0.5.0': { entry: 'true {}{}', later: { initFiles: 'Allow' } },
   '0.6.0': { entry: 'true {}{}' },
+  '0.7.0': { entry: 'true {}{}' },
 };
 const RELEASE = readStartRelease();
 const { entry, later } = CASES[RELEASE.name] ?? expect.fail(`no case for ${RELEASE.name}`);
@@ -98,7 +99,7 @@ async function expectRoundUnchanged(): Promise<void> {
 
 it(`rolls back to ${RELEASE.name} as the manual says, and keeps both`, async () => {
   const { cluster, tenant } = started();
-  const hasRound = RELEASE.name === '0.6.0';
+  const hasRound = ['0.6.0', '0.7.0'].includes(RELEASE.name);
   if (hasRound) await startRound();
   if (later !== undefined) {
     const exceptions = [{ container: 'main', executables: later }];

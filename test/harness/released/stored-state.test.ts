@@ -23,6 +23,9 @@ import {
   type StoredCursors,
 } from '@runtime-enforcer/api/status/violations/violation-cursors';
 import { resolveRules } from '@runtime-enforcer/api/policy/effective-rules';
+import { isWaiting } from '@runtime-enforcer/api/policy/exceptions/waiting';
+import { toShellCommand } from '@runtime-enforcer/api/policy/shell-offer/text-structure';
+import { marksOf } from '@runtime-enforcer/api/shell/redaction-mark';
 import { decidePath } from '@runtime-enforcer/api/policy/matcher';
 import type { ExecutablePath } from '@runtime-enforcer/api/paths/executable-path';
 import { createFileLearner } from '@runtime-enforcer/agent/learning/learner';
@@ -220,8 +223,8 @@ describe.each(UNTAGGED_RELEASES.slice(1))('the state files of $name', ({ name })
   it('policies that apply without being named (--journal-dir): each is read whole', async () => {
     const folder = 'namespace-defaults';
     const files = await readdir(join(directory, folder));
-    const counts = { '0.1.0': 0, '0.1.0+2': 1, '0.2.0': 3, '0.3.0': 4, '0.4.0': 4, '0.5.0': 4, '0.6.0': 4 };
-    expect(files).toHaveLength(counts[name]);
+    const counts: Record<string, number> = { '0.1.0+2': 1, '0.2.0': 3 };
+    expect(files).toHaveLength(counts[name] ?? 4);
     const store = createImplicitPolicyStore({
       directory: join(directory, folder),
       implicit: createImplicitPolicies(),
@@ -399,6 +402,34 @@ describe.each(UNTAGGED_RELEASES.slice(6))('what 0.6.0 added, as $name stored it'
       { fromMs: 100_000, untilMs: 103_000 },
     ];
     expect(history.times).toEqual({ spans: new Map([['tools', spans]]), isCurrent: true });
+  });
+});
+
+describe.each(UNTAGGED_RELEASES.slice(7))('what 0.7.0 added, as $name stored it', ({ name }) => {
+  useStoredFiles(name);
+
+  it('waiting, lost evidence and redaction marks are read whole, and keep their meaning', async () => {
+    const stored = await readJson('round.json');
+    const parsed = parseWorkloadPolicy(stored);
+    const policy = parsed.ok ? parsed.value : expect.fail(JSON.stringify(parsed.errors));
+    expect(workloadPolicyObject(policy)).toEqual(stored);
+    expect(policy.spec.exceptions?.map(isWaiting)).toEqual([true, true]);
+    const lostAt = '2026-01-31T12:00:00Z';
+    expect(policy.status?.lostEvidence).toEqual([
+      { workload: { kind: 'StatefulSet', name: 'web' }, lostAt },
+      { image: 'example.org/task', container: 'main', lostAt },
+      { lostAt },
+    ]);
+    const marks = policy.status?.violations.flatMap((each) =>
+      marksOf(toShellCommand(each)?.command[2] ?? ''),
+    );
+    expect(marks).toMatchObject([
+      { fit: 'plain', isSigned: false },
+      { fit: 'quoted' },
+      { fit: 'wide' },
+      { fit: 'unfit' },
+      { fit: 'plain', isSigned: true },
+    ]);
   });
 });
 

@@ -23,6 +23,8 @@ const EXCEPTIONS = [
 const SHELL_COMMANDS = ['uptime', 'ping -c1 {}', "wc -c '/data/{}'", 'echo "to {}" | wc -c'];
 /** One entry of each form that 0.5.0 added. */
 const WIDE_SHELL_COMMANDS = ['ping -c1 {}{}', 'wc -c {}{}?', 'sleep -?{}{}', 'sendmail -f{}'];
+/** Each gets another redaction mark from 0.7.0. */
+const REDACTED_VALUES = ['a', "'a b'", '"a!b"', 'a!b', '-a'];
 
 export async function writeStoredData(sources, version, directory) {
   /** Releases keep a module in different folders, or under different names. */
@@ -35,6 +37,7 @@ export async function writeStoredData(sources, version, directory) {
   const hasShellCommands = hasExceptions && version !== '0.3.0';
   const hasWidePlaceholders = hasShellCommands && version !== '0.4.0';
   const hasInitFiles = hasWidePlaceholders && version !== '0.5.0';
+  const hasRounds = hasInitFiles && version !== '0.6.0';
   const { fakeContainer, fakeEvent, fakeKey, fakeReporting } = await load('fake-kernel');
   const { log, counters } = fakeReporting();
   const failures = (place) => {
@@ -292,6 +295,54 @@ export async function writeStoredData(sources, version, directory) {
       (violation) => `${toViolationLine(violation, '2026-01-31T12:00:00Z')}\n`,
     );
     writeFileSync(join(directory, 'displaced-violations.jsonl'), lines.join(''));
+  }
+
+  if (hasRounds) {
+    const { redactArguments } = await load('redaction');
+    const { addWaiting } = await load('waiting');
+    const { toLoss } = await load('lost-evidence');
+    const at = '2026-01-31T12:00:00Z';
+    const records = REDACTED_VALUES.map((value, id) => ({
+      id,
+      podName: 'web-0',
+      workloadKind: 'StatefulSet',
+      workloadName: 'web',
+      containerName: 'main',
+      nodeName: 'node-1',
+      executablePath: '/bin/sh',
+      action: 'monitor',
+      reason: 'Caller',
+      caller: '/app/server',
+      occurrences: 1,
+      firstObservedTimestamp: at,
+      lastObservedTimestamp: at,
+      ...redactArguments(bytes(`sh\0-c\0tool --token=${value}\0`), {
+        executablePath: '/bin/sh',
+        isCut: false,
+      }),
+    }));
+    const run = { ...records[0], workloadKind: 'Job', image: 'example.org/task:1' };
+    const scopes = [
+      { workload: { kind: 'StatefulSet', name: 'web' } },
+      { image: 'example.org/task', container: 'main' },
+    ];
+    const parsed = valueOf(
+      parseWorkloadPolicy({
+        apiVersion: API_VERSION,
+        kind: 'WorkloadPolicy',
+        metadata: { name: 'web', namespace: 'shop' },
+        spec: {
+          mode: 'protect',
+          defaultRules: { executables: { imageFiles: 'All', shells: 'Deny' } },
+          exceptions: addWaiting([], scopes),
+        },
+        status: {
+          violations: records,
+          lostEvidence: [toLoss(records[0], at), toLoss(run, at), { lostAt: at }],
+        },
+      }),
+    );
+    writeFileSync(join(directory, 'round.json'), JSON.stringify(workloadPolicyObject(parsed)));
   }
 
   if (hasInitFiles) {

@@ -61,6 +61,10 @@ const widePlaceholders: Usage = {
     [APPLICATION, SHELL, '-c', "0 file 'a b'"],
   ],
 };
+const initFiles: Usage = {
+  ...widePlaceholders,
+  policies: widePlaceholders.policies.map((executables) => ({ ...executables, initFiles: 'Allow' })),
+};
 /** The features of each release, with an exec that each of them decides. */
 const USAGES = {
   '0.1.0': { policies: [listed], forbidden: [UNLISTED], allowed: [[LONG_PATH]] },
@@ -84,10 +88,8 @@ const USAGES = {
     allowed: [[LONG_PATH], [MATCHED], PROBE, [CREATED], [APPLICATION, SHELL, '-c', '0 host a.example']],
   },
   '0.5.0': widePlaceholders,
-  '0.6.0': {
-    ...widePlaceholders,
-    policies: widePlaceholders.policies.map((executables) => ({ ...executables, initFiles: 'Allow' })),
-  },
+  '0.6.0': initFiles,
+  '0.7.0': initFiles,
 } satisfies Record<string, Usage>;
 
 describe('an agent after a released one', () => {
