@@ -133,9 +133,33 @@ it('names the caller of a denial, and never its arguments', async () => {
   notices.violation({ ...violation, reason: 'Command', caller: 'Runtime', arguments: ['id', 'secret'] });
   await notices.flush();
   expect(events[0]?.message).toMatch(
-    /denied\. Started by the runtime\. Cause: .* only with a listed command\.$/,
+    /denied\. Started by the runtime\. Cause: .* only with a listed command\. If this is intended, ask the policy's owner to allow the command\./,
   );
   expect(JSON.stringify(events)).not.toContain('secret');
+});
+
+it.each<[Partial<typeof violation>, RegExp]>([
+  [
+    { executablePath: '/bin/dash', reason: 'Caller' },
+    /may not start a shell, .* call the program without a shell/,
+  ],
+  [
+    { executablePath: '/bin/busybox', reason: 'Caller' },
+    /may not start a shell, .* call the program without a shell/,
+  ],
+  [{ executablePath: '/bin/dash', reason: 'Unlisted' }, /call the program without a shell/],
+  [{ executablePath: '/bin/dash', reason: 'Caller', callerChanged: true }, /its caller \S+ was changed/],
+  [{ executablePath: '/usr/bin/xargs', reason: 'Caller' }, /may not start a program that can start a shell/],
+  [
+    { executablePath: '/tmp/tool', reason: 'Changed', fileState: 'Created' },
+    /created in the container.* put the file into the image/,
+  ],
+  [{ executablePath: '/usr/bin/apt', reason: 'Denied' }, /use another program/],
+])('gives a developer the cause and the next step for %j', async (facts, expected) => {
+  notices.violation({ ...violation, caller: '/app/server', arguments: ['sh', '-c', 'secret'], ...facts });
+  await notices.flush();
+  expect(events[0]?.message).toMatch(expected);
+  expect(events[0]?.message).not.toContain('secret');
 });
 
 it('escapes the path of a denial and ignores overflow entries', async () => {
@@ -146,7 +170,7 @@ it('escapes the path of a denial and ignores overflow entries', async () => {
   expect(events.map(({ reason, message }) => [reason, message])).toEqual([
     [
       'ExecutableDenied',
-      String.raw`"/bin/id\n" in container main is not allowed by policy web and was denied.`,
+      String.raw`"/bin/id\n" in container main is not allowed by policy web and was denied. If this is intended, ask the policy's owner to allow it. If not, report it as a possible attack. See docs/guides/for-developers.md in the manual of Runtime Enforcer.`,
     ],
     [
       'ExecutableNotAllowed',

@@ -12,7 +12,7 @@ import {
 import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { describeCaller } from '@runtime-enforcer/api/resources/exec-origin';
 import { isDnsLabel, isDnsSubdomain } from '@runtime-enforcer/api/schema/kubernetes-name';
-import { describeEventCause } from '@runtime-enforcer/api/advice/event-cause';
+import { describeDeveloperStep, describeEventCause } from '@runtime-enforcer/api/advice/event-cause';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { createEventRecorder } from '@runtime-enforcer/kube/event-recorder';
 import type { EventSubject } from '@runtime-enforcer/kube/event-series';
@@ -166,7 +166,12 @@ export function createPodNotices(parts: {
       const cause = describeEventCause(violation);
       const starter = caller === undefined ? '' : ` Started by ${describeCaller(caller)}.`;
       const end = `.${starter}${cause === undefined ? '' : ` Cause: ${cause}.`}`;
-      if (action === 'protect') note(pod, 'ExecutableDenied', `${what} ${by} and was denied${end}`);
+      if (action === 'protect')
+        note(
+          pod,
+          'ExecutableDenied',
+          `${what} ${by} and was denied${end} ${describeDeveloperStep(violation)}`,
+        );
       else note(pod, 'ExecutableNotAllowed', `${what} ${by}; ${outcome}${end}`);
     },
     counters() {

@@ -132,7 +132,8 @@ export function describeCondition(
     return `only shells, wrappers and the programs of shellCallers may start it, and ${name} ${state}`;
   // Without the rules, either condition can be the cause.
   const isEither = rules === undefined && hasShellName(exec.executablePath, 'restricted');
-  return isEither
-    ? `the policy keeps it from the application, and ${name} ${exec.callerChanged === true ? state : 'may not start it'}`
-    : `only the programs of allowedInScripts may start it, and ${name} ${state}`;
+  if (!isEither) return `only the programs of allowedInScripts may start it, and ${name} ${state}`;
+  const what = isShell(exec.executablePath) ? 'a shell' : 'a program that can start a shell';
+  const rule = `applications may not start ${what}, unless the policy lists the command`;
+  return exec.callerChanged === true ? `${rule}, and ${name} ${state}` : rule;
 }

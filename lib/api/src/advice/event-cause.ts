@@ -5,6 +5,7 @@ import { withExecutables } from '../resources/container-rules.ts';
 import { isChanged } from '../resources/file-state.ts';
 import type { Settings } from '../resources/rule-settings.ts';
 import { isConditionReason } from '../resources/violation.ts';
+import { causeOf } from '../status/violations/violation-alerts.ts';
 import { describeCondition } from './condition-remedy.ts';
 import {
   describeCause,
@@ -14,6 +15,8 @@ import {
   findRemedy,
   LEFT_BY_INIT,
 } from './remedy.ts';
+
+const DEVELOPER_PAGE = 'docs/guides/for-developers.md';
 
 /**
  * The cause of a violation for an Event, as a clause. It assumes the rules that the violation implies, quotes no
@@ -31,6 +34,24 @@ export function describeEventCause(exec: RecordedExec): string | undefined {
   return [describeCause(rules, exec, settings), describeWritable(exec, settings), findHint(exec)]
     .filter(Boolean)
     .join('; ');
+}
+
+/**
+ * What a developer can do about a denial, as sentences. They need neither the plugin nor a right over policies, and
+ * quote nothing of the exec.
+ */
+export function describeDeveloperStep(exec: RecordedExec): string {
+  return `If this is intended, ${findDeveloperStep(exec)}. If not, report it as a possible attack. See ${DEVELOPER_PAGE} in the manual of Runtime Enforcer.`;
+}
+
+function findDeveloperStep(exec: RecordedExec): string {
+  const asking = "ask the policy's owner to allow";
+  if (exec.reason === 'Denied') return 'use another program, because the policy forbids this one';
+  if (exec.reason === 'Command') return `${asking} the command`;
+  const cause = causeOf(exec);
+  if (cause === 'droppedProgram') return 'put the file into the image, and do not change it in the container';
+  if (cause === 'applicationShell') return `call the program without a shell, or ${asking} the shell command`;
+  return `${asking} it`;
 }
 
 function impliedRules(exec: RecordedExec): EffectiveRules {

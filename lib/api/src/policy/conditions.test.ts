@@ -257,7 +257,7 @@ describe('the remedy', () => {
   it('has no arguments where the policy is not known, as in an Event', () => {
     const exec = { containerName: 'app', executablePath: SHELL, caller: SERVER, arguments: ['secret'] };
     expect(describeEventCause({ ...exec, reason: 'Caller' })).toBe(
-      `the policy keeps it from the application, and its caller ${SERVER} may not start it`,
+      'applications may not start a shell, unless the policy lists the command',
     );
   });
 
