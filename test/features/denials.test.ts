@@ -31,9 +31,10 @@ function policyCommandsIn(output: string): string[] {
   return output.match(/(?<=^ +kubectl runtime-enforcer )policy (allow|set) .*/gm) ?? [];
 }
 
-/** Runs every printed command that changes a policy, and returns them. */
+/** Runs every printed command that changes a policy and needs no confirmed release, and returns them. */
 async function follow(cluster: MemoryCluster, line: string): Promise<string[]> {
-  const commands = policyCommandsIn(await print(cluster, line));
+  const [unconditional = ''] = (await print(cluster, line)).split('its team must first confirm');
+  const commands = policyCommandsIn(unconditional);
   for (const command of commands) await cluster.run(command);
   await cluster.untilQuiet();
   return commands;

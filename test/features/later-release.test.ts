@@ -68,7 +68,7 @@ const WRITING: Readonly<Record<string, readonly string[]>> = {
   'policy ack': ['POLICY --all --reason known'],
   'policy canary': ['POLICY --for 1h'],
   'policy handover': ['POLICY'],
-  'policy monitor': ['POLICY'],
+  'policy monitor': ['POLICY', 'POLICY --workload deploy/web --for 1h --reason test'],
   'policy protect': ['POLICY'],
   promote: ['deploy-web'],
   'proposal promote': ['deploy-web'],

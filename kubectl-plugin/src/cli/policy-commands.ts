@@ -100,18 +100,28 @@ export const POLICY_COMMANDS: CommandSpec = {
     {
       name: 'monitor',
       summary: 'Switch a policy to monitor mode, which only reports unlisted executables',
+      details:
+        'With --workload, it writes an exception without an end. With --for too, it writes an opening, which a sync from git leaves alone. Repeat the command to extend the opening.',
       operands: [POLICY],
       options: [
         ONE_CONTAINER,
         {
           flags: '--workload <kind/name>',
-          help: 'exempt only this workload, by an exception without an end',
+          help: 'exempt only this workload, which need not exist yet',
         },
         { flags: '--image <image>', help: 'exempt only this repository, by an exception without an end' },
+        { flags: '--for <time>', help: 'with --workload: open it only for this time; 0 closes it' },
+        { flags: '--reason <text>', help: 'with --for: the reason of the opening' },
         DRY_RUN,
         ...WAIT,
       ],
-      examples: [['policy monitor deploy-web', 'Stop denying executables']],
+      examples: [
+        ['policy monitor deploy-web', 'Stop denying executables'],
+        [
+          'policy monitor only-images --workload deploy/orders --for 2h --reason "release 1.0"',
+          'Let a new workload run in monitor mode for two hours',
+        ],
+      ],
       load: async () => (await import('../commands/policy-mode.ts')).createModeCommand('monitor'),
     },
     {

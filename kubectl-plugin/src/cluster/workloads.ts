@@ -27,6 +27,14 @@ export type WorkloadName = Readonly<{ resource: WorkloadResource; name: string }
 
 export const POD_TEMPLATE = ['spec', 'template'];
 
+/** The stored revisions of StatefulSets and DaemonSets. */
+export const CONTROLLER_REVISIONS = {
+  kind: 'ControllerRevision',
+  group: 'apps',
+  version: 'v1',
+  plural: 'controllerrevisions',
+};
+
 export const CRON_JOBS: WorkloadResource = {
   ...workload('CronJob', 'cj', 'batch'),
   template: ['spec', 'jobTemplate', 'spec', 'template'],

@@ -52,11 +52,11 @@ import { isDataFormat, parseOutputFormat, printData } from '../output/print.ts';
 import { findSelectedExclusion, uncheckedReason } from '../views/pod-protection.ts';
 import { findInitFilling, mountOf } from '../views/pod-volumes.ts';
 import { findAgents, findContainerEvents, listPodsByName, listPolicies } from '../views/protection-facts.ts';
-import { formatParagraphs, formatBranches } from '../output/paragraphs.ts';
+import { formatParagraphs, formatBranches, type Paragraph } from '../output/paragraphs.ts';
 import type { NamespacePods } from '../views/attack-response.ts';
 import { describeFoundRunning, describeGaps } from '../views/undenied-runs.ts';
 import { formatEvidence } from '../views/violation-evidence.ts';
-import { adviseOnNeed, listAllowCommands, toBranches } from '../views/next-steps.ts';
+import { adviseOnNeed, listAllowCommands, type StoredAdvice, toBranches } from '../views/next-steps.ts';
 import { describeDebugAccess, adviseNow } from '../views/violation-remedies.ts';
 import { findWorkloadPod } from '../views/workload-names.ts';
 import { findWorkloadOf, readPodOwners } from '../cluster/pod-owners.ts';
@@ -66,12 +66,20 @@ import { isReadable, mayBindAnyPod } from '@runtime-enforcer/api/resources/polic
 import type { Advice } from '@runtime-enforcer/api/advice/adviser';
 import { describeRecentlyDisplaced } from '../views/displaced-violations.ts';
 import { pluginPrefix } from '../base/programs.ts';
+import { adviseOnReleases } from '../views/release-steps.ts';
 
 /** Memory files and deleted files. A violation can name them, but an allow-list cannot. */
 const UNLISTABLE = /^\/memfd:|^\/.* \(deleted\)$/;
 const DEFAULT_CONTAINER = 'kubectl.kubernetes.io/default-container';
 
-const NOTHING_TO_DO = { evidence: undefined, pods: undefined, nextSteps: [], allowCommands: [] };
+const NOTHING_TO_DO = {
+  evidence: undefined,
+  pods: undefined,
+  nextSteps: [],
+  allowCommands: [],
+  storedSteps: [],
+  releaseSteps: [],
+};
 
 /** What the user asks about. */
 interface Question extends ExplainedPod {
@@ -93,6 +101,9 @@ interface Explanation {
   /** One for each policy that objects. */
   readonly nextSteps: readonly Advice[];
   readonly allowCommands: readonly string[];
+  /** For the records of the evidence. */
+  readonly storedSteps: readonly StoredAdvice[];
+  readonly releaseSteps: readonly Paragraph[];
 }
 
 /** `explain POD PATH [-- COMMAND]`: the verdict for an exec, its evidence, its steps and what to do. Exit code 3 for a violation. */
@@ -225,7 +236,13 @@ async function findNextSteps(
   const twin = targets.find((each) => each === `/usr${path}`);
   const isTargetUnknown = targets.length > 0 && twin === undefined;
   const evidence = new NamespaceEvidence(neighbours).find(basis.records);
+  const records = await withImageReasons(client, namespace, evidence?.records ?? []);
+  const storedSteps = policies.flatMap((policy) => adviseNow(policy, neighbours, records));
+  // A command that the user has given needs no recording.
+  const isUnknown = nextSteps.some(({ options }) => options.some(({ kind }) => kind === 'record'));
   return {
+    storedSteps,
+    releaseSteps: isUnknown ? await adviseOnReleases(client, storedSteps) : [],
     evidence,
     pods: evidence && (await listPodsByName(client, namespace)),
     nextSteps,
@@ -282,8 +299,8 @@ function* adviceOn(explanation: Explanation, pod: Pod, namespace: string): Gener
   }
   const need = adviseOnNeed(nextSteps, 'explain', allowCommands);
   if (evidence !== undefined) {
-    const steps = nextSteps.flatMap(({ policy }) => adviseNow(policy, policies, evidence.records));
-    yield* formatBranches(toBranches(evidence, steps, need, explanation.pods));
+    const { storedSteps, releaseSteps, pods } = explanation;
+    yield* formatBranches(toBranches(evidence, storedSteps, [...need, ...releaseSteps], pods));
     return;
   }
   const suspicion = nextSteps.find((step) => step.suspicion !== undefined)?.suspicion;

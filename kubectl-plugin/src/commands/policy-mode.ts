@@ -8,6 +8,8 @@ import { planDeletedNamespace } from '../plans/rules/deleted-namespace.ts';
 import { planCanary, planMode, planScopeMode } from '../plans/rules/policy-mode.ts';
 import { findPolicyName } from '../cluster/policy-lookup.ts';
 import { readScope } from './entries.ts';
+import { readOpening } from '../plans/unprotect/opening.ts';
+import { planWorkloadOpening } from '../plans/unprotect/workload-opening.ts';
 
 const MAX_WINDOW_MS = 365 * 86_400_000;
 
@@ -15,8 +17,16 @@ const MAX_WINDOW_MS = 365 * 86_400_000;
 export function createModeCommand(mode: PolicyMode): RunCommand {
   return createWriteCommand(EDITING, async ({ connect }, [operand = ''], options) => {
     policyName(operand);
-    const connection = await connect();
     const container = options.text('container');
+    const opening = mode === 'monitor' ? readOpening(options) : undefined;
+    if (opening !== undefined) {
+      const { workload, image } = (await readScope({ connect }, options)) ?? {};
+      if (workload === undefined) throw new UsageError('--for requires --workload');
+      if ((image ?? container) !== undefined)
+        throw new UsageError('--for opens a whole workload; remove --image and --container');
+      return await planWorkloadOpening(await connect(), operand, workload, opening);
+    }
+    const connection = await connect();
     const narrow = await readScope({ connect }, options);
     const scope = container === undefined ? { ...narrow } : { ...narrow, container };
     let name: string;

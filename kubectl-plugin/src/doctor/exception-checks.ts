@@ -14,7 +14,8 @@ import { describeEnd } from '../base/duration.ts';
 import { isNamespaced, clusterPolicyOf } from '../cluster/objects.ts';
 import { counted, shortList } from '../output/named.ts';
 import { workloadOperand } from '../rules/policy-exceptions.ts';
-import { findCovered, listCheckedContainers } from '../views/exception-coverage.ts';
+import { monitorCommand } from '../views/release-steps.ts';
+import { type CheckedContainers, findCovered, listCheckedContainers } from '../views/exception-coverage.ts';
 import { isParsed, orError } from '../views/protection-facts.ts';
 import { shellWord } from '../output/shell-word.ts';
 import { type ClusterFacts, type Finding, itemsOf, targetOf } from './facts.ts';
@@ -44,7 +45,9 @@ export function checkExceptions(facts: ClusterFacts): readonly Finding[] {
     findings.push(
       ...checkStored(policy),
       ...checkCredentials(policy),
-      ...current.filter(isOpening).map((each) => describeOpening(policy, each, nowMs)),
+      ...current
+        .filter(isOpening)
+        .map((each) => describeOpening(policy, each, containers ?? new Map(), nowMs)),
       ...current.flatMap((each) => checkEnd(policy, each, grants, nowMs)),
     );
     const unused = current.filter(
@@ -67,13 +70,22 @@ export function checkExceptions(facts: ClusterFacts): readonly Finding[] {
 }
 
 /** A note, because an opening is intended and ends by itself. */
-function describeOpening(policy: Policy, opening: ListedException, nowMs: number): Finding {
+function describeOpening(
+  policy: Policy,
+  opening: ListedException,
+  containers: CheckedContainers,
+  nowMs: number,
+): Finding {
   const { namespace, workload, container, image, until = '', reason, grantedBy } = opening;
   const author = grantedBy === undefined ? '' : `, opened by ${grantedBy}`;
   let repair = listCommand(namespace);
   if (namespace !== undefined && (container ?? image) === undefined) {
     const operand = workload ? `${workloadOperand(workload)} -n ${namespace}` : `namespace ${namespace}`;
     repair = `${pluginPrefix()} unprotect ${operand} --for 0`;
+    // `unprotect` refuses a workload that does not exist.
+    const name = isNamespaced(policy) ? policy.metadata.name : `cwp/${policy.metadata.name}`;
+    if (workload && findCovered(containers, opening, opening).length === 0)
+      repair = monitorCommand(name, namespace, workload, '0');
   }
   return {
     check: 'openings',

@@ -6,10 +6,9 @@ import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-po
 import { labelsOf, listOf, ownerOf, textOf, unchecked } from '../base/kube-types.ts';
 import type { Connection } from '../cluster/connection.ts';
 import { listObjects, PODS } from '../cluster/objects.ts';
-import { WORKLOADS } from '../cluster/workloads.ts';
+import { CONTROLLER_REVISIONS, WORKLOADS } from '../cluster/workloads.ts';
 import { containersOf, findTemplates, type WorkloadContainer } from './manifest-workloads.ts';
 
-const REVISIONS = { kind: 'ControllerRevision', group: 'apps', version: 'v1', plural: 'controllerrevisions' };
 const STATUS_LISTS = ['initContainerStatuses', 'containerStatuses', 'ephemeralContainerStatuses'] as const;
 
 export interface PastContainer extends WorkloadContainer {
@@ -23,7 +22,7 @@ export async function listRolloutHistory(
   policy: WorkloadPolicy,
 ): Promise<readonly PastContainer[]> {
   const lists = await Promise.all(
-    [...WORKLOADS, REVISIONS, { ...PODS, kind: 'Pod' }].map(async (resource) =>
+    [...WORKLOADS, CONTROLLER_REVISIONS, { ...PODS, kind: 'Pod' }].map(async (resource) =>
       (await listObjects(client, resource, namespace)).map((object) => ({
         kind: resource.kind,
         name: object.metadata.name,

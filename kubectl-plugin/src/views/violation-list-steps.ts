@@ -32,6 +32,7 @@ import { adviseOnViolations, findGravest, type StoredAdvice, withoutBlocked } fr
 import { adviseOnRecordingEnd, describeOffers, findShellOffers, type ShellOffer } from './shell-offer.ts';
 import { adviseNow, policyOperand } from './violation-remedies.ts';
 import { pluginPrefix } from '../base/programs.ts';
+import { adviseOnReleases } from './release-steps.ts';
 
 /** Advice is printed for this many policies, those with the newest violations. */
 const MAX_ADVISED_POLICIES = 5;
@@ -50,6 +51,7 @@ export interface Listing {
 interface Needs {
   readonly advice: readonly Paragraph[];
   readonly offers: readonly ShellOffer[];
+  readonly releaseSteps?: readonly Paragraph[];
 }
 
 /** The listed violations of one policy. */
@@ -183,6 +185,7 @@ function describeNeeds(needs: readonly Needs[]): Line[] {
     ...formatParagraphs(advice),
     ...describeOffers(offers, 'violations', adviseOnRecordingEnd),
     ...formatParagraphs(adviseOnAllWorkloads(offers)),
+    ...formatParagraphs(needs.flatMap(({ releaseSteps = [] }) => releaseSteps)),
   ];
 }
 
@@ -224,7 +227,18 @@ async function findNeeds(client: ApiClient, group: Group, listing: Listing): Pro
     ({ exec }) =>
       reported.includes(exec) || (records.includes(exec) && exec.action === 'protect' && hasText(exec)),
   );
-  return { advice: adviseOnViolations(steps, unblocked, 'violations'), offers: findShellOffers(offered) };
+  return {
+    advice: adviseOnViolations(steps, unblocked, 'violations'),
+    offers: findShellOffers(offered),
+    // A team may paste all commands of a list, which must not open many workloads.
+    releaseSteps: isOfOneWorkload(listing) ? await adviseOnReleases(client, steps) : [],
+  };
+}
+
+function isOfOneWorkload({ rows }: Listing): boolean {
+  return (
+    new Set(rows.map(({ namespace, record }) => `${namespace}/${workloadOfViolation(record)}`)).size === 1
+  );
 }
 
 /** Names a lasting workload, because its pod may have been deleted. */

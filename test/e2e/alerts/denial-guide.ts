@@ -68,7 +68,8 @@ export function describeDenialGuide(surroundings: () => Surroundings): void {
 
     it('leads from the alert on an injection to its text, and allows nothing', async () => {
       await play('Read the evidence');
-      const printed = await followMessage('/usr/bin/dash');
+      // The workload is new, but no team confirms an injection as its release.
+      const [printed = ''] = (await followMessage('/usr/bin/dash')).split('its team must first confirm');
       expect(printed.match(/kubectl runtime-enforcer policy .*/g)).toEqual([
         expect.stringMatching(/violationArguments=Record .*--for 24h$/),
       ]);

@@ -3,11 +3,12 @@
 // agents are replaced. A failed test prints the logs of the latest agents, also of those that have exited.
 //
 // RUNTIME_ENFORCER_SUITE selects a part by the name of its file, such as `pages` for the README and the
-// guides, `production`, `conditions`, `shells` or `updates`.
+// guides, `production`, `team`, `conditions`, `shells` or `updates`.
 
 import { printProgress } from '../../../tools/host/progress.ts';
 import { foreignResources } from '../../harness/chart/foreign-resources.ts';
 import type { RunSuite } from '../../harness/runner/report.ts';
+import { alertmanagerBinary } from '../../harness/telemetry/prometheus.ts';
 import { runWholeCluster } from '../../harness/whole-cluster/cluster-run.ts';
 import { APPLICATIONS } from '../../node/applications/applications.ts';
 import { buildImage } from '../../node/applications/images.ts';
@@ -15,7 +16,8 @@ import { buildImage } from '../../node/applications/images.ts';
 /**
  * Tests the first-use workflow from installation to uninstallation. When run by name, the suite also tests node
  * diagnosis and repair with doctor and the debugger, the protection of a namespace, conditions, the commands of the
- * README and the guides, the way to production, also with credentials, a cluster without shells, and updates of a protected workload.
+ * README and the guides, the way to production, also with credentials, a team's releases, a cluster without shells,
+ * and updates of a protected workload.
  */
 export const run: RunSuite = async (report, scope) => {
   const walked = await runWholeCluster('walk-through', report, { scope, withoutCollector: true });
@@ -25,6 +27,8 @@ export const run: RunSuite = async (report, scope) => {
     await runWholeCluster('conditions', report, { applications: true, scope: 'part' });
     await runWholeCluster('production', report, { applications: true });
     await runWholeCluster('credentials', report, { applications: true });
+    await alertmanagerBinary(printProgress);
+    await runWholeCluster('team', report, { applications: true, withoutCollector: true });
     await runWholeCluster('pages', report, { applications: true });
     const npm = APPLICATIONS.filter(({ name }) => name === 'npm');
     await runWholeCluster('shells', report, {

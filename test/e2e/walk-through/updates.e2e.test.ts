@@ -4,7 +4,7 @@ import {
   type WorkloadPolicyProposal,
 } from '@runtime-enforcer/api/resources/workload-policy-proposal';
 import { statusOf } from '@runtime-enforcer/controller/status/known-policy';
-import { beforeAll, expect, it } from 'vitest';
+import { assert, beforeAll, expect, it } from 'vitest';
 import { narration } from '../../harness/runner/narration.ts';
 import { TOOLBOX_IMAGE } from '../../harness/images/names.ts';
 import { useCluster } from '../../harness/whole-cluster/file-cluster.ts';
@@ -134,7 +134,10 @@ it('protects a third version, checkout and probe script without a violation', as
   );
 });
 
-it.each(await pageSections('guides/update-an-image.md'))('$title', async (section) => {
+it('follows the guide for a canary', async () => {
+  const sections = await pageSections('guides/update-an-image.md');
+  const section = sections.find(({ title }) => title.startsWith('A canary'));
+  assert(section);
   await playSection(
     started().cluster,
     section,

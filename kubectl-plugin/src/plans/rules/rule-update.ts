@@ -38,6 +38,8 @@ import {
   toExceptions,
 } from '../../rules/policy-exceptions.ts';
 import { changeWarnings, editPolicy, type RuleChange } from '../../rules/rule-edits.ts';
+import { formatParagraphs } from '../../output/paragraphs.ts';
+import { adviseOnLeftAlerts } from '../../views/release-steps.ts';
 import { followsDefault, remedyCommand } from '../../views/violation-remedies.ts';
 import { type ChangedPolicy, describeCoverage, findOtherGrants, settingsInForce } from './exception-notes.ts';
 import { awaitEdit } from '../exception-waits.ts';
@@ -153,7 +155,11 @@ export async function planRuleUpdate(
     ...withdrawn.map((each) => `Would withdraw ${each}.`),
   ];
   const write = async () => await writeSource(source, change, edit.granted, terminal);
-  return { notes, steps: [{ write, done, would }, wait] };
+  const shellGrants = request.changes.filter(
+    (each) => isGrant(each, update) && each.settings.allowedShellCommands !== undefined,
+  );
+  const next = formatParagraphs(adviseOnLeftAlerts(shellGrants.map((each) => ({ ...each, policy }))));
+  return { notes, steps: [{ write, done, would }, wait], next };
 }
 
 function findEffect(

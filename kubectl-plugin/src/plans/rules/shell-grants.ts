@@ -25,6 +25,7 @@ import { describeDisplaced } from '../../views/displaced-violations.ts';
 import { adviseOnRecording } from '../../views/next-steps.ts';
 import { fetchWorkloadFacts } from '../../views/protection-facts.ts';
 import { adviseOnAllNamespaces } from '../../views/shared-entries.ts';
+import { adviseOnLeftAlerts } from '../../views/release-steps.ts';
 import { describeCovered } from '../../views/shell-offer.ts';
 import { grantCommand } from '../../views/violation-remedies.ts';
 import { pluginPrefix } from '../../base/programs.ts';
@@ -102,6 +103,7 @@ export async function planShellGrants(
       { write, ...reporting('Successfully allowed', 'allow', what) },
       awaitClusterPolicy(target, change),
     ],
+    next: formatParagraphs(adviseOnLeftAlerts(grants)),
   };
 }
 

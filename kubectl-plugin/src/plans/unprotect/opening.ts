@@ -34,13 +34,15 @@ import {
   POLICIES,
   type ObjectHandle,
 } from '../../cluster/objects.ts';
-import { placedExceptions, toTemporaryChange, workloadOperand } from '../../rules/policy-exceptions.ts';
+import { placedExceptions, toTemporaryChange } from '../../rules/policy-exceptions.ts';
 import { awaitEdit } from '../exception-waits.ts';
 import { pluginPrefix } from '../../base/programs.ts';
 import { saying, toWarnings, type Plan, type Wait, type Write, SKIPPED, reporting } from '../plan.ts';
 import { isDenying } from './unprotection.ts';
 import { isReadable } from '@runtime-enforcer/api/resources/policy-outline';
 import { clusterNow, clusterNowMs } from '../../base/cluster-clock.ts';
+import { monitorCommand } from '../../views/release-steps.ts';
+import { policyOperand } from '../../views/violation-remedies.ts';
 
 /** An opening without an end closes the existing opening. */
 type Opening = Pick<PolicyException, 'since' | 'until' | 'reason'>;
@@ -110,7 +112,7 @@ export function planOpening(
       if (!isReadable(policy) && isClosing) notes.push(describeUnseen(policy));
       if (isAffected) parts.push(new PolicyOpening(connection, policy, { ...place, ...opening }));
       const others = openings.filter((each) => !isSameScope(each, place));
-      notes.push(...others.flatMap((each) => describeOther(each, { ...place, ...opening }) ?? []));
+      notes.push(...others.flatMap((each) => describeOther(policy, each, { ...place, ...opening }) ?? []));
     }
   }
   if (parts.length === 0)
@@ -146,15 +148,21 @@ function describeUnseen({ unreadable }: WorkloadPolicy): string {
 }
 
 /** Names another opening that keeps containers of the place open for longer. */
-function describeOther(other: PolicyException, wanted: OpenedScope & Opening): string | undefined {
+function describeOther(
+  policy: WorkloadPolicy,
+  other: PolicyException,
+  wanted: OpenedScope & Opening,
+): string | undefined {
   const { namespace = '', workload, container, image, until = '' } = other;
   const overlaps = containsScope(other, wanted) || containsScope(wanted, other);
   if (!overlaps || (wanted.until !== undefined && Date.parse(until) <= Date.parse(wanted.until)))
     return undefined;
   const text = `${describeScope(other)} stays open until ${until}`;
   if ((container ?? image) !== undefined) return text;
-  const operand = workload ? `${workloadOperand(workload)} -n ${namespace}` : `namespace ${namespace}`;
-  return `${text}. To close it: ${pluginPrefix()} unprotect ${operand} --for 0`;
+  const command = workload
+    ? monitorCommand(policyOperand(policy), namespace, workload, '0')
+    : `${pluginPrefix()} unprotect namespace ${namespace} --for 0`;
+  return `${text}. To close it: ${command}`;
 }
 
 /** The opening of one place in one policy. Its later steps depend on the outcome of its write. */

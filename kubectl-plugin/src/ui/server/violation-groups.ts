@@ -25,6 +25,8 @@ import type { Action } from './actions.ts';
 import type { Paged } from './paging.ts';
 import { adviseOnNeed, listAllowCommands, type StoredAdvice, toBranches } from '../../views/next-steps.ts';
 import { adviseNow, rulesFor } from '../../views/violation-remedies.ts';
+import { explainCommand } from '../../views/violation-list-steps.ts';
+import { findBlockedWorkload } from '@runtime-enforcer/api/advice/unprepared-release';
 
 /** The violations of one executable in all pods of a workload. */
 export type ViolationGroup = ReturnType<typeof toGroup>;
@@ -84,6 +86,13 @@ function toGroup(
     .filter(({ isAllowed }) => !isAllowed);
   const evidence = stored.find(rows.map(({ record }) => record));
   const need = adviseOnNeed(open, 'page', listAllowCommands(open, 'page'));
+  // The page does not watch the revisions of workloads.
+  const blocked = open.find((step) => findBlockedWorkload(step) !== undefined);
+  if (blocked !== undefined)
+    need.push({
+      text: 'If the denials began with a release, this shows how to see all of its shell commands at once:',
+      commands: [explainCommand(blocked.policy.metadata.namespace, blocked.exec)],
+    });
   const isConfirmed = objections.every(({ policy }) => rolloutOf(policy) === 'ready');
   const namespace = rows[0]?.namespace ?? '';
   const distinct = (field: 'parentName' | 'podName' | 'nodeName' | 'image' | 'matchedUsers') =>

@@ -14,6 +14,8 @@ import { makeNoise } from './noise.ts';
 
 const SERIES = 'runtime_enforcer_violation_last_timestamp_seconds';
 const NEED = 'If the workload needs it:';
+/** No team confirms an attack as its release, so a responder stops reading here. */
+const AFTER_CONFIRMATION = 'its team must first confirm';
 /** The first round has no text yet, and the second has. */
 const ROUNDS = 2;
 
@@ -155,7 +157,8 @@ class Response {
     }
     if (words.includes('json')) return;
 
-    const [response = '', need = ''] = stderr.split(NEED);
+    const [response = '', branch = ''] = stderr.split(NEED);
+    const [need = ''] = branch.split(AFTER_CONFIRMATION);
     const isOfAttack = words[0] === 'violations' || words[2] === this.#tried.at(-1)?.path;
     if (isOfAttack && (!response.includes('If this is an attack:') || / policy (allow|set) /.test(response)))
       world.report('the advice on an attack does not lead with the attack', stdout + stderr);

@@ -1,0 +1,104 @@
+// The plan of `policy monitor --workload --for`: an opening in one policy, for a workload that need not exist yet.
+import { RECORDING_COST } from '@runtime-enforcer/api/advice/adviser';
+import { isTrial, managerOf } from '@runtime-enforcer/api/policy/applied-policies';
+import { rulesForRecord } from '@runtime-enforcer/api/policy/effective-rules';
+import { isReadable } from '@runtime-enforcer/api/resources/policy-outline';
+import { isEnabled } from '@runtime-enforcer/api/resources/rule-settings';
+import {
+  fromExceptedWorkload,
+  isSameWorkload,
+  type WorkloadReference,
+} from '@runtime-enforcer/api/resources/workload';
+import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
+import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
+import { clusterNow, clusterNowMs } from '../../base/cluster-clock.ts';
+import { parseEnd } from '../../base/duration.ts';
+import { labelsOf } from '../../base/kube-types.ts';
+import { PluginError } from '../../base/plugin-error.ts';
+import type { Note } from '../../base/terminal.ts';
+import type { Connection } from '../../cluster/connection.ts';
+import { policyOrOutlineOf } from '../../cluster/objects.ts';
+import { describePolicy, findPolicy } from '../../cluster/policy-lookup.ts';
+import { formatParagraphs, type Paragraph } from '../../output/paragraphs.ts';
+import { shellWord } from '../../output/shell-word.ts';
+import { workloadOperand } from '../../rules/policy-exceptions.ts';
+import { listPolicies } from '../../views/protection-facts.ts';
+import { monitorCommand, recordingCommand } from '../../views/release-steps.ts';
+import { policyOperand } from '../../views/violation-remedies.ts';
+import { findNamedPods } from '../../views/workload-names.ts';
+import { listWorkloads } from '../../views/workload-pods.ts';
+import type { Plan } from '../plan.ts';
+import { withoutFutileWaits } from './break-glass.ts';
+import { type OpeningRequest, planOpening } from './opening.ts';
+
+/**
+ * Opens, extends or closes. It changes no other policy of the workload, and starts no recording.
+ * @throws PluginError if the policy does not apply in the namespace, or is a trial
+ */
+export async function planWorkloadOpening(
+  connection: Connection,
+  operand: string,
+  workload: WorkloadReference,
+  request: OpeningRequest,
+): Promise<Plan> {
+  const { client, namespace } = connection;
+  const stored = await findPolicy(connection, operand);
+  const policy = policyOrOutlineOf(stored);
+  if (isTrial(policy)) throw new PluginError(`${describePolicy(stored)} denies nothing`);
+  const places = [{ namespace, workload, policies: [policy] }];
+  const plan = await withoutFutileWaits(client, planOpening(connection, places, request, ''));
+  const until = parseEnd(request.time, clusterNow());
+  const isOpened = until !== undefined && plan.next !== undefined;
+  if (!isOpened) return plan;
+
+  const next: Paragraph[] = [];
+  const { executables } = rulesOfWorkload(policy, workload, Date.parse(until) - 1);
+  if (isReadable(policy) && managerOf(policy) !== undefined && !isEnabled(executables, 'violationArguments'))
+    next.push({
+      text: `To record the arguments of its violations for as long (${RECORDING_COST}):`,
+      commands: [recordingCommand(policy, workload, request.time)],
+    });
+  next.push({
+    text: 'It closes by itself. To close it earlier, once its entries are committed and synced:',
+    commands: [monitorCommand(policyOperand(policy), namespace, workload, '0')],
+  });
+  const notes = [...(plan.notes ?? []), ...(await describeReach(connection, policy, workload, request))];
+  if (policy.unreadable !== undefined) notes.push({ warning: policy.unreadable.cause });
+  return { ...plan, notes, next: formatParagraphs(next) };
+}
+
+/** Says if the opening covers no pod, which can be a typing error, and which other policies still deny. */
+async function describeReach(
+  { client, namespace }: Connection,
+  opened: WorkloadPolicy,
+  workload: WorkloadReference,
+  { time, reason = 'new release' }: OpeningRequest,
+): Promise<Note[]> {
+  const notes: Note[] = [];
+  const named = fromExceptedWorkload(workload);
+  const listed = (await listWorkloads(client, namespace)).of(namespace);
+  const pods = findNamedPods(listed, named).filter(({ podWorkload }) => isSameWorkload(named, podWorkload));
+  if (listed.pods !== undefined && pods.length === 0)
+    notes.push(
+      `No pod has the workload ${workloadOperand(workload)} in namespace ${namespace} yet, so check that name.`,
+    );
+
+  const bound = new Set(pods.map(({ pod }) => labelsOf(pod).get(POLICY_LABEL)));
+  for (const other of await listPolicies(client, namespace)) {
+    const { name } = other.metadata;
+    const applies = other.spec.binding.allPods === true || bound.has(name);
+    if (name === opened.metadata.name || !applies || isTrial(other)) continue;
+    if (rulesOfWorkload(other, workload, clusterNowMs()).mode !== 'protect') continue;
+    notes.push({
+      warning: `policy ${managerOf(other) ?? name} still denies there. To open it too:`,
+      command: `${monitorCommand(policyOperand(other), namespace, workload, time)} --reason ${shellWord(reason)}`,
+    });
+  }
+  return notes;
+}
+
+/** The rules for a container that has none of its own. */
+function rulesOfWorkload({ spec }: WorkloadPolicy, workload: WorkloadReference, atMs: number) {
+  const { kind, name } = fromExceptedWorkload(workload);
+  return rulesForRecord(spec, { containerName: '', workloadKind: kind, workloadName: name }, atMs);
+}

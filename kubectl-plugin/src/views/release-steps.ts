@@ -1,0 +1,150 @@
+// The commands that lead a release through a time in monitor mode: open, record, grant, acknowledge and close.
+import { type Advice, RECORDING_COST } from '@runtime-enforcer/api/advice/adviser';
+import {
+  beganWithRelease,
+  findBlockedWorkload,
+  findLeftStarts,
+  type GrantedPlace,
+  type WorkloadHistory,
+} from '@runtime-enforcer/api/advice/unprepared-release';
+import { managerOf } from '@runtime-enforcer/api/policy/applied-policies';
+import { OTHER_CONTAINERS } from '@runtime-enforcer/api/policy/changes/rule-changes';
+import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
+import type { WorkloadReference } from '@runtime-enforcer/api/resources/workload';
+import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
+import type { ApiClient } from '@runtime-enforcer/kube/api-client';
+import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
+import { ownerOf } from '../base/kube-types.ts';
+import { kubectlPrefix, pluginPrefix } from '../base/programs.ts';
+import { ignoreForbidden, listObjects, PODS } from '../cluster/objects.ts';
+import { CONTROLLER_REVISIONS, findBuiltInWorkload, WORKLOADS } from '../cluster/workloads.ts';
+import type { Paragraph } from '../output/paragraphs.ts';
+import { shellWord } from '../output/shell-word.ts';
+import { workloadOperand } from '../rules/policy-exceptions.ts';
+import { hasRollouts } from './rollout-progress.ts';
+import { grantCommand, policyOperand } from './violation-remedies.ts';
+
+/** Long enough for a review and a sync. */
+const OPENING_TIME = '2h';
+
+/**
+ * Opens a workload in one policy, or closes it with the time `0`. Unlike `unprotect`, it accepts an absent workload.
+ * @param policy an operand, such as `cwp/only-images`
+ */
+export function monitorCommand(
+  policy: string,
+  namespace: string,
+  workload: WorkloadReference,
+  time: string,
+): string {
+  const words = [policy, '--workload', workloadOperand(workload), '-n', namespace, '--for', time];
+  return `${pluginPrefix()} policy monitor ${words.map(shellWord).join(' ')}`;
+}
+
+/** Records the arguments in all containers of a workload. */
+export function recordingCommand(policy: WorkloadPolicy, workload: WorkloadReference, time: string): string {
+  const command = grantCommand(policy, OTHER_CONTAINERS, { violationArguments: 'Record' }, { workload });
+  return `${command} --for ${shellWord(time)} --wait`;
+}
+
+/**
+ * For each workload whose denied shells began with a release, the way that needs no further failed rollout.
+ * @param steps of one namespace
+ */
+export async function adviseOnReleases(
+  client: ApiClient,
+  steps: readonly Advice<ViolationRecord>[],
+): Promise<Paragraph[]> {
+  const advice: Paragraph[] = [];
+  const seen = new Set<string>();
+  let historyOf: NamespaceHistory | undefined;
+  for (const step of steps) {
+    const blocked = findBlockedWorkload(step);
+    if (blocked === undefined || seen.has(workloadOperand(blocked.workload))) continue;
+    seen.add(workloadOperand(blocked.workload));
+    historyOf ??= await readHistory(client, step.policy.metadata.namespace);
+    if (beganWithRelease(blocked, historyOf(blocked.workload)))
+      advice.push(...describeWay(step.policy, blocked.workload));
+  }
+  return advice;
+}
+
+type NamespaceHistory = (workload: WorkloadReference) => WorkloadHistory;
+
+/** A user who may not list the pods gets no revisions, because a denial in an older pod would not be seen. */
+async function readHistory(client: ApiClient, namespace: string): Promise<NamespaceHistory> {
+  const pods = await listObjects(client, PODS, namespace).catch(ignoreForbidden);
+  const podsMs = new Map(pods?.map((pod) => [pod.metadata.name, createdMsOf(pod)]));
+  const revisions: { readonly key: string; readonly createdMs: number }[] = [];
+  for (const resource of pods === undefined ? [] : [...WORKLOADS, CONTROLLER_REVISIONS]) {
+    const isRevision = resource.kind === 'ReplicaSet' || resource === CONTROLLER_REVISIONS;
+    for (const object of (await listObjects(client, resource, namespace).catch(ignoreForbidden)) ?? []) {
+      const owner = isRevision ? ownerOf(object) : '';
+      revisions.push({
+        key: owner || `${resource.kind}/${object.metadata.name}`,
+        createdMs: createdMsOf(object),
+      });
+    }
+  }
+  return ({ kind, name }) => ({
+    revisionsMs: revisions.filter(({ key }) => key === `${kind}/${name}`).map(({ createdMs }) => createdMs),
+    podsMs,
+  });
+}
+
+function createdMsOf({ metadata }: KubeObject): number {
+  return Date.parse(String(metadata['creationTimestamp']));
+}
+
+/** The opening precedes the recording, because the bulk grant leaves out a command that was recorded as denied. */
+function describeWay(policy: WorkloadPolicy, workload: WorkloadReference): Paragraph[] {
+  const { namespace } = policy.metadata;
+  const operand = workloadOperand(workload);
+  const monitorFor = (time: string): string =>
+    monitorCommand(policyOperand(policy), namespace, workload, time);
+  const resource = findBuiltInWorkload(workload.kind);
+  const restart = `${kubectlPrefix()} rollout restart ${shellWord(operand)} -n ${namespace}`;
+  return [
+    {
+      text: `The denials of ${operand} began with a new workload or revision. An injection looks the same, so its team must first confirm that the release starts a shell.`,
+    },
+    {
+      text: `If so, you can instead see all of its shell commands at once. The cost: for ${OPENING_TIME}, this policy denies nothing in the workload and does not page, and arguments are recorded (${RECORDING_COST}):`,
+      commands: [
+        `${monitorFor(OPENING_TIME)} --reason ${shellWord('new release')} --wait`,
+        recordingCommand(policy, workload, OPENING_TIME),
+      ],
+    },
+    {
+      text: 'Start the workload again, and let it run each of its tasks.',
+      commands: resource !== undefined && hasRollouts(resource) ? [restart] : [],
+    },
+    {
+      // With --wait, it would fail when a sync takes the grant back before the commit.
+      text: 'Then read the shell commands, and grant them:',
+      commands: [
+        `${pluginPrefix()} policy allow ${managerOf(policy) ?? ''} ns/${namespace} --from-violations`,
+      ],
+    },
+    {
+      text: 'Close the opening. If git has the policy, first commit the grant and wait for the sync:',
+      commands: [`${monitorFor('0')} --wait`],
+    },
+  ];
+}
+
+/** After a grant, the commands that close the alerts of the starts from before the recording. */
+export function adviseOnLeftAlerts(granted: readonly GrantedPlace[]): Paragraph[] {
+  const commands: string[] = [];
+  for (const [policy, places] of Map.groupBy(granted, (place) => place.policy)) {
+    const ids = [...new Set(places.flatMap(findLeftStarts).map(({ id }) => id))];
+    if (ids.length === 0) continue;
+    const reason = shellWord('started before its shell commands were granted');
+    commands.push(
+      `${pluginPrefix()} policy ack ${policyOperand(policy)} ${ids.join(' ')} -n ${policy.metadata.namespace} --reason ${reason}`,
+    );
+  }
+  const text =
+    'Earlier denials have no recorded command, so no grant ends their alert. If the team has confirmed that they were its own, close it:';
+  return commands.length === 0 ? [] : [{ text, commands }];
+}

@@ -1,0 +1,386 @@
+// A team releases a service into a protected cluster whose policy is in git: through staging, through an opening, and
+// unprepared. The YAML and the administrator's commands come from the manual, or from what the plugin prints.
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { API_VERSION } from '@runtime-enforcer/api/resources/api-names';
+import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
+import { describe, expect, it } from 'vitest';
+import { parse } from 'yaml';
+import { policyOf } from '../../kubectl-plugin/src/cluster/objects.ts';
+import { groupViolations } from '../../kubectl-plugin/src/ui/server/violation-groups.ts';
+import { REPOSITORY } from '../../tools/host/repository.ts';
+import { documentBlocks } from '../harness/checks/document-blocks.ts';
+import { type MemoryCluster, startCluster } from '../harness/memory-cluster/cluster.ts';
+import type { MemoryWorkload } from '../harness/memory-cluster/memory-workload.ts';
+
+const SHELL = '/usr/bin/dash';
+const GUIDE = readGuide('update-an-image.md');
+const [OPEN = '', RECORD = '', GRANT = '', CLOSE = ''] = commandsIn(GUIDE);
+const EXPLAIN = `explain deploy/orders ${SHELL}`;
+const WAY = 'An injection looks the same';
+
+function readGuide(name: string): string {
+  return readFileSync(join(REPOSITORY, 'docs/guides', name), 'utf8');
+}
+
+function commandsIn(text: string): string[] {
+  return text.match(/(?<=kubectl runtime-enforcer ).*/g) ?? [];
+}
+
+function exceptionsIn(page: string): object[] {
+  return parse(documentBlocks(page).find(({ language }) => language === 'yaml')?.text ?? '') as object[];
+}
+
+function toPolicy(exceptions: readonly object[] = []): KubeObject {
+  const spec = {
+    mode: 'protect',
+    executables: { imageFiles: 'All', drift: 'Deny', shells: 'Deny' },
+    exceptions,
+  };
+  const annotations = { 'argocd.argoproj.io/tracking-id': 'policies' };
+  return {
+    apiVersion: API_VERSION,
+    kind: 'ClusterWorkloadPolicy',
+    metadata: { name: 'only-images', annotations },
+    spec,
+  };
+}
+
+/** The exceptions of the file that a grant asks to commit. */
+function exceptionsToCommit(printed: string): object[] {
+  expect(printed).toMatch(/^spec:/m);
+  const [spec = ''] = /^spec:\n(?: .*\n)+/m.exec(printed) ?? [];
+  return (parse(spec) as { spec: { exceptions: object[] } }).spec.exceptions;
+}
+
+async function sync(cluster: MemoryCluster, exceptions?: readonly object[]): Promise<void> {
+  await cluster.apply(toPolicy(exceptions));
+  await cluster.untilQuiet();
+}
+
+async function startProtected(exceptions?: readonly object[]): Promise<MemoryCluster> {
+  const cluster = await startCluster();
+  await sync(cluster, exceptions);
+  return cluster;
+}
+
+function shell(place: Pick<MemoryWorkload, 'exec'>, text: string): string {
+  return place.exec(SHELL, { command: ['sh', '-c', text] });
+}
+
+/** Starts the service and sends requests. Returns false at the first denial, which ends the process. */
+function serve(orders: MemoryWorkload, items = ['tea', 'rice', 'salt', 'milk']): boolean {
+  const texts = [
+    'mkdir -p /tmp/orders',
+    'ls /app > /tmp/orders/files',
+    ...items.map((item) => `echo Ordered ${item}`),
+  ];
+  return texts.every((text) => shell(orders, text) !== 'denied');
+}
+
+async function expectProtectedService(cluster: MemoryCluster, orders: MemoryWorkload): Promise<void> {
+  await orders.rollOut();
+  expect(serve(orders, ['bread'])).toBe(true);
+  await cluster.untilQuiet();
+  expect(await cluster.alerts()).toEqual([]);
+  expect(shell(orders, 'echo Ordered bread;id')).toBe('denied');
+}
+
+describe('a prepared release', () => {
+  it('runs with the pull request of the page for developers', async () => {
+    const cluster = await startProtected(exceptionsIn(readGuide('for-developers.md')));
+    await expectProtectedService(cluster, await cluster.deploy('orders'));
+  });
+
+  it('gets its entries from a staging namespace with another name', async () => {
+    const cluster = await startProtected(exceptionsIn(GUIDE));
+    expect(serve(await cluster.deploy('orders', { namespace: 'shop-staging' }))).toBe(true);
+    await cluster.untilQuiet();
+    const granted = exceptionsToCommit(
+      await cluster.run(GRANT.replace('shop', 'shop-staging'), { answer: 'y' }),
+    );
+    await sync(cluster, [...granted, { ...granted.at(-1), namespace: 'shop' }]);
+    await expectProtectedService(cluster, await cluster.deploy('orders'));
+    expect(serve(await cluster.deploy('other'))).toBe(false);
+  });
+
+  it('gets its entries from a staging cluster', async () => {
+    const staging = await startProtected();
+    await staging.run('unprotect cluster --mode monitor');
+    await staging.run("policy set only-images '*' violationArguments=Record -A --wait");
+    expect(serve(await staging.deploy('orders'))).toBe(true);
+    await staging.untilQuiet();
+    const granted = exceptionsToCommit(await staging.run(GRANT, { answer: 'y' }));
+    await staging.stop();
+    const production = await startProtected(granted);
+    await expectProtectedService(production, await production.deploy('orders'));
+  });
+
+  it('gets its entries from an opening, although a sync takes the grant back', async () => {
+    const cluster = await startProtected();
+    for (const command of [OPEN, RECORD]) await cluster.run(command);
+    await sync(cluster);
+    const orders = await cluster.deploy('orders');
+    expect(serve(orders)).toBe(true);
+    await cluster.untilQuiet();
+    expect(await cluster.alerts()).toMatchObject([{ mode: 'monitor' }]);
+    const printed = await cluster.run(GRANT, { answer: 'y' });
+    expect(printed).not.toContain('policy ack');
+    await cluster.untilQuiet();
+    await sync(cluster);
+    expect(shell(orders, 'echo Ordered tea')).toBe('reported');
+    await sync(cluster, exceptionsToCommit(printed));
+    await cluster.run(CLOSE);
+    await expectProtectedService(cluster, orders);
+  });
+
+  it.each<[string, (orders: MemoryWorkload) => string]>([
+    ['a dropped program', (orders) => orders.exec('/tmp/miner', { fileState: 'Created' })],
+    [
+      'a dropped library',
+      (orders) => orders.exec('/tmp/a.so', { fileState: 'Created', loadedAs: 'Library' }),
+    ],
+    ['a second command', (orders) => shell(orders, 'echo Ordered tea;id')],
+    ['a substitution', (orders) => shell(orders, 'echo Ordered $(id)')],
+  ])('gives no entry to %s of an intruder during the opening', async (_name, intrude) => {
+    const cluster = await startProtected();
+    for (const command of [OPEN, RECORD]) await cluster.run(command);
+    const orders = await cluster.deploy('orders');
+    serve(orders);
+    expect(intrude(orders)).toBe('reported');
+    await cluster.untilQuiet();
+    expect(await cluster.run(GRANT, { answer: 'y' })).toContain('Left out');
+    await cluster.run(CLOSE);
+    expect(intrude(orders)).toBe('denied');
+  });
+});
+
+describe('policy monitor --for', () => {
+  it('opens only that workload, is extended with its reason, and ends', async () => {
+    const cluster = await startProtected();
+    const printed = await cluster.run(OPEN);
+    expect(printed).toContain('No pod has the workload deployment/orders');
+    await cluster.run(commandsIn(printed)[0] ?? '');
+    const orders = await cluster.deploy('orders');
+    expect(serve(await cluster.deploy('other'))).toBe(false);
+    const again = 'policy monitor only-images --workload deploy/orders --wait --for';
+    expect(await cluster.run(`${again} 1h`)).not.toMatch(/No pod|To record|warning/);
+    expect(await cluster.run(`${again} 4h`)).toContain('To record');
+    expect((await cluster.run('policy exceptions')).match(/release 1\.0/g)).toHaveLength(1);
+    await cluster.skip('3h');
+    expect(serve(orders)).toBe(true);
+    await cluster.skip('61m');
+    expect(serve(orders)).toBe(false);
+  });
+
+  it.each([OPEN, 'doctor', 'unprotect namespace shop --for 0'])(
+    'closes an absent workload as printed by %s',
+    async (line) => {
+      const cluster = await startProtected();
+      await cluster.run(OPEN);
+      const { stdout, stderr } = await cluster.tryRun(line);
+      const closing = commandsIn(stdout + stderr).find((each) => each.endsWith('--for 0'));
+      expect(await cluster.run(`${closing} --wait`)).toContain('Closed');
+      expect(await cluster.run(CLOSE)).toContain('Nothing is open there.');
+      expect(serve(await cluster.deploy('orders'))).toBe(false);
+    },
+  );
+
+  it('names another policy that still denies, with the command that opens it', async () => {
+    const cluster = await startProtected();
+    await cluster.run('protect namespace shop --restrict --mode protect --yes');
+    const printed = await cluster.run(OPEN);
+    const orders = await cluster.deploy('orders');
+    expect(serve(orders)).toBe(false);
+    expect(await cluster.run(`${commandsIn(printed)[0]} --wait`)).not.toContain('still denies');
+    expect(serve(orders)).toBe(true);
+  });
+
+  it('writes nothing for bad input or a dry run', async () => {
+    const cluster = await startProtected();
+    const before = cluster.clusterPolicy('only-images');
+    const monitor = 'policy monitor only-images';
+    for (const [line, error] of [
+      [`${monitor} --for 1h --reason a`, '--for requires --workload'],
+      [`${monitor} --workload deploy/orders --for 1h`, '--for requires --reason'],
+      [`${monitor} --workload deploy/orders --reason a`, '--reason requires --for'],
+      [`${monitor} --workload deploy/orders --for soon --reason a`, '--for'],
+      [`${OPEN} --container app`, 'opens a whole workload'],
+      [`${OPEN} --image shop/orders`, 'opens a whole workload'],
+      [OPEN.replace('shop', 'absent'), 'does not apply in namespace "absent"'],
+      ['unprotect deploy/orders --for 1h --reason a --yes', 'not found'],
+    ] as const)
+      await expect(cluster.run(line)).rejects.toThrow(new RegExp(`\\n.*${error}`));
+    expect(await cluster.run(`${OPEN} --dry-run`)).toContain('Would open');
+    expect(cluster.clusterPolicy('only-images')).toEqual(before);
+  });
+});
+
+describe('an unprepared release', () => {
+  async function passDay(cluster: MemoryCluster): Promise<void> {
+    await cluster.skip('1d');
+    await cluster.advance('90s');
+  }
+
+  it.each([EXPLAIN, 'violations --workload orders'])(
+    'is repaired as %s prints, and so is the next version',
+    async (line) => {
+      const cluster = await startProtected();
+      const orders = await cluster.deploy('orders');
+      for (const runs of [() => serve(orders), () => shell(orders, 'uptime') !== 'denied']) {
+        await orders.rollOut();
+        expect(runs()).toBe(false);
+        await cluster.untilQuiet();
+        const [first, second = ''] = (await cluster.tryRun(line)).stderr.split(WAY);
+        expect(first).toMatch(
+          /If this is an attack:[^]*If the workload needs it:[^]*To record the arguments/,
+        );
+        expect(second).toMatch(/denies nothing[^]*kubectl rollout restart deployment\/orders -n shop/);
+        const [open = '', record = '', grant = '', close = ''] = commandsIn(second);
+        await cluster.run(open);
+        // The kubelet can restart the container between the two commands.
+        expect(runs()).toBe(true);
+        await cluster.run(record);
+        await orders.rollOut();
+        expect(runs()).toBe(true);
+        await cluster.untilQuiet();
+        const printed = await cluster.run(grant, { answer: 'y' });
+        await sync(cluster, exceptionsToCommit(printed));
+        await cluster.run(close);
+        expect(await cluster.alerts()).not.toEqual([]);
+        await cluster.run(commandsIn(printed).find((each) => each.startsWith('policy ack')) ?? '');
+        expect(runs()).toBe(true);
+        await cluster.untilQuiet();
+        expect(await cluster.alerts()).toEqual([]);
+        await passDay(cluster);
+      }
+      await expectProtectedService(cluster, orders);
+    },
+  );
+
+  it('prints the acknowledgement after a single grant too, except beside an intruder', async () => {
+    const cluster = await startProtected();
+    const [orders, other] = [await cluster.deploy('orders'), await cluster.deploy('other')];
+    for (const each of [orders, other]) shell(each, 'uptime');
+    other.exec('/tmp/miner', { fileState: 'Created' });
+    await cluster.untilQuiet();
+    const grant = 'policy set only-images app allowedShellCommands+=uptime --workload';
+    expect(await cluster.run(`${grant} deploy/other`)).not.toContain('policy ack');
+    await cluster.run(commandsIn(await cluster.run(`${grant} deploy/orders`)).at(-1) ?? '');
+    await cluster.untilQuiet();
+    expect(await cluster.alerts()).toMatchObject([{ workload: 'other' }, { workload: 'other' }]);
+    expect(await cluster.run(`${grant} deploy/orders --for 0`)).not.toContain('policy ack');
+  });
+
+  it('leads from the browser page to explain', async () => {
+    const cluster = await startProtected();
+    serve(await cluster.deploy('orders'));
+    await cluster.untilQuiet();
+    const [group] = groupViolations([policyOf(cluster.policy('cluster-policy') ?? expect.fail())]);
+    const [command = ''] = commandsIn(group?.branches[1]?.advice.at(-1)?.commands?.[0] ?? '');
+    expect((await cluster.tryRun(command)).stderr).toContain(WAY);
+  });
+
+  async function denyOldRevision(cluster: MemoryCluster, orders: MemoryWorkload): Promise<void> {
+    await passDay(cluster);
+    serve(orders);
+    await cluster.untilQuiet();
+  }
+
+  it.each<[string, (cluster: MemoryCluster, orders: MemoryWorkload) => unknown]>([
+    ['the revision is old', passDay],
+    [
+      'only the pod and another workload are new',
+      async (cluster, orders) => {
+        await passDay(cluster);
+        orders.pod.delete();
+        await cluster.deploy('other');
+        await cluster.untilQuiet();
+      },
+    ],
+    [
+      'the denials are older than the revision',
+      async (cluster, orders) => {
+        await denyOldRevision(cluster, orders);
+        await orders.rollOut();
+      },
+    ],
+    [
+      'those denials are acknowledged',
+      async (cluster, orders) => {
+        await denyOldRevision(cluster, orders);
+        await cluster.run('policy ack --all --reason seen --yes --wait');
+        await orders.rollOut();
+      },
+    ],
+    [
+      'the pod is older than the revision',
+      async (cluster) => {
+        await passDay(cluster);
+        const ownerReferences = [
+          {
+            apiVersion: 'apps/v1',
+            kind: 'Deployment',
+            name: 'orders',
+            uid: cluster.api.get('/apis/apps/v1/namespaces/shop/deployments/orders')?.metadata.uid,
+          },
+        ];
+        const body = {
+          apiVersion: 'apps/v1',
+          kind: 'ControllerRevision',
+          metadata: { name: 'next', ownerReferences },
+        };
+        await cluster.request({
+          method: 'POST',
+          path: '/apis/apps/v1/namespaces/shop/controllerrevisions',
+          body,
+        });
+      },
+    ],
+    [
+      'the workload has a dropped program',
+      (_cluster, orders) => orders.exec('/tmp/miner', { fileState: 'Created' }),
+    ],
+    [
+      'an earlier recording has an addition',
+      async (cluster, orders) => {
+        await cluster.run(RECORD);
+        for (const text of ['echo Ordered tea', 'echo Ordered tea;id']) shell(orders, text);
+        await cluster.untilQuiet();
+        await cluster.run(RECORD.replace('2h', '0'));
+      },
+    ],
+    ['the command is recorded', (cluster) => cluster.run(RECORD)],
+    [
+      'the workload is open already',
+      async (cluster, orders) => {
+        serve(orders);
+        await cluster.run(OPEN);
+      },
+    ],
+    [
+      'another policy denies too',
+      (cluster) => cluster.run('protect namespace shop --restrict --mode protect --yes'),
+    ],
+  ])('gets no opening if %s', async (_name, prepare) => {
+    const cluster = await startProtected();
+    const orders = await cluster.deploy('orders');
+    await prepare(cluster, orders);
+    serve(orders);
+    await cluster.untilQuiet();
+    for (const line of [EXPLAIN, 'violations --workload orders']) {
+      const { stderr } = await cluster.tryRun(line);
+      expect(stderr).toContain('If the workload needs it');
+      expect(stderr).not.toContain('policy monitor');
+    }
+  });
+
+  it('gets no opening from a list of several workloads, or for a given command', async () => {
+    const cluster = await startProtected();
+    for (const name of ['orders', 'other']) serve(await cluster.deploy(name));
+    await cluster.untilQuiet();
+    expect((await cluster.tryRun(EXPLAIN)).stderr).toContain(WAY);
+    for (const line of ['violations', `${EXPLAIN} -- sh -c uptime`])
+      expect((await cluster.tryRun(line)).stderr).not.toContain(WAY);
+  });
+});
