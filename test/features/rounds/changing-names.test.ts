@@ -10,6 +10,7 @@ import {
   listWaiting,
   MINER,
   monitor,
+  RECORD,
   shell,
   type Start,
   startRecording,
@@ -100,6 +101,16 @@ it.each(['scaled down', 'deleted'])('serves the next revision, when the first is
   expect([third.exec(...library), isProtected(third)]).toEqual(['allowed', true]);
 });
 
+it('names the image in the remedy for an injected sidecar', async () => {
+  const cluster = await startRecording();
+  const web = await cluster.deploy('web', { kind: 'StatefulSet', labels: { [MESH_LABEL]: 'true' } });
+  web.exec(...shell('date', { container: MESH_SIDECAR.name }));
+  await cluster.untilQuiet();
+  expect(findCommands(await cluster.run('violations'), 'policy set').join()).toContain(
+    '--image istio/proxyv2',
+  );
+});
+
 describe('a namespace for each pull request', () => {
   async function startTwo(): Promise<MemoryCluster> {
     const cluster = await startRecording();
@@ -187,6 +198,31 @@ describe('the neighbour of a run', () => {
     expect(await round(cluster)).toContain('Switched 1 workload to protect mode, and left 1 waiting');
     expect([isProtected(web), isProtected(web, MESH_SIDECAR.name)]).toEqual([true, true]);
   });
+
+  it.each(['an old Job', 'a deleted copy of its pod'])(
+    'is protected by a printed command, if %s has its image',
+    async (other) => {
+      const cluster = await startCluster();
+      if (other === 'an old Job')
+        await (await cluster.deploy('migrate', { kind: 'Job', containers, labels })).pod.finish();
+      await monitor(cluster);
+      const web = await cluster.deploy('web', { containers, labels });
+      if (other !== 'an old Job') {
+        await cluster.run(RECORD);
+        const copy = await cluster.deploy('web-debug', { kind: 'Pod', containers, labels });
+        copy.exec(...TASK);
+        await cluster.untilQuiet();
+        await copy.delete();
+        expect(await round(cluster)).toContain('--from-violations -A');
+        await cluster.run(ALLOW);
+      }
+      const output = await round(cluster);
+      expect([listWaiting(cluster), isProtected(web)]).toEqual([[IMAGE], false]);
+      expect(await cluster.run('workloads')).toMatch(/ web .*policy protect .*--image/);
+      await follow(cluster, output, 'policy protect');
+      expect([listWaiting(cluster), isProtected(web)]).toEqual([[], true]);
+    },
+  );
 
   it("does not count as waiting while only the run's sidecar needs a change", async () => {
     const cluster = await startRecording();

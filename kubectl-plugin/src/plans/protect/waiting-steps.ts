@@ -106,9 +106,13 @@ export function withSteps(facts: GrantFacts, verdicts: readonly NamedReadiness[]
   );
   return verdicts.map((each) => {
     let step = steps.get(each);
-    if (step?.kind === 'round') {
-      const held = holders.find(([{ judged }]) =>
-        judged.waiting.some((one) => each.judged.waiting.includes(one)),
+    if (step !== undefined && each.judged.verdict === 'ready') {
+      // Its own date would not hold while another workload needs more than time.
+      const isDue = step.kind === 'round';
+      const held = holders.find(
+        ([{ judged }]) =>
+          (isDue || judged.verdict !== 'ready') &&
+          judged.waiting.some((one) => each.judged.waiting.includes(one)),
       );
       if (held !== undefined)
         step = { ...held[1], advice: [{ text: `It waits for ${held[0].title}.` }, ...held[1].advice] };
