@@ -1,0 +1,133 @@
+import { expect, it } from 'vitest';
+import { escapeArgument } from '../paths/executable-path.ts';
+import { API_VERSION } from '../resources/api-names.ts';
+import { parseWorkloadPolicy } from '../resources/workload-policy.ts';
+import { findBulkGrants } from './bulk-grants.ts';
+import type { AdvisedExec } from './case.ts';
+
+const TIME = '2027-01-01T00:00:00Z';
+const PIPE = 'df | tail -1';
+const IMAGE = 'example.org/web';
+const PLACE = {
+  podName: 'web-0',
+  containerName: 'app',
+  workloadKind: 'StatefulSet',
+  workloadName: 'web',
+  image: `${IMAGE}:1`,
+};
+const START = {
+  ...PLACE,
+  executablePath: '/usr/bin/dash',
+  fileState: 'Image',
+  reason: 'Caller',
+  caller: '/app/server',
+} as const;
+const DROPPED = { ...PLACE, executablePath: '/tmp/tool', fileState: 'Created', reason: 'Changed' } as const;
+const ON_VOLUME = { ...PLACE, fileState: 'Volume' } as const;
+
+interface Scene {
+  readonly text?: string;
+  readonly records?: readonly object[];
+  readonly loss?: object;
+  readonly learned?: AdvisedExec;
+  readonly hasProbe?: boolean;
+  readonly imageReason?: 'revision';
+}
+
+function shell(text: string): AdvisedExec {
+  return { ...START, arguments: ['sh', '-c', text].map(escapeArgument) };
+}
+
+/** `served`, or why not. */
+function judge({
+  text = PIPE,
+  records = [],
+  loss,
+  learned,
+  hasProbe = false,
+  imageReason,
+}: Scene): string | undefined {
+  const common = {
+    nodeName: 'node-1',
+    action: 'monitor',
+    occurrences: 1,
+    firstObservedTimestamp: TIME,
+    lastObservedTimestamp: TIME,
+  };
+  const parsed = parseWorkloadPolicy({
+    apiVersion: API_VERSION,
+    kind: 'WorkloadPolicy',
+    metadata: { name: 'all', namespace: 'shop' },
+    spec: {
+      mode: 'monitor',
+      binding: { allPods: true },
+      defaultRules: { executables: { imageFiles: 'All', drift: 'Deny', shells: 'Deny' } },
+    },
+    status: {
+      violations: [shell(text), ...records].map((record, id) => ({ ...common, ...record, id })),
+      lostEvidence: loss && [{ ...loss, lostAt: TIME }],
+    },
+  });
+  if (!parsed.ok) throw new Error(JSON.stringify(parsed));
+  const policy = parsed.value;
+  const workloads = {
+    learned: learned ? [{ ...learned, isLearned: true } as const] : [],
+    isEnteredOnlyBySessions: () => !hasProbe,
+  };
+  const execs = (policy.status?.violations ?? []).slice(0, 1).map((record) => ({ ...record, imageReason }));
+  const [grant] = findBulkGrants({ policy, policies: [policy], workloads, nowMs: Date.parse(TIME) }, execs);
+  if (grant === undefined) return undefined;
+  return grant.entries.length > 0 ? 'served' : (grant.separate[0]?.cause ?? [...grant.left].join());
+}
+
+it.each([
+  ['ping a; id', 'afterLoss'],
+  ['ping a\nid', 'afterLoss'],
+  ['ping a & id', 'afterLoss'],
+  ['ping "$(id)"', 'afterLoss'],
+  ['ping `id`', 'afterLoss'],
+  ['ping a > /srv/index.php', 'afterLoss'],
+  ['ping a # -c1', 'afterLoss'],
+  ['HOST="$(id)" ping a', 'afterLoss'],
+  ["bash -c 'ping a; id'", 'afterLoss'],
+  ['ping -c1 a', 'served'],
+  ["echo 'a; b'", 'served'],
+])('after a loss, %j is %s', (text, expected) => {
+  expect(judge({ text, loss: {} })).toBe(expected);
+});
+
+it.each<[string, string, Scene]>([
+  ['nothing else', 'served', {}],
+  ['a loss of its workload', 'afterLoss', { loss: { workload: { kind: 'StatefulSet', name: 'web' } } }],
+  ["a neighbour's loss", 'served', { loss: { workload: { kind: 'StatefulSet', name: 'db' } } }],
+  [
+    'a loss of an earlier revision',
+    'afterLoss',
+    { loss: { workload: { kind: 'StatefulSet', name: 'old' } }, imageReason: 'revision' },
+  ],
+  ['a loss of its image', 'afterLoss', { loss: { image: IMAGE, container: 'app' } }],
+  ['a loss of another image', 'served', { loss: { image: 'example.org/db', container: 'app' } }],
+  ['violations without a path', 'afterLoss', { records: [{ ...PLACE, executablePath: '' }] }],
+  ['commands that the node did not keep', 'afterLoss', { records: [{ ...START, argumentsTruncated: true }] }],
+  ['a denial from before the recording', 'served', { records: [{ ...START, action: 'protect' }] }],
+  ['a learned command to which it adds', 'addition', { learned: shell('df') }],
+  [
+    'a dropped program in another container',
+    'intrusion',
+    { records: [{ ...DROPPED, containerName: 'proxy' }] },
+  ],
+  ["a session's tool", 'served', { records: [{ ...DROPPED, origin: 'exec' }] }],
+  [
+    'a tool that a probe may have started',
+    'intrusion',
+    { records: [{ ...DROPPED, origin: 'exec' }], hasProbe: true },
+  ],
+  ['a learned plugin', 'served', { learned: { ...ON_VOLUME, executablePath: '/plugins/export' } }],
+  [
+    'a learned program on a volume at /tmp',
+    'intrusion',
+    { learned: { ...ON_VOLUME, executablePath: '/tmp/miner' } },
+  ],
+])('beside %s, a pipe is %s', (_, expected, scene) => {
+  expect(judge(scene)).toBe(expected);
+});
