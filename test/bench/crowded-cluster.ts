@@ -1,4 +1,4 @@
-// 2,000 workloads with 7,600 violations, before the switch to protect mode. One namespace is played on the cluster in
+// 2,000 workloads before the switch to protect mode. One namespace is played on the cluster in
 // memory, so that the real agents and controller write its objects. The other namespaces are copies of it.
 import { CLUSTER_WORKLOAD_POLICIES, WORKLOAD_POLICIES } from '@runtime-enforcer/api/resources/api-paths';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
@@ -10,7 +10,6 @@ import { DEPLOYMENTS, pathOf, REPLICA_SETS } from '../harness/memory-cluster/wor
 
 const TEAMS = 80;
 const WORKLOADS_OF_TEAM = 25;
-const WORKLOADS_WITH_SHELLS = 19;
 /** Each copy replaces this name, also in shell commands. */
 const PLAYED = 'played-team';
 const RESOURCES = [
@@ -24,8 +23,9 @@ const RESOURCES = [
 ];
 const TIMESTAMP = /\d{4}-\d\d-\d\dT[\d:.]+Z/g;
 
-export async function createCrowdedCluster(): Promise<MemoryApi> {
-  const { objects, endMs } = await playOneNamespace();
+/** @param withShells so many workloads of each namespace have five violations */
+export async function createCrowdedCluster(withShells: number): Promise<MemoryApi> {
+  const { objects, endMs } = await playOneNamespace(withShells);
   const shiftMs = Date.now() - endMs;
   const api = createMemoryApi();
   for (const { resource, object } of objects) {
@@ -41,7 +41,7 @@ export async function createCrowdedCluster(): Promise<MemoryApi> {
   return api;
 }
 
-async function playOneNamespace() {
+async function playOneNamespace(withShells: number) {
   const cluster = await MemoryCluster.start({});
   try {
     cluster.createNamespace(PLAYED);
@@ -50,7 +50,7 @@ async function playOneNamespace() {
     await cluster.untilQuiet();
     for (let index = 0; index < WORKLOADS_OF_TEAM; index++) {
       const workload = await cluster.deploy(`app-${index}`, { namespace: PLAYED });
-      if (index >= WORKLOADS_WITH_SHELLS) continue;
+      if (index >= withShells) continue;
       for (const command of shellCommandsOf(workload.name))
         workload.exec('/bin/sh', { command: ['sh', '-c', command] });
     }

@@ -27,13 +27,27 @@ const LISTED_RESOURCES = 'pods,deployments,statefulsets,daemonsets,replicasets,j
 const WRITERS = 16;
 const MEBIBYTE = 1_048_576;
 const PLUGIN = join(PLUGIN_DIRECTORY, 'kubectl-runtime_enforcer');
-const COMPARED_RELEASE = '0.6.0';
-const COMPARED_COMMANDS = {
-  preview: 'protect cluster --mode protect --dry-run',
-  violations: 'violations -A',
-  list: 'workloads -A',
-};
+const COMPARED_RELEASE = '0.7.0';
+const COMPARISONS: readonly Comparison[] = [
+  // 640 grants. A cluster policy has no room for the 1,520 of the other cluster.
+  { withShells: 8, commands: { grant: 'policy allow only-images --from-violations -A --dry-run' } },
+  {
+    withShells: 19,
+    commands: {
+      preview: 'protect cluster --mode protect --dry-run',
+      violations: 'violations -A',
+      list: 'workloads -A',
+    },
+  },
+];
 const CLOCK_TICKS_PER_SECOND = 100;
+
+interface Comparison {
+  /** Of the 25 workloads in each of 80 namespaces. */
+  readonly withShells: number;
+  /** By the name of their figures. */
+  readonly commands: Readonly<Record<string, string>>;
+}
 
 /** Measures the wall time of the packaged plugin against a local API server, as medians of ten runs. */
 export async function benchPlugin(report: (measured: Measured) => void): Promise<void> {
@@ -66,22 +80,25 @@ export async function benchPlugin(report: (measured: Measured) => void): Promise
 }
 
 export async function benchWorkloads(report: (measured: Measured) => void): Promise<void> {
-  await compareWithRelease(report);
+  for (const comparison of COMPARISONS) await compareWithRelease(comparison, report);
   await compareWithKubectl(report);
 }
 
-/** The processor time of three commands for 2,000 workloads with 7,600 violations. Medians of three alternating runs. */
-async function compareWithRelease(report: (measured: Measured) => void): Promise<void> {
+/** The processor time of commands for 2,000 workloads. Medians of three alternating runs. */
+async function compareWithRelease(
+  { withShells, commands }: Comparison,
+  report: (measured: Measured) => void,
+): Promise<void> {
   const emit = createReport('workloads', report);
   const compared = UNTAGGED_RELEASES.find(({ version }) => version === COMPARED_RELEASE);
   if (compared === undefined) throw new Error(`release ${COMPARED_RELEASE} is not known`);
   const released = await releasedPlugin(compared);
   const directory = await mkdtemp(join(tmpdir(), 'runtime-enforcer-bench-'));
   const kubeconfig = join(directory, 'config');
-  const stopServer = await serveApi(await createCrowdedCluster(), kubeconfig);
+  const stopServer = await serveApi(await createCrowdedCluster(withShells), kubeconfig);
   try {
     const { file: current } = await bundlePlugin(directory);
-    for (const [name, line] of Object.entries(COMPARED_COMMANDS)) {
+    for (const [name, line] of Object.entries(commands)) {
       const seconds = { released: [] as number[], current: [] as number[] };
       for (let run = 0; run < WORKLOAD_RUNS; run++) {
         seconds.released.push(await measureProcessorTime(released, line, kubeconfig));
