@@ -1,4 +1,4 @@
-// The observation of a workload begins again when its rules narrow or its evidence is lost, whoever has caused that.
+// The observation of a workload begins again when its rules narrow or its evidence is lost, whichever tool edits.
 import { API_VERSION } from '@runtime-enforcer/api/resources/api-names';
 import { describe, expect, it } from 'vitest';
 import { type MemoryCluster, startCluster } from '../../harness/memory-cluster/cluster.ts';

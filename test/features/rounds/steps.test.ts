@@ -69,7 +69,7 @@ async function startWeb(...starts: Start[]) {
 }
 
 describe('a workload whose pods do not stay', () => {
-  it('is ready as a CronJob whose Job has succeeded and is gone, and not before', async () => {
+  it('is ready as a CronJob whose Job has succeeded and was deleted, and not before', async () => {
     const cluster = await startRecording();
     const report = await cluster.deploy('report', REPORT);
     await cluster.deploy('idle', REPORT);

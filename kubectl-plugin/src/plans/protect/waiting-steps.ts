@@ -67,8 +67,11 @@ export function describeStep(
       return { kind: step.kind, advice: granting };
     case 'round':
       return saying('The next round protects it:', [toCommand(toRoundWords(policy, readyAfter))]);
-    case 'restart':
-      return saying('It needs a new start. Wait for its next rollout, or restart it:', listRestarts(judged));
+    case 'restart': {
+      const commands = listRestarts(judged);
+      if (commands.length === 0) return saying('The revision that runs now needs a new start.');
+      return saying('It needs a new start. Wait for its next rollout, or restart it:', commands);
+    }
     case 'start':
       return saying(
         `It can be judged once a new pod has ${judged.workload.kind === 'CronJob' ? 'succeeded' : 'started'}.`,

@@ -398,7 +398,7 @@ describe.each<[string, [name: string, scene: Scene, cause: string, step: string]
       ],
       ['after a run', { ...CRON, pods: [succeeded(29)] }, 'ready', 'round'],
       [
-        'whose Job is gone',
+        'whose Job was deleted',
         { ...CRON, runs: [run(27, 28)], pods: [unready(26, 'Failed'), pod(29)] },
         'ready',
         'round',
