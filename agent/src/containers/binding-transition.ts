@@ -174,7 +174,7 @@ function afterFailure(current: ContainerBinding, event: FailedEvent): ContainerB
 
 /** `stale` is not enough: it goes by the image that was known when the rule was acquired, which may have changed. */
 function isSameRule(inForce: RuleReference | undefined, wanted: RuleReference): boolean {
-  return inForce?.stale === false && inForce.exceptionRule === wanted.exceptionRule;
+  return inForce?.stale === false && inForce.subjectKey === wanted.subjectKey;
 }
 
 /** Why the kernel cannot apply a rule to the container in this slot, if it cannot. */

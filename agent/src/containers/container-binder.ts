@@ -94,6 +94,8 @@ export interface ContainerBinder {
   unbind(containerId: string): Promise<void>;
   /** Call after a policy is applied or removed. */
   policyChanged(namespacedName: string): Promise<ReconcileReport>;
+  /** Resolves when no exec can still be reading a slot that a container has left. */
+  settled(): Promise<void>;
   /** From now on, `identify` names the workload and the image of each container, in place of the runtime. */
   identifyBy(identify: (container: IdentifiedContainer) => ContainerIdentity): void;
   /** Binds those of these containers again whose identity has changed. Waits for a bind in progress. */

@@ -194,6 +194,25 @@ it('gives the slot of a policy to its successor only when that is written', asyn
   expect(agent.enforced(example)).toEqual(['/web', '/base']);
 });
 
+it('moves containers that share an inherited policy ID as soon as a failed version is loaded', async () => {
+  const { maps, faults } = createFailingMaps();
+  const first = await createExampleAgent({ maps });
+  const examples = [start(), start()];
+  first.binder.identifyBy(() => ({ workload: { kind: 'Deployment', name: 'web' }, image: '' }));
+  await first.apply(OWN);
+  for (const each of examples) await first.bind(each);
+  const next = await createExampleAgent({ maps, countFailure: () => undefined });
+  await next.apply(OWN);
+  const slots = examples.map(first.inKernel);
+  await next.reconcile(...examples);
+  expect(examples.map(next.inKernel)).toEqual(slots);
+  faults.to = Number.POSITIVE_INFINITY;
+  await next.apply({ ...OWN, spec: { ...ALL.spec, binding: OWN.spec.binding } });
+  faults.to = 0;
+  await next.table.retry();
+  await expect.poll(() => examples.flatMap((each) => next.enforced(each))).toEqual(['/all', '/all']);
+});
+
 it('refuses slots to the namespace that takes most, and keeps some for a cluster policy', async () => {
   const { maps } = createFailingMaps();
   let cgroups = 5_000n;

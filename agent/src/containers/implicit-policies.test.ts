@@ -182,6 +182,21 @@ describe('policies for all pods', () => {
     expect([...agent.table.states().keys()]).toEqual([]);
   });
 
+  it('do not hide an edit of its own policy from a container that waits for them', async () => {
+    const agent = await createExampleAgent();
+    const example = startContainer('side', WEB);
+    for (const policy of [policyWith({}), ALL]) await agent.apply(policy);
+    const acquire = agent.table.acquire.bind(agent.table);
+    vi.spyOn(agent.table, 'acquire')
+      .mockImplementationOnce(acquire)
+      .mockImplementationOnce(async (...args) => {
+        await agent.apply(OWN);
+        return await acquire(...args);
+      });
+    await agent.bind(example);
+    expect(agent.enforced(example)).toEqual(['/web', '/all']);
+  });
+
   it('get the late records of an ended container for an hour', async () => {
     vi.useFakeTimers({ toFake: ['performance'] });
     onTestFinished(() => void vi.useRealTimers());

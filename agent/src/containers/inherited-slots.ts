@@ -20,6 +20,8 @@ export class InheritedSlots {
   readonly #implicit: ImplicitPolicies;
   /** By {@link keyOf}. */
   readonly #unclaimed = new Map<bigint, Slot>();
+  /** By policy ID, the number of slots that the previous agent left with it. */
+  readonly #slotCounts = new Map<number, number>();
   #loading: Promise<void> | undefined;
   /** Nothing is left of the previous agent's slots and policy IDs. */
   #isFinished = false;
@@ -78,6 +80,8 @@ export class InheritedSlots {
     for (const { slot, state, isPending } of this.#bindings.all()) {
       if (slot !== undefined && (isPending === true || state === 'waiting')) kept.push(slot);
     }
+    // An exec in flight still reads the word of the slot that its container has just left.
+    await slots.settled();
     await table.dropInherited(new Set(kept.flatMap(slotsOf).map(({ policyId }) => policyId)));
     this.#isFinished = kept.length === 0;
     return ended.length;
@@ -85,8 +89,11 @@ export class InheritedSlots {
 
   async #adopt(): Promise<void> {
     try {
-      for (const slot of await this.#parts.slots.adopt())
+      for (const slot of await this.#parts.slots.adopt()) {
         this.#unclaimed.set(keyOf(slot.cgroupId, slot.initPid), slot);
+        for (const { policyId } of slotsOf(slot))
+          this.#slotCounts.set(policyId, (this.#slotCounts.get(policyId) ?? 0) + 1);
+      }
     } catch (error) {
       this.#loading = undefined;
       throw error;
@@ -99,7 +106,13 @@ export class InheritedSlots {
   ): BoundPolicy | undefined {
     const key = this.#policyInRole(found, role);
     if (key === undefined || policyId === 0) return undefined;
-    const rule = this.#parts.table.inherit(key, found.containerName, policyId, found);
+    const rule = this.#parts.table.inherit(
+      key,
+      found.containerName,
+      policyId,
+      found,
+      this.#slotCounts.get(policyId),
+    );
     return rule === undefined ? { role, key } : { role, key, rule };
   }
 

@@ -129,6 +129,10 @@ export class KernelBinder implements ContainerBinder {
     return this.#convergeAll(concerned.toArray(), createReport());
   }
 
+  settled(): Promise<void> {
+    return this.#parts.slots.settled();
+  }
+
   identifyBy(identify: (container: IdentifiedContainer) => ContainerIdentity): void {
     this.#identify = identify;
   }

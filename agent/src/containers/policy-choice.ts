@@ -72,24 +72,26 @@ export async function choosePolicies(
   };
   const label = readPolicyBinding(labels);
   const name = label.kind === 'policy' ? label.policyName : '';
-  // Only the table knows whether the named policy restricts the container: an inherited policy has no spec.
-  let named = name === '' ? [] : await acquire('named', name);
-  if (label.kind === 'invalid') named = [{ role: 'named', key: `${namespace}/`, ...label }];
+  const namedDigest = (): string | undefined => table.state(toPolicyKey({ namespace, name }))?.digest;
 
-  // If the namespace's policies change during a lookup, the choice is made again. `policyChanged` would miss a container
-  // that is not in the binding table yet.
+  // If the policies change during a lookup, the choice is made again. `policyChanged` would miss a container that is not
+  // in the binding table yet.
   for (;;) {
+    const digest = namedDigest();
+    // Only the table knows whether the named policy restricts the container: an inherited policy has no spec.
+    let named = name === '' ? [] : await acquire('named', name);
+    if (label.kind === 'invalid') named = [{ role: 'named', key: `${namespace}/`, ...label }];
     const summary = implicit.of(namespace);
     const chosen: ChosenPolicy[] = [];
     for (const selected of selectRoles(containerName, { name, isRestricting: named.length > 0 }, summary)) {
       const policies = selected.role === 'named' ? named : await acquire(selected.role, selected.name);
       chosen.push(...policies);
     }
-    if (implicit.of(namespace) === summary) {
+    if (implicit.of(namespace) === summary && namedDigest() === digest) {
       releaseRules(named.filter((each) => !chosen.includes(each)));
       return chosen;
     }
-    releaseRules(chosen.filter((each) => !named.includes(each)));
+    releaseRules([...named, ...chosen]);
   }
 }
 

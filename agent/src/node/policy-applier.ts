@@ -23,7 +23,7 @@ export interface PolicyApplier {
 
 export function createPolicyApplier(parts: {
   table: LoadedPolicies;
-  binder: Pick<ContainerBinder, 'implicit' | 'policyChanged' | 'containers'>;
+  binder: Pick<ContainerBinder, 'implicit' | 'policyChanged' | 'containers' | 'settled'>;
   /** Called when the policies that apply to a namespace without being named may have changed. */
   onImplicitChanged?: ((namespace: string) => void) | undefined;
   onBoundLate: (container: LateContainer) => void;
@@ -77,12 +77,36 @@ export function createPolicyApplier(parts: {
     }
   };
 
+  // The table loads a failed policy by itself when there is room. Some containers need another slot for that version.
+  const failed = new Set<string>();
+  const recovering = new Set<string>();
+  const onRecovered = async (key: string): Promise<void> => {
+    // Binding can make the policy fail and recover again. The periodic comparison retries that.
+    if (recovering.has(key)) return;
+    recovering.add(key);
+    await catchErrors(key, () => bindAgain(key));
+    recovering.delete(key);
+  };
+  table.states().onChange((key) => {
+    const state = table.state(key)?.state;
+    if (state === 'failed') failed.add(key);
+    else if (failed.delete(key) && state === 'ready') void onRecovered(key);
+  });
+
   return {
     apply(policy, origin) {
       const key = toPolicyKey(policy.metadata);
       return catchErrors(key, async () => {
-        const concerned = updateImplicit(key, policy);
+        failed.delete(key);
+        // A pod that the policy ceases to cover must not get the next rules, nor a newly covered pod the previous ones.
+        const growth = reachOf(policy.spec) - reachOf(applied.get(key) ?? policy.spec);
+        let concerned = growth > 0 ? undefined : updateImplicit(key, policy);
+        if (growth < 0) {
+          for (const each of concerned ?? []) await bindAgain(each);
+          await binder.settled();
+        }
         const { state, mode, message, paths, digest } = await table.apply(policy);
+        concerned ??= updateImplicit(key, policy);
         if (policy.spec.allowPodMonitorUntil !== undefined) parts.onMonitorWindow?.();
         const fields = { policy: key, mode, paths, digest, ...origin };
         if (state === 'failed') {
@@ -122,4 +146,10 @@ export function createPolicyApplier(parts: {
         log.info({ policy: key, retained }, 'policy removed');
       }),
   };
+}
+
+/** Orders the bindings by the pods that they cover: those that name the policy, also those that name none, or all. */
+function reachOf({ binding }: WorkloadPolicySpec): number {
+  if (binding.allPods === true) return 2;
+  return binding.namespaceDefault === true ? 1 : 0;
 }

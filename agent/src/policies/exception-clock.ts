@@ -57,7 +57,9 @@ export class ExceptionClock {
     const nowMs = Date.now();
     let delayMs = CLOCK_CHECK_MS;
     for (const [entry, notBeforeMs] of this.#watched) {
-      const rules = Array.from(entry.rules.values()).filter(({ scope }) => scope.kind === 'excepted');
+      const rules = Array.from(entry.rules.values()).filter(
+        ({ current, wanted }) => (current?.resolution ?? wanted.resolution) !== undefined,
+      );
       if (rules.length === 0) this.#watched.delete(entry);
       let isDue = false;
       for (const { current } of rules) {

@@ -115,11 +115,30 @@ describe('an opening', () => {
 
   it('keeps its end if the next version does not fit, and if the policy is deleted', async () => {
     const id = await bind(OPENING);
-    const next = policyWith([{ ...OPENING, until: at(9) }], TOO_MANY);
+    const next = policyWith([OPENING], TOO_MANY);
     expect((await table.apply(next)).state).toBe('failed');
     expect(hoursOpen(id)).toBe(1);
     await table.remove('shop/web');
     expect(hoursOpen(id)).toBe(1);
+  });
+
+  it('begins and is prolonged although its version does not fit, and outlasts the end of another exception', async () => {
+    const id = await bind(SHELL);
+    for (const hours of [3, 9]) {
+      const { state } = await table.apply(policyWith([SHELL, { ...OPENING, until: at(hours) }], TOO_MANY));
+      expect([state, hoursOpen(id)]).toEqual(['failed', hours]);
+    }
+    vi.setSystemTime(at(1));
+    await expect.poll(() => allows(id, '/bin/sh'), { interval: 1 }).toBe(false);
+    expect(hoursOpen(id)).toBe(8);
+  });
+
+  it('begins although its version has a path that this kernel cannot hold', async () => {
+    maps = createMemoryMaps({ facts: { largeKeys: false } });
+    table = await startTable();
+    const id = await bind();
+    const { state } = await table.apply(policyWith([OPENING], ['/long'.repeat(200)]));
+    expect([state, hoursOpen(id), allows(id, '/bin/a')]).toEqual(['failed', 1, true]);
   });
 
   it('keeps its end under the next agent, which does not know the policy', async () => {

@@ -1,6 +1,6 @@
-// A container to which exceptions apply gets a rule of its own, which it shares with its replicas. The rule follows the
-// exceptions in place, so their end needs one write of a policy word, and no new binding. The end of monitor mode needs
-// not even that: the word holds protect mode, and the kernel monitors until the end of the opening.
+// The rule of a container to which exceptions apply. It follows the exceptions in place, so their start and their end
+// need one write of a policy word, and no new binding. The end of monitor mode needs not even that: the word holds
+// protect mode, and the kernel monitors until the end of the opening.
 import type { Steps } from '@runtime-enforcer/api/base/steps';
 import { monitorWindowOf } from '@runtime-enforcer/api/policy/binding';
 import {

@@ -142,3 +142,34 @@ describe('a namespace that fills the tables with policies', () => {
     expect((await maps.policies.entries()).values.every((byte) => byte === 0)).toBe(true);
   });
 });
+
+it('reports the monitor mode of a version that does not fit, because the kernel applies it', async () => {
+  await table.apply(examplePolicy('web', { app: ['/a'] }));
+  const web = used(await table.acquire('shop/web', 'app'));
+  const state = await table.apply(examplePolicy('web', { app: many('b', CAPACITY) }, { mode: 'monitor' }));
+  expect(state).toMatchObject({ state: 'failed', mode: 'monitor', paths: 1 });
+  expect([wordOf(maps, web.policyId)?.mode, allows(web, '/a')]).toEqual(['monitor', true]);
+});
+
+it('loads a version once the workload has ended whose exception did not fit', async () => {
+  const workload = { kind: 'Deployment', name: 'large' };
+  await table.apply(examplePolicy('web', { app: ['/a'] }));
+  const other = used(await table.acquire('shop/web', 'app'));
+  const large = used(await table.acquire('shop/web', 'app', { workload }));
+  const exceptions = [{ workload, executables: { allowed: many('c', CAPACITY) } }];
+  expect((await table.apply(examplePolicy('web', { app: ['/b'] }, { exceptions }))).state).toBe('failed');
+  large.release();
+  await expect.poll(() => table.state('shop/web')?.state).toBe('ready');
+  expect(allows(other, '/b')).toBe(true);
+});
+
+it('evicts no allow-list that a container of the previous agent may be using', async () => {
+  const policy = policyOf('shop', 'web', many('web', 40));
+  await table.apply(policy);
+  const web = used(await table.acquire('shop/web', 'app'));
+  const countFailure = (place: string): void => void failures.push(place);
+  table = await createPolicyTable({ native: NO_READERS, maps, log: exampleLog().log, countFailure });
+  await table.apply(policy);
+  expect((await table.apply(clusterPolicyIn('bank', many('base', 40)))).state).toBe('failed');
+  expect(allows(web, '/web/0')).toBe(true);
+});

@@ -27,6 +27,8 @@ import type { PolicyWord, PolicyWords } from './policy-words.ts';
 
 export interface Inheritance {
   claim(policyId: number): InheritedPolicy | undefined;
+  /** The allow-lists of the unclaimed IDs. Containers that are not known yet may be using them. */
+  unclaimedLists(): ReadonlySet<AllowList>;
   /** Assigns the ID to a rule. */
   claimed(policyId: number, rule: PolicyRule): void;
   /** Forgets all IDs but `kept`, and removes the unclaimed ones. Returns whether there were any. Rejects with a NativeError. */
@@ -90,6 +92,8 @@ export async function createInheritance(parts: Parts): Promise<Inheritance> {
 
   return {
     claim: (id) => inherited.get(id),
+    unclaimedLists: () =>
+      new Set(inherited.values().flatMap((each) => (each.kind === 'free' ? [each.list] : []))),
     claimed: (id, rule) => void inherited.set(id, { kind: 'claimed', rule }),
     async drop(kept) {
       const unclaimed = Array.from(inherited).flatMap(([id, policy]) =>

@@ -5,6 +5,7 @@ import { toError } from '@runtime-enforcer/api/base/errors';
 import { isWithinShare } from '../base/fair-share.ts';
 import type { AllowList, AllowLists } from './allow-list.ts';
 import { describeContent, TableFullError, type AllowedTables } from './allowed-tables.ts';
+import type { Inheritance } from './inheritance.ts';
 import { CapacityError, listsInForce, type PolicyEntries, type PolicyEntry } from './policy-entry.ts';
 
 export interface ListLoader {
@@ -24,6 +25,7 @@ export function createListLoader(
   entries: PolicyEntries,
   lists: AllowLists,
   tables: AllowedTables,
+  inheritance: Pick<Inheritance, 'unclaimedLists'>,
 ): ListLoader {
   /** Concurrent evictions would remove more than necessary. */
   let evicting: Promise<unknown> = Promise.resolve();
@@ -75,7 +77,7 @@ export function createListLoader(
       for (const shared of listsInForce(each)) ranks.set(shared, Math.min(rank, ranks.get(shared) ?? rank));
     }
     const wanted = wantedLists(entry);
-    for (const each of wanted) ranks.set(each, -1);
+    for (const each of [...wanted, ...inheritance.unclaimedLists()]) ranks.set(each, -1);
     const limit = isNeeded ? -1 : rankOf(entry, sizeOf(wanted, keyBytes));
     const { kept = [], victims = [] } = Object.groupBy(ranks.keys(), (each) =>
       (ranks.get(each) ?? 0) > limit ? 'victims' : 'kept',
@@ -130,8 +132,10 @@ export function createListLoader(
           error = toError(failed.reason);
         }
         // Entries that a failed removal leaves are unreachable, and are removed at the next start.
+        const unclaimed = inheritance.unclaimedLists();
         for (const list of wanted)
-          if (!entries.isInForce(list)) await lists.unload(list).catch(() => undefined);
+          if (!entries.isInForce(list) && !unclaimed.has(list))
+            await lists.unload(list).catch(() => undefined);
         return error;
       }
     },
@@ -139,5 +143,7 @@ export function createListLoader(
 }
 
 function wantedLists({ rules }: PolicyEntry): readonly AllowList[] {
-  return Array.from(rules.values()).flatMap(({ isWanted, wanted }) => (isWanted ? [wanted.list] : []));
+  const lists = new Set<AllowList>();
+  for (const { isWanted, wanted } of rules.values()) if (isWanted) lists.add(wanted.list);
+  return [...lists];
 }

@@ -2,6 +2,7 @@
 // Every write of a policy word goes through here. Loading allow-lists is the job of list-loader.ts.
 import { isDeepStrictEqual } from 'node:util';
 import { toError } from '@runtime-enforcer/api/base/errors';
+import type { ExceptionSubject } from '@runtime-enforcer/api/policy/exceptions/exceptions';
 import { rulesDigest, type RuleDigest } from '@runtime-enforcer/api/policy/policy-digest';
 import type { PolicyMode } from '@runtime-enforcer/api/resources/container-rules';
 import { parsePolicyKey } from '@runtime-enforcer/api/resources/policy-key';
@@ -11,9 +12,18 @@ import type { CountFailure } from '../kernel/failures.ts';
 import type { GracePeriod } from '../kernel/grace-period.ts';
 import type { AllowList, AllowLists } from './allow-list.ts';
 import { TableFullError } from './allowed-tables.ts';
-import { RuleSet, toDigestName, type PolicyRule, type RuleScope, type RuleVersion } from './policy-rule.ts';
+import {
+  commonScopeOf,
+  RuleSet,
+  toDigestName,
+  toWord,
+  withMonitoringOf,
+  type PolicyRule,
+  type RuleScope,
+  type RuleVersion,
+} from './policy-rule.ts';
 import { type PolicyState, PolicyStateMap } from './policy-state.ts';
-import type { PolicyWord, PolicyWords } from './policy-words.ts';
+import type { PolicyWords } from './policy-words.ts';
 
 /** What the policy source last reported. A `rejection` is why the latest version is not used. */
 type PolicyPhase =
@@ -32,8 +42,12 @@ export interface PolicyEntry {
   isManaged: boolean;
   readonly rules: RuleSet;
   mode: PolicyMode;
-  /** The applied version, while it has exceptions or a rule with some. */
-  spec?: WorkloadPolicySpec | undefined;
+  /** The wanted version. */
+  spec?: WorkloadPolicySpec;
+  /** Why this kernel can never hold the wanted version. */
+  obstacle?: Error | undefined;
+  /** Differs from `spec` during an edit, and after one that failed. The maps of a previous agent do not show it. */
+  specInForce?: WorkloadPolicySpec | undefined;
   phase: PolicyPhase;
   state: PolicyState | undefined;
   /** Resolves when the last queued action has ended. */
@@ -126,7 +140,8 @@ export class PolicyEntries {
     for (const rule of entry.rules.values()) rule.isWanted = false;
     for (const rule of wanted) this.setWantedRule(entry, rule);
     for (const rule of Array.from(entry.rules.values())) {
-      if (!rule.isWanted && rule.users === 0) this.drop(entry, rule);
+      // Containers that start before the next version is in force still need the previous common rules.
+      if (!rule.isWanted && rule.current === undefined) this.#delete(entry, rule);
     }
   }
 
@@ -142,6 +157,15 @@ export class PolicyEntries {
     known.wanted = version;
     known.isWanted = true;
     return known;
+  }
+
+  /** Adds a rule without a policy ID. The allow-list of `current` must be loaded. Takes references of its own. */
+  add(entry: PolicyEntry, scope: RuleScope, current: RuleVersion, wanted = current): PolicyRule {
+    this.#parts.lists.share(wanted.list);
+    const rule = this.setWantedRule(entry, { scope, version: wanted });
+    this.enforceRule(rule, current);
+    if (this.failed.has(entry)) this.breakGlass(rule);
+    return rule;
   }
 
   /** Puts all wanted rules in force, or none. Their allow-lists must be loaded. Never throws. */
@@ -160,6 +184,8 @@ export class PolicyEntries {
     }
     // An unchanged rule can come from another version of the policy, with other ends.
     for (const rule of wanted) rule.current = rule.wanted;
+    entry.specInForce = entry.spec;
+    this.#deleteUnwanted(entry);
     this.failed.delete(entry);
     return this.#publish(entry, 'ready', entry.mode);
   }
@@ -171,37 +197,46 @@ export class PolicyEntries {
     this.#setCurrent(rule, version);
   }
 
-  /** @param wantedMode is reported if no version is in force */
-  fail(entry: PolicyEntry, error: Error, wantedMode = entry.mode): PolicyState {
+  /** Gives a subject the monitor mode of a wanted version that is not in force. Never throws. */
+  breakGlass(rule: PolicyRule): void {
+    const { scope, current, wanted, isWanted } = rule;
+    if (scope.kind !== 'subject' || current === undefined || !isWanted) return;
+    const opened = withMonitoringOf(current, wanted, Date.now());
+    if (opened !== current) this.#logFailure(() => this.enforceRule(rule, opened));
+  }
+
+  /** Reports that the latest version is not in force. The monitor mode of the wanted version applies all the same. */
+  fail(entry: PolicyEntry, error: Error): PolicyState {
     if (error instanceof TableFullError || error instanceof CapacityError) this.failed.set(entry, 'capacity');
     else if (error === entry.phase.rejection) this.failed.delete(entry);
     else this.failed.set(entry, 'kernel');
-    const previous = entry.rules.values().find(({ current }) => current !== undefined)?.current;
-    if (previous === undefined) return this.#publish(entry, 'failed', wantedMode, error.message);
+    for (const rule of entry.rules.values()) this.breakGlass(rule);
+    const modes = Array.from(entry.rules.values()).flatMap(({ current }) => current?.mode ?? []);
+    if (modes.length === 0) return this.#publish(entry, 'failed', entry.mode, error.message);
     const message = `${error.message}; the previous version stays in force`;
-    return this.#publish(entry, 'failed', previous.mode, message);
+    return this.#publish(entry, 'failed', modes.includes('monitor') ? 'monitor' : 'protect', message);
   }
 
   /** Rejects the latest version, and keeps the wanted rules of the previous one. */
-  reject(entry: PolicyEntry, error: Error, mode?: PolicyMode): PolicyState {
+  reject(entry: PolicyEntry, error: Error): PolicyState {
     const { kind } = entry.phase;
     entry.phase = { kind: kind === 'inherited' ? 'removed' : kind, rejection: error };
-    return this.fail(entry, error, mode);
+    return this.fail(entry, error);
   }
 
   remove(entry: PolicyEntry): void {
     entry.phase = { kind: 'removed' };
     this.failed.delete(entry);
-    for (const rule of Array.from(entry.rules.values())) if (rule.users === 0) this.drop(entry, rule);
+    this.#deleteUnused(entry);
     this.#publish(entry, 'retained', entry.state?.mode ?? entry.mode);
   }
 
   /** Removes a rule that no container uses. */
   drop(entry: PolicyEntry, rule: PolicyRule): void {
-    entry.rules.delete(rule);
-    this.freeIds(rule);
-    this.#setCurrent(rule, undefined);
-    this.releaseList(rule.wanted.list);
+    this.#delete(entry, rule);
+    if (isRetained(entry)) this.#deleteUnused(entry);
+    else if (!rule.isWanted && entry.specInForce === entry.spec) this.#deleteUnwanted(entry);
+    else return;
     if (isRetained(entry) && !entry.phase.rejection) this.#publish(entry, 'retained', entry.mode);
     else if (entry.state) this.#publish(entry, entry.state.state, entry.state.mode, entry.state.message);
     this.#forgetIfUnused(entry);
@@ -236,25 +271,22 @@ export class PolicyEntries {
     this.#trackRemoval(freed);
   }
 
-  /** Adopts a policy ID of the previous agent. Takes over the reference to the allow-list. */
-  adopt(entry: PolicyEntry, scope: RuleScope, id: number, word: PolicyWord, list: AllowList): PolicyRule {
-    const { list: _listId, hasPatterns: _hasPatterns, mode, ...settings } = word;
-    const version = { list, mode, settings };
-    let rule = entry.rules.get(scope);
-    if (rule === undefined) {
-      this.#parts.lists.share(list);
-      rule = this.setWantedRule(entry, { scope, version });
-    }
+  /** Gives a rule a policy ID of the previous agent, and writes the rule's version if the ID holds another one. */
+  adoptId(rule: PolicyRule, id: number, inherited: RuleVersion): void {
     rule.ids.push(id);
-    if (rule.current === undefined) {
-      this.#setCurrent(rule, version);
-    } else {
-      this.#restore(rule);
-      this.releaseList(list);
+    if (rule.current !== inherited) this.#restore(rule);
+  }
+
+  /** Records what the previous agent enforced on a subject. Without exceptions, that was also the common rule. */
+  adoptPolicy(entry: PolicyEntry, { container }: ExceptionSubject, inherited: RuleVersion): void {
+    if (entry.specInForce === undefined && inherited.settings.hasExceptions !== true) {
+      const scope = { kind: 'container', name: container } as const;
+      const common = entry.rules.get(scope);
+      if (common === undefined) this.add(entry, scope, inherited).isWanted = entry.phase.kind !== 'applied';
+      else if (common.current === undefined) this.enforceRule(common, inherited);
     }
     if (entry.phase.kind === 'new' && !entry.phase.rejection) entry.phase = { kind: 'inherited' };
-    if (isRetained(entry)) this.#publish(entry, 'retained', mode);
-    return rule;
+    if (isRetained(entry)) this.#publish(entry, 'retained', inherited.mode);
   }
 
   isInForce(list: AllowList): boolean {
@@ -294,6 +326,30 @@ export class PolicyEntries {
 
   async settled(): Promise<void> {
     while (this.#removals.size > 0) await Promise.all(this.#removals);
+  }
+
+  #delete(entry: PolicyEntry, rule: PolicyRule): void {
+    if (!entry.rules.has(rule)) return;
+    entry.rules.delete(rule);
+    this.freeIds(rule);
+    this.#setCurrent(rule, undefined);
+    this.releaseList(rule.wanted.list);
+  }
+
+  /** The previous common rules stay in the digest while a container has a rule that the policy has dropped. */
+  #deleteUnwanted(entry: PolicyEntry): void {
+    const unwanted = Array.from(entry.rules.values()).filter(({ isWanted }) => !isWanted);
+    if (unwanted.some(({ scope, users }) => scope.kind === 'subject' && users > 0)) return;
+    for (const rule of unwanted) if (rule.users === 0) this.#delete(entry, rule);
+  }
+
+  /** Keeps the rules that containers use, and their common rules, which the state of the policy describes. */
+  #deleteUnused(entry: PolicyEntry): void {
+    const described = new Set<PolicyRule | undefined>();
+    for (const { scope, users } of entry.rules.values())
+      if (scope.kind === 'subject' && users > 0) described.add(commonInForce(entry, scope.subject.container));
+    for (const rule of entry.rules.values())
+      if (rule.users === 0 && !described.has(rule)) this.#delete(entry, rule);
   }
 
   /** @param removal resolves with whether it freed capacity */
@@ -374,20 +430,23 @@ export function isRetained({ phase }: PolicyEntry): boolean {
   return phase.kind === 'removed' || phase.kind === 'inherited';
 }
 
+/** The common rule of a container in the version that is in force. */
+export function commonInForce(
+  { rules, specInForce }: PolicyEntry,
+  container: string,
+): PolicyRule | undefined {
+  if (specInForce === undefined) return rules.get({ kind: 'container', name: container });
+  const scope = commonScopeOf(specInForce, container);
+  return scope && rules.get(scope);
+}
+
 export function listsInForce({ rules }: PolicyEntry): readonly AllowList[] {
-  return Array.from(rules.values()).flatMap(({ current }) => current?.list ?? []);
+  const lists = new Set<AllowList>();
+  for (const { current } of rules.values()) if (current !== undefined) lists.add(current.list);
+  return [...lists];
 }
 
 function isSameInKernel(current: RuleVersion | undefined, wanted: RuleVersion): boolean {
   if (current?.list !== wanted.list) return false;
   return current.mode === wanted.mode && isDeepStrictEqual(current.settings, wanted.settings);
-}
-
-function toWord({ list, mode, settings }: RuleVersion): PolicyWord {
-  return {
-    ...settings,
-    list: list.id,
-    mode: settings.ownMode ?? mode,
-    hasPatterns: list.patterns.length > 0,
-  };
 }

@@ -1,19 +1,31 @@
 // A rule is what the kernel enforces on some containers of a policy: an allow-list, a mode and settings.
+//
+// Containers share a rule, and its policy ID, only if no version of the policy can distinguish them. So an edit moves no
+// container: one write of a word takes it from its previous rule to its next one, whatever the edit changes.
 import type { ExceptionSubject } from '@runtime-enforcer/api/policy/exceptions/exceptions';
 import { DEFAULT_RULES, UNLISTED } from '@runtime-enforcer/api/policy/policy-digest';
 import type { PolicyMode } from '@runtime-enforcer/api/resources/container-rules';
 import type { WorkloadPolicySpec } from '@runtime-enforcer/api/resources/workload-policy';
 import { repositoryOf } from '@runtime-enforcer/api/schema/image-reference';
 import type { AllowList } from './allow-list.ts';
-import type { KernelSettings } from './policy-words.ts';
+import type { KernelSettings, PolicyWord } from './policy-words.ts';
+
+/** A common rule is what the policy demands without exceptions. It has no policy ID: the rules of subjects copy it. */
+export type CommonScope =
+  | { readonly kind: 'container'; readonly name: string }
+  /** Those without an entry in the policy: under `defaultRules`, or under `unlistedContainers: deny`. */
+  | { readonly kind: 'default' | 'unlisted' };
 
 /** The containers that share a rule. */
 export type RuleScope =
-  | { readonly kind: 'container'; readonly name: string }
-  /** Those without an entry in the policy: under `defaultRules`, or under `unlistedContainers: deny`. */
-  | { readonly kind: 'default' | 'unlisted' }
-  /** Those with this name, workload and image, to which exceptions apply or applied. */
-  | { readonly kind: 'excepted'; readonly subject: ExceptionSubject };
+  | CommonScope
+  /** Those with this name, workload and image. */
+  | { readonly kind: 'subject'; readonly subject: ExceptionSubject }
+  /**
+   * Those to which the previous agent gave this policy ID. They may be different subjects, so the rule never changes.
+   * A container leaves it when the rule of its subject differs.
+   */
+  | { readonly kind: 'shared'; readonly policyId: number };
 
 /** One version of a rule. It holds a reference to its allow-list. */
 export interface RuleVersion {
@@ -52,7 +64,7 @@ export class RuleSet {
   readonly #all = new Set<PolicyRule>();
   readonly #byContainer = new Map<string, PolicyRule>();
   readonly #bySubject = new Map<string, PolicyRule>();
-  readonly #fallbacks = new Map<string, PolicyRule>();
+  readonly #others = new Map<string, PolicyRule>();
 
   get size(): number {
     return this.#all.size;
@@ -71,7 +83,7 @@ export class RuleSet {
     return index.get(key);
   }
 
-  /** The rule of a container to which no exception applies. */
+  /** The common rule of a container in the wanted version. Undefined if that leaves the container free. */
   common(container: string): PolicyRule | undefined {
     const candidates = [
       this.get({ kind: 'container', name: container }),
@@ -81,11 +93,14 @@ export class RuleSet {
     return candidates.find((rule) => rule?.isWanted === true);
   }
 
-  /** The containers that have a rule with exceptions. */
+  of(subject: ExceptionSubject): PolicyRule | undefined {
+    return this.#bySubject.get(subjectKey(subject));
+  }
+
   subjects(): ExceptionSubject[] {
     const subjects: ExceptionSubject[] = [];
     for (const { scope } of this.#bySubject.values())
-      if (scope.kind === 'excepted') subjects.push(scope.subject);
+      if (scope.kind === 'subject') subjects.push(scope.subject);
     return subjects;
   }
 
@@ -103,8 +118,8 @@ export class RuleSet {
 
   #placeOf(scope: RuleScope): [index: Map<string, PolicyRule>, key: string] {
     if (scope.kind === 'container') return [this.#byContainer, scope.name];
-    if (scope.kind === 'excepted') return [this.#bySubject, subjectKey(scope.subject)];
-    return [this.#fallbacks, scope.kind];
+    if (scope.kind === 'subject') return [this.#bySubject, subjectKey(scope.subject)];
+    return [this.#others, scope.kind === 'shared' ? String(scope.policyId) : scope.kind];
   }
 }
 
@@ -114,13 +129,20 @@ export function subjectKey({ container, workload, image = '' }: ExceptionSubject
 }
 
 /** The scope of a rule that has this name in the digest of its policy. */
-export function parseDigestName(name: string): RuleScope {
+export function parseDigestName(name: string): CommonScope {
   if (name === DEFAULT_RULES) return { kind: 'default' };
   if (name === UNLISTED) return { kind: 'unlisted' };
   return { kind: 'container', name };
 }
 
-/** Undefined for a rule with exceptions, which no digest has. */
+/** The scope of a container's common rule in a version of a policy. Undefined if that leaves the container free. */
+export function commonScopeOf(spec: WorkloadPolicySpec, container: string): CommonScope | undefined {
+  if (spec.rulesByContainer.has(container)) return { kind: 'container', name: container };
+  if (spec.defaultRules !== undefined) return { kind: 'default' };
+  return spec.unlistedContainers === 'deny' ? { kind: 'unlisted' } : undefined;
+}
+
+/** A digest has only the common rules. */
 export function toDigestName(scope: RuleScope): string | undefined {
   switch (scope.kind) {
     case 'container':
@@ -129,13 +151,49 @@ export function toDigestName(scope: RuleScope): string | undefined {
       return DEFAULT_RULES;
     case 'unlisted':
       return UNLISTED;
-    case 'excepted':
+    case 'subject':
+    case 'shared':
       return undefined;
   }
 }
 
 /** The mode of a version at a time, for a pod that is no canary. */
-export function modeAt({ mode, settings }: RuleVersion, nowMs: number): PolicyMode {
-  if (settings.openUntilMs !== undefined && nowMs < settings.openUntilMs) return 'monitor';
-  return settings.ownMode ?? mode;
+export function modeAt(version: RuleVersion, nowMs: number): PolicyMode {
+  return nowMs < monitorsUntil(version) ? 'monitor' : 'protect';
+}
+
+/**
+ * A version that keeps its allow-list, and monitors for at least as long as `other` does. That needs no room in the
+ * kernel, and lets nothing run that `other` denies. Returns `version` itself if it already monitors for so long.
+ */
+export function withMonitoringOf(version: RuleVersion, other: RuleVersion, nowMs: number): RuleVersion {
+  const untilMs = monitorsUntil(other);
+  if (untilMs <= Math.max(monitorsUntil(version), nowMs)) return version;
+  const { openUntilMs: _previousEnd, ...kept } = version.settings;
+  const monitoring = untilMs === Infinity ? { ownMode: 'monitor' as const } : { openUntilMs: untilMs };
+  return {
+    ...version,
+    mode: other.mode === 'monitor' ? 'monitor' : version.mode,
+    settings: { ...kept, ownMode: 'protect', ...monitoring, hasExceptions: true },
+  };
+}
+
+function monitorsUntil({ mode, settings }: RuleVersion): number {
+  if ((settings.ownMode ?? mode) === 'monitor') return Infinity;
+  return settings.openUntilMs ?? -Infinity;
+}
+
+export function toWord({ list, mode, settings }: RuleVersion): PolicyWord {
+  return {
+    ...settings,
+    list: list.id,
+    mode: settings.ownMode ?? mode,
+    hasPatterns: list.patterns.length > 0,
+  };
+}
+
+/** The version that a word of the previous agent holds. */
+export function toInheritedVersion(word: PolicyWord, list: AllowList): RuleVersion {
+  const { list: _listId, hasPatterns: _hasPatterns, mode, ...settings } = word;
+  return { list, mode, settings };
 }

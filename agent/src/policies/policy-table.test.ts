@@ -96,15 +96,16 @@ describe('policy table', () => {
       await expect.poll(() => entryCount(maps)).toBe(1);
     });
 
-    it('makes only the covered container stale, and takes a removed exception away in place', async () => {
+    it('gives an exception to the covered container alone and takes it away, both in place', async () => {
       await table.apply(policyWith());
       const [web, api] = [
         used(await table.acquire('shop/web', 'app', of('web'))),
         used(await table.acquire('shop/web', 'app', of('api'))),
       ];
       await table.apply(policyWith(extra));
-      expect([web.stale, api.stale]).toEqual([true, false]);
-      const id = await idOf('web');
+      expect([web.stale, api.stale]).toEqual([false, false]);
+      const id = web.policyId;
+      expect([allows(id, '/bin/b'), allows(api.policyId, '/bin/b')]).toEqual([true, false]);
       const { digest } = await table.apply(policyWith());
       expect([allows(id, '/bin/a'), allows(id, '/bin/b'), digest]).toEqual([
         true,

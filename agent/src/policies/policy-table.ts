@@ -1,13 +1,8 @@
 // The policies in the kernel, by `namespace/name`. A policy source applies and removes policies; the binder acquires a
 // reference to a rule for each container. A rule stays in force for as long as a container refers to it.
 import { describeError, toError } from '@runtime-enforcer/api/base/errors';
-import type { Steps } from '@runtime-enforcer/api/base/steps';
-import { truncate } from '@runtime-enforcer/api/base/truncate';
-import { managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import type { ExceptionSubject } from '@runtime-enforcer/api/policy/exceptions/exceptions';
-import { toNodeRules } from '@runtime-enforcer/api/policy/policy-digest';
-import { toListEntries } from '@runtime-enforcer/api/resources/rule-settings';
-import type { WorkloadPolicy, WorkloadPolicySpec } from '@runtime-enforcer/api/resources/workload-policy';
+import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { runInSlices } from '@runtime-enforcer/kube/slices';
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
 import { createBackgroundPacer } from '../base/pacer.ts';
@@ -16,7 +11,7 @@ import type { FileChecks } from '../kernel/file-checks.ts';
 import { createGracePeriod } from '../kernel/grace-period.ts';
 import type { KernelMaps } from '../kernel/maps.ts';
 import type { Native } from '../kernel/native.ts';
-import { createAllowLists, type AllowList, type AllowLists } from './allow-list.ts';
+import { createAllowLists, type AllowLists } from './allow-list.ts';
 import { createAllowedTables, type AllowedTables } from './allowed-tables.ts';
 import { ExceptionClock } from './exception-clock.ts';
 import { isOutdated, takeExceptionRule } from './exception-rules.ts';
@@ -24,25 +19,25 @@ import { createInheritance, type Inheritance } from './inheritance.ts';
 import { createListLoader, type ListLoader } from './list-loader.ts';
 import { createPathInterner, type PathInterner } from './path-interner.ts';
 import { createPatternHints } from './pattern-hints.ts';
+import { commonInForce, isRetained, listsInForce, PolicyEntries, type PolicyEntry } from './policy-entry.ts';
 import {
-  isRetained,
-  listsInForce,
-  PolicyEntries,
-  type PolicyEntry,
-  type WantedRule,
-} from './policy-entry.ts';
-import { modeAt, parseDigestName, type PolicyRule, type RuleScope, subjectKey } from './policy-rule.ts';
+  modeAt,
+  type PolicyRule,
+  type RuleVersion,
+  toInheritedVersion,
+  withMonitoringOf,
+} from './policy-rule.ts';
 import type { PolicyState, PolicyStates } from './policy-state.ts';
 import { createPolicyWords, type PolicyWords } from './policy-words.ts';
 import {
   CountedReference,
-  findRule,
   hasExceptions,
-  maySharePolicyId,
+  lacksExceptions,
   type ReferenceTarget,
   type RuleLookup,
   type RuleReference,
 } from './rule-reference.ts';
+import { WantedRules } from './wanted-rules.ts';
 
 export type { PolicyState } from './policy-state.ts';
 
@@ -91,8 +86,7 @@ export async function createPolicyTable(parts: PolicyTableParts): Promise<Policy
 }
 
 export class PolicyTable {
-  readonly #paths: PathInterner;
-  readonly #pathBytesMax: number;
+  readonly #wanted: WantedRules;
   readonly #lists: AllowLists;
   readonly #words: PolicyWords;
   readonly #entries: PolicyEntries;
@@ -102,16 +96,16 @@ export class PolicyTable {
   readonly #fileChecks: FileChecks | undefined;
   readonly #pace = createBackgroundPacer();
   readonly #targets = new WeakMap<RuleReference, ReferenceTarget>();
+  /** By inherited policy ID, a reference on behalf of the slots whose containers are not known yet. */
+  readonly #forUnclaimed = new Map<number, RuleReference>();
   #isComplete = false;
 
   constructor({ fileChecks, log, countFailure }: PolicyTableParts, writers: MapWriters) {
-    this.#paths = writers.paths;
-    this.#pathBytesMax = writers.tables.pathBytesMax;
     this.#lists = writers.lists;
     this.#words = writers.words;
     this.#entries = writers.entries;
     this.#inheritance = writers.inheritance;
-    this.#loader = createListLoader(writers.entries, writers.lists, writers.tables);
+    this.#loader = createListLoader(writers.entries, writers.lists, writers.tables, writers.inheritance);
     this.#fileChecks = fileChecks;
     this.#clock = new ExceptionClock({
       update: (entry) => this.#entries.serialized(entry, () => this.#endExceptions(entry)),
@@ -119,10 +113,13 @@ export class PolicyTable {
       log,
       countFailure,
     });
+    this.#wanted = new WantedRules(writers, this.#clock);
   }
 
   /**
-   * Loads new allow-lists, switches each container's allow-list and mode atomically, then removes the old allow-lists.
+   * Loads the new allow-lists, switches each container to its next rule in one write, and removes the old allow-lists.
+   * At any time a container has its previous or its next rule, with its exceptions; containers do not switch together.
+   * If the version does not fit, all keep their previous rule, but those that the version monitors are monitored.
    * Calls are serialized per policy. Never rejects. Call {@link ContainerBinder.policyChanged} afterwards.
    */
   apply(policy: WorkloadPolicy): Promise<PolicyState> {
@@ -130,9 +127,9 @@ export class PolicyTable {
     const entry = this.#entries.ensure(`${metadata.namespace}/${metadata.name}`, spec.mode);
     return this.#entries.serialized(entry, async () => {
       await this.#pace();
-      const error = await runInSlices(this.#want(entry, policy));
-      if (error !== undefined) return this.#entries.reject(entry, error, spec.mode);
+      await runInSlices(this.#wanted.setPolicy(entry, policy));
       const state = await this.#reconcile(entry);
+      for (const rule of entry.rules.values()) this.#dropIfUnused(entry, rule);
       this.#retryWhenRoomIsFreed();
       return state;
     });
@@ -175,16 +172,20 @@ export class PolicyTable {
     const entry = this.#entries.get(namespacedName);
     if (entry === undefined) return { kind: 'unknown' };
     const subject = { container, workload: pod.workload, image: pod.image };
-    // A container waits for a change in progress only if no version of its rule is in force.
-    if (findRule(entry, subject)?.current !== undefined) return this.#lookUp(entry, subject);
+    // A container waits for a change in progress only if no version of its rule is in force, or none with exceptions
+    // while some apply.
+    const rule = entry.rules.of(subject) ?? this.#copyCommonRule(entry, subject);
+    if (rule?.current !== undefined && !lacksExceptions(entry, rule.current, subject)) {
+      const lookup = this.#lookUp(entry, subject, rule);
+      if (rule.users === 0) void this.#entries.serialized(entry, () => this.#dropIfUnused(entry, rule));
+      return lookup;
+    }
     return await this.#entries.serialized(entry, async () => {
-      if (entry.phase.kind !== 'applied') return this.#lookUp(entry, subject);
-      if (findRule(entry, subject) === undefined && hasExceptions(entry, subject))
-        await runInSlices(this.#wantExceptionRules(entry, () => [subject]));
-      if (findRule(entry, subject)?.current === undefined) await this.#reconcile(entry, 'starting');
-      const lookup = this.#lookUp(entry, subject);
+      await this.#loadRuleOf(entry, subject);
+      const loaded = entry.rules.of(subject);
+      const lookup = this.#lookUp(entry, subject, loaded);
       // A rule that did not fit must not keep the others from being loaded.
-      this.#dropUnusedExceptionRule(entry, findRule(entry, subject));
+      if (loaded !== undefined) this.#dropIfUnused(entry, loaded);
       return lookup;
     });
   }
@@ -192,36 +193,43 @@ export class PolicyTable {
   /**
    * Adopts the policy ID that the previous agent gave a container. Returns undefined if the ID is unknown or belongs
    * to another rule, or if the policy does not name the container.
+   * @param slotCount the number of slots that the previous agent left with this ID
    */
   inherit(
     namespacedName: string,
     container: string,
     policyId: number,
     pod: PodSubject = {},
+    slotCount = 1,
   ): RuleReference | undefined {
     const claim = this.#inheritance.claim(policyId);
-    if (claim === undefined) return undefined;
-    const subject = { container, workload: pod.workload, image: pod.image };
     const known = this.#entries.get(namespacedName);
-    if (claim.kind === 'claimed') {
-      if (known === undefined || !maySharePolicyId(known, claim.rule, subject)) return undefined;
-      return this.#reference({ entry: known, rule: claim.rule, subject, policyId });
-    }
+    const isUnrestricted = known?.phase.kind === 'applied' && known.rules.common(container) === undefined;
+    if (claim === undefined || isUnrestricted) return undefined;
+    const subject = { container, workload: pod.workload, image: pod.image };
+    if (claim.kind === 'claimed')
+      return known && this.#joinInherited({ entry: known, rule: claim.rule, subject, policyId });
 
     const entry = known ?? this.#entries.ensure(namespacedName, claim.word.mode);
-    const isApplied = entry.phase.kind === 'applied';
-    const common = entry.rules.common(container);
-    if (isApplied && common === undefined) return undefined;
-    let scope: RuleScope = common?.scope ?? { kind: 'container', name: container };
-    // An inherited rule with exceptions is adopted for this workload alone, so that no other workload gets them. If no
-    // exception applies any more, its ID joins the common rule instead.
-    const isReplaced = isApplied && common?.current !== undefined && !hasExceptions(entry, subject);
-    if (claim.word.hasExceptions === true && !isReplaced) scope = { kind: 'excepted', subject };
-    const isNew = entry.rules.get(scope) === undefined;
-    const rule = this.#entries.adopt(entry, scope, policyId, claim.word, claim.list);
-    this.#inheritance.claimed(policyId, rule);
-    if (isNew && isApplied) void this.#entries.serialized(entry, () => this.#resolveAgain(entry));
-    return this.#reference({ entry, rule, subject, policyId });
+    const inherited = toInheritedVersion(claim.word, claim.list);
+    let target: ReferenceTarget = {
+      entry,
+      rule: this.#adoptRuleOf(entry, subject, inherited),
+      subject,
+      policyId,
+    };
+    // Agents up to 0.7.0 gave one ID to all workloads without exceptions, and the maps do not show who wrote them.
+    if (slotCount > 1 && claim.word.hasExceptions !== true) {
+      const shared = this.#entries.add(entry, { kind: 'shared', policyId }, inherited);
+      shared.isWanted = false;
+      target = { ...target, shared };
+    }
+    const owner = target.shared ?? target.rule;
+    this.#entries.adoptId(owner, policyId, inherited);
+    this.#inheritance.claimed(policyId, owner);
+    this.#entries.releaseList(claim.list);
+    if (slotCount > 1) this.#forUnclaimed.set(policyId, this.#reference(target));
+    return this.#reference(target);
   }
 
   /** Duplicates a reference. Each copy needs its own release. */
@@ -234,8 +242,11 @@ export class PolicyTable {
   /** Removes the previous agent's policies that no container inherited, except the IDs that its slots still use. */
   async dropInherited(kept: ReadonlySet<number> = new Set()): Promise<void> {
     const madeRoom = await this.#inheritance.drop(kept);
-    for (const entry of this.#entries.all())
-      for (const rule of entry.rules.values()) this.#freeUnusedIds(entry, rule);
+    for (const [policyId, reference] of this.#forUnclaimed) {
+      if (kept.has(policyId)) continue;
+      this.#forUnclaimed.delete(policyId);
+      reference.release();
+    }
     if (madeRoom) void this.#retry(this.#entries.failed.keys());
   }
 
@@ -253,9 +264,10 @@ export class PolicyTable {
     return this.#words.followClock();
   }
 
-  /** Resolves when background removals have finished. */
-  settled(): Promise<void> {
-    return this.#entries.settled();
+  /** Resolves when the queued changes and the background removals have finished. */
+  async settled(): Promise<void> {
+    await Promise.all(Array.from(this.#entries.all(), ({ lastAction }) => lastAction));
+    await this.#entries.settled();
   }
 
   /** Stops the timers that end exceptions; the kernel still enforces the ends that it holds. Call before closing the maps. */
@@ -263,96 +275,89 @@ export class PolicyTable {
     this.#clock.stop();
   }
 
-  /** Makes a version the wanted one, in its last step. Returns an error instead if this kernel cannot hold it. */
-  *#want(entry: PolicyEntry, policy: WorkloadPolicy): Steps<Error | undefined> {
-    const { spec } = policy;
-    const common = yield* this.#takeCommonRules(spec);
-    if (common instanceof Error) return common;
-    const excepted = yield* this.#takeExceptionRules(entry, spec, () => entry.rules.subjects());
-    entry.isManaged = managerOf(policy) !== undefined;
-    const needsSpec = (spec.exceptions ?? []).length > 0 || entry.rules.subjects().length > 0;
-    entry.spec = needsSpec ? spec : undefined;
-    this.#entries.setWanted(entry, spec.mode, common.concat(excepted));
-    return undefined;
-  }
-
-  /** The rules of the containers without exceptions, or an error if a path of the policy is too long for this kernel. */
-  *#takeCommonRules(spec: WorkloadPolicySpec): Steps<WantedRule[] | Error> {
-    const rules: WantedRule[] = [];
-    let error: Error | undefined;
-    for (const rule of yield* toNodeRules(spec)) {
-      const { container, settings } = rule;
-      const scope = parseDigestName(container);
-      const list = yield* this.#lists.takeInSteps(rule);
-      const field = scope.kind === 'container' ? `rulesByContainer.${scope.name}` : 'defaultRules';
-      error ??= this.#checkPathLengths(list, field);
-      rules.push({ scope, version: { list, mode: spec.mode, settings } });
-    }
-    // The paths of an exception must fit too, before any container needs them.
-    for (const [index, { executables = {} }] of (spec.exceptions ?? []).entries()) {
-      yield;
-      const list = this.#lists.take(toListEntries(executables).paths);
-      error ??= this.#checkPathLengths(list, `exceptions[${index}]`);
-      this.#entries.releaseList(list);
-    }
-    if (error === undefined) return rules;
-    for (const { version } of rules) this.#entries.releaseList(version.list);
-    return error;
-  }
-
-  #checkPathLengths(list: AllowList, field: string): Error | undefined {
-    const tooLong = list.paths.find((path) => this.#paths.byteLength(path) > this.#pathBytesMax);
-    if (tooLong === undefined) return undefined;
-    const text = this.#paths.text(tooLong);
-    const shown = JSON.stringify(truncate(text, 100));
-    return new Error(
-      `spec.${field}.executables.allowed: ${shown} has ${this.#paths.byteLength(tooLong)} bytes, and this kernel can ` +
-        `hold paths of up to ${this.#pathBytesMax}; remove it from the allow-list, or update the kernel to 5.11 or later`,
-    );
-  }
-
-  /** @param listSubjects containers are inherited and released between the steps, so the result is for its last answer */
-  *#takeExceptionRules(
-    entry: PolicyEntry,
-    spec: WorkloadPolicySpec,
-    listSubjects: () => readonly ExceptionSubject[],
-  ): Steps<WantedRule[]> {
-    const taken = new Map<string, WantedRule | undefined>();
-    const listMissing = () => listSubjects().filter((subject) => !taken.has(subjectKey(subject)));
-    for (let missing = listMissing(); missing.length > 0; missing = listMissing()) {
-      for (const subject of missing) {
-        const version = yield* takeExceptionRule(this.#lists, spec, subject);
-        taken.set(subjectKey(subject), version && { scope: { kind: 'excepted', subject }, version });
-      }
-    }
-    const present = new Set(listSubjects().map(subjectKey));
-    const rules: WantedRule[] = [];
-    for (const [key, rule] of taken) {
-      if (rule === undefined) continue;
-      if (present.has(key)) rules.push(rule);
-      else this.#entries.releaseList(rule.version.list);
-    }
-    if (rules.length > 0) this.#clock.watch(entry);
-    return rules;
-  }
-
-  /** Resolves the rules of these containers under the applied version. */
-  *#wantExceptionRules(entry: PolicyEntry, listSubjects: () => readonly ExceptionSubject[]): Steps {
-    if (entry.spec === undefined) return;
-    for (const rule of yield* this.#takeExceptionRules(entry, entry.spec, listSubjects))
-      this.#entries.setWantedRule(entry, rule);
-  }
-
-  /** Resolves the rules with exceptions again, under the applied version. */
-  async #resolveAgain(entry: PolicyEntry): Promise<void> {
-    if (entry.phase.kind !== 'applied' || entry.spec === undefined) return;
-    await runInSlices(this.#wantExceptionRules(entry, () => entry.rules.subjects()));
+  /** Resolves the rules of these containers again under the applied version, and loads them. */
+  async #resolveAgain(entry: PolicyEntry, listSubjects: () => readonly ExceptionSubject[]): Promise<void> {
+    if (entry.phase.kind !== 'applied') return;
+    await runInSlices(this.#wanted.setSubjects(entry, listSubjects));
     await this.#reconcile(entry);
+  }
+
+  /** Adds the rule of a new subject at once, if neither the version in force nor the wanted one has exceptions for it. */
+  #copyCommonRule(entry: PolicyEntry, subject: ExceptionSubject): PolicyRule | undefined {
+    const { spec, specInForce, phase } = entry;
+    if (phase.kind === 'removed' || (phase.kind === 'inherited' && this.#isComplete)) return undefined;
+    const current = commonInForce(entry, subject.container)?.current;
+    const wanted = entry.rules.common(subject.container)?.wanted;
+    if (current === undefined || wanted === undefined || hasExceptions(spec, subject)) return undefined;
+    // The exceptions of an inherited version are not known.
+    if (spec !== specInForce && (specInForce === undefined || hasExceptions(specInForce, subject)))
+      return undefined;
+    return this.#entries.add(entry, { kind: 'subject', subject }, current, wanted);
+  }
+
+  /** Puts the wanted rule of a subject in force, or else its previous one. Must run inside `serialized`. */
+  async #loadRuleOf(entry: PolicyEntry, subject: ExceptionSubject): Promise<void> {
+    if (entry.phase.kind !== 'applied' || entry.rules.common(subject.container) === undefined) return;
+    const known = entry.rules.of(subject) ?? this.#copyCommonRule(entry, subject);
+    if (known?.current !== undefined && !lacksExceptions(entry, known.wanted, subject)) return;
+    await runInSlices(this.#wanted.setSubjects(entry, () => [subject]));
+    await this.#reconcile(entry, 'starting');
+    const rule = entry.rules.of(subject);
+    if (rule === undefined || rule.current !== undefined || entry.specInForce === entry.spec) return;
+    // If that does not fit either, the lookup reports the failure of the wanted version.
+    await this.#loadPreviousRule(entry, rule, subject).catch(() => undefined);
+    this.#entries.breakGlass(rule);
+  }
+
+  /** Gives a new subject its rule in the version that has stayed in force. Rejects if the tables have no room for it. */
+  async #loadPreviousRule(entry: PolicyEntry, rule: PolicyRule, subject: ExceptionSubject): Promise<void> {
+    const { specInForce } = entry;
+    if (specInForce === undefined || !hasExceptions(specInForce, subject)) {
+      const common = commonInForce(entry, subject.container)?.current;
+      if (common !== undefined) this.#entries.enforceRule(rule, common);
+      return;
+    }
+    const version = await runInSlices(takeExceptionRule(this.#lists, specInForce, subject));
+    if (version === undefined) return;
+    const excess = this.#loader.checkShare(entry, [...listsInForce(entry), version.list]);
+    if (excess === undefined) await this.#loadAndEnforce(entry, rule, version);
+    else this.#entries.releaseList(version.list);
+    this.#clock.watch(entry);
+  }
+
+  /** The rule of a subject that the previous agent has bound. It has the inherited version until its own is loaded. */
+  #adoptRuleOf(entry: PolicyEntry, subject: ExceptionSubject, inherited: RuleVersion): PolicyRule {
+    const isApplied = entry.phase.kind === 'applied';
+    let rule = entry.rules.of(subject);
+    if (isApplied) rule ??= this.#copyCommonRule(entry, subject);
+    if (rule === undefined) {
+      const isCommon = isApplied && !hasExceptions(entry.spec, subject);
+      const wanted = isCommon ? entry.rules.common(subject.container)?.wanted : inherited;
+      rule = this.#entries.add(entry, { kind: 'subject', subject }, inherited, wanted);
+      if (isApplied && !isCommon)
+        void this.#entries.serialized(entry, () => this.#resolveAgain(entry, () => [subject]));
+    }
+    if (rule.current === undefined) this.#entries.enforceRule(rule, inherited);
+    this.#entries.adoptPolicy(entry, subject, inherited);
+    return rule;
+  }
+
+  /** Refers to an inherited policy ID that another container has claimed for the rule of `claimed`. */
+  #joinInherited(claimed: ReferenceTarget): RuleReference | undefined {
+    const { entry, rule, subject, policyId } = claimed;
+    if (!entry.rules.has(rule) || !rule.ids.includes(policyId)) return undefined;
+    if (rule.scope.kind === 'shared')
+      return this.#reference({
+        ...claimed,
+        rule: this.#adoptRuleOf(entry, subject, rule.wanted),
+        shared: rule,
+      });
+    return entry.rules.of(subject) === rule ? this.#reference(claimed) : undefined;
   }
 
   /** Rejects if a rule keeps an exception that has ended. */
   async #endExceptions(entry: PolicyEntry): Promise<void> {
-    await this.#resolveAgain(entry);
+    await this.#resolveAgain(entry, () => entry.rules.subjects());
     // The exceptions of a previous version end too, if the next one does not fit or the policy is deleted.
     let failure: Error | undefined;
     for (const rule of Array.from(entry.rules.values())) {
@@ -368,27 +373,33 @@ export class PolicyTable {
   /** Resolves an outdated rule again, under the version of the policy that it came from. */
   async #updateRuleInForce(entry: PolicyEntry, rule: PolicyRule): Promise<void> {
     const { scope, current } = rule;
-    if (scope.kind !== 'excepted' || current?.resolution === undefined) return;
+    if (scope.kind !== 'subject' || current?.resolution === undefined) return;
     if (!isOutdated(current, Date.now())) return;
     const version = await runInSlices(takeExceptionRule(this.#lists, current.resolution.spec, scope.subject));
     if (version === undefined) return;
+    // Break glass may have opened the rule beyond its own version.
+    await this.#loadAndEnforce(entry, rule, withMonitoringOf(version, current, Date.now()));
+  }
+
+  /** Puts a version of one rule in force, although another is wanted. Takes over the reference to its allow-list. */
+  async #loadAndEnforce(entry: PolicyEntry, rule: PolicyRule, version: RuleVersion): Promise<void> {
     try {
       this.#fileChecks?.require(entry, version.settings.enabled);
       await this.#fileChecks?.reconcile();
       // Another policy's failure or eviction can unload a shared allow-list in the meantime.
       while (version.list.id === 0) await this.#loader.loadNeeded(entry, version.list);
       // The last container may have ended meanwhile.
-      if (rule.current === current) this.#entries.enforceRule(rule, version);
+      if (entry.rules.has(rule)) this.#entries.enforceRule(rule, version);
     } finally {
       this.#fileChecks?.require(entry, undefined);
       this.#entries.releaseList(version.list);
     }
   }
 
-  /** Loads the wanted rules. A failure leaves the kernel unchanged. */
+  /** Loads the wanted rules. After a failure, every container keeps its allow-list. */
   async #reconcile(entry: PolicyEntry, need?: 'starting'): Promise<PolicyState> {
     try {
-      const failure = await this.#attachFileChecks(entry);
+      const failure = entry.obstacle ?? (await this.#attachFileChecks(entry));
       const state = failure ?? (await this.#loader.load(entry, () => this.#entries.enforce(entry), need));
       if (state instanceof Error) return this.#entries.fail(entry, state);
       return entry.phase.rejection ? this.#entries.fail(entry, entry.phase.rejection) : state;
@@ -418,7 +429,7 @@ export class PolicyTable {
         // A version that had to wait must not bring back an exception that has ended.
         const nowMs = Date.now();
         if (entry.rules.values().some(({ wanted }) => isOutdated(wanted, nowMs)))
-          await runInSlices(this.#wantExceptionRules(entry, () => entry.rules.subjects()));
+          await runInSlices(this.#wanted.setSubjects(entry, () => entry.rules.subjects()));
         await this.#reconcile(entry);
       }),
     );
@@ -431,8 +442,7 @@ export class PolicyTable {
     });
   }
 
-  #lookUp(entry: PolicyEntry, subject: ExceptionSubject): RuleLookup {
-    const rule = findRule(entry, subject);
+  #lookUp(entry: PolicyEntry, subject: ExceptionSubject, rule: PolicyRule | undefined): RuleLookup {
     const { kind, rejection } = entry.phase;
     if (kind === 'inherited' && (this.#isComplete || rule === undefined)) return { kind: 'unknown' };
     if (kind === 'removed' && rejection === undefined) return { kind: 'unknown' };
@@ -455,36 +465,38 @@ export class PolicyTable {
 
   #reference(target: ReferenceTarget): RuleReference {
     target.rule.users++;
+    if (target.shared !== undefined) target.shared.users++;
     this.#entries.inUse.add(target.entry);
     const reference = new CountedReference(target, () => this.#release(target));
     this.#targets.set(reference, target);
     return reference;
   }
 
-  #release({ entry, rule }: ReferenceTarget): void {
-    rule.users--;
-    if (rule.users > 0) return;
-    if (entry.rules.values().every(({ users }) => users === 0)) this.#entries.inUse.delete(entry);
-    this.#freeUnusedIds(entry, rule);
-    // A crashed container may restart before the policies are known.
-    const isKept = entry.phase.kind === 'inherited' && !this.#isComplete;
-    if (!isKept && (isRetained(entry) || !rule.isWanted)) {
-      this.#entries.drop(entry, rule);
-      this.#retryWhenRoomIsFreed();
-    } else if (rule.scope.kind === 'excepted') {
-      void this.#entries.serialized(entry, () => this.#dropUnusedExceptionRule(entry, rule));
+  #release({ entry, rule, shared }: ReferenceTarget): void {
+    for (const each of shared === undefined ? [rule] : [shared, rule]) {
+      each.users--;
+      if (each.users === 0) this.#onUnused(entry, each);
     }
   }
 
-  /** Must run inside `serialized`. */
-  #dropUnusedExceptionRule(entry: PolicyEntry, rule: PolicyRule | undefined): void {
-    if (rule?.scope.kind !== 'excepted' || rule.users > 0 || !entry.rules.has(rule)) return;
-    if (entry.phase.kind === 'applied' && rule.ids.length === 0) this.#entries.drop(entry, rule);
+  #onUnused(entry: PolicyEntry, rule: PolicyRule): void {
+    if (entry.rules.values().every(({ users }) => users === 0)) this.#entries.inUse.delete(entry);
+    // A crashed container may restart before the policies are known.
+    if (entry.phase.kind === 'inherited' && !this.#isComplete) return;
+    this.#entries.freeIds(rule);
+    if (isRetained(entry) || !rule.isWanted) {
+      this.#entries.drop(entry, rule);
+      this.#retryWhenRoomIsFreed();
+      return;
+    }
+    void this.#entries.serialized(entry, () => this.#dropIfUnused(entry, rule));
+    // Its exceptions may be all that did not fit.
+    if (rule.wanted.resolution !== undefined && this.#entries.failed.has(entry)) void this.#retry([entry]);
   }
 
-  /** A slot of the previous agent may use an inherited ID before its container is known. */
-  #freeUnusedIds(entry: PolicyEntry, rule: PolicyRule): void {
-    if (rule.users > 0 || isRetained(entry)) return;
-    if (rule.ids.every((id) => this.#inheritance.claim(id) === undefined)) this.#entries.freeIds(rule);
+  /** Must run inside `serialized`, where a starting container may be loading the rule. */
+  #dropIfUnused(entry: PolicyEntry, rule: PolicyRule): void {
+    if (rule.scope.kind === 'subject' && rule.users === 0 && !isRetained(entry))
+      this.#entries.drop(entry, rule);
   }
 }

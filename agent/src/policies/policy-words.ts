@@ -57,56 +57,15 @@ export interface PolicyWords {
   readonly capacity: number;
 }
 
-/** One time for each policy ID, in a map that holds nanoseconds since the boot. */
-class Deadlines {
-  readonly #map: NativeMap;
-  /** What this agent has written, in milliseconds since 1970. */
-  readonly #written = new Map<number, number>();
-  #bootedAtMs = readBootTime();
-
-  constructor(map: NativeMap) {
-    this.#map = map;
-  }
-
-  get size(): number {
-    return this.#written.size;
-  }
-
-  /** Without a time, the map keeps its value, which counts only with a flag in the word. */
-  set(id: number, untilMs: number | undefined): void {
-    if (untilMs === undefined) {
-      this.#written.delete(id);
-      return;
-    }
-    this.followClock();
-    this.#store(id, untilMs, this.#bootedAtMs);
-    this.#written.set(id, untilMs);
-  }
-
-  read(id: number): number {
-    return this.#bootedAtMs + readBootMs(this.#map, id);
-  }
-
-  followClock(): void {
-    const bootedAtMs = readBootTime();
-    if (Math.abs(bootedAtMs - this.#bootedAtMs) < CLOCK_STEP_MS) return;
-    for (const [id, untilMs] of this.#written) this.#store(id, untilMs, bootedAtMs);
-    this.#bootedAtMs = bootedAtMs;
-  }
-
-  #store(id: number, untilMs: number, bootedAtMs: number): void {
-    const bootMs = Math.min(Math.max(untilMs - bootedAtMs, 0), BOOT_MS_MAX);
-    this.#map.update(u32(id), u64(BigInt(bootMs) * NS_PER_MS));
-  }
-}
-
 /** Each word keeps the file checks attached that its flags need. */
 export function createPolicyWords(
   maps: Pick<KernelMaps, 'policies' | 'monitorWindows'>,
   fileChecks?: FileChecks,
 ): PolicyWords {
   const map = maps.policies;
-  const windows = new Deadlines(maps.monitorWindows);
+  /** The words with a window or an opening that this agent has written, also if those have ended. */
+  const timed = new Map<number, PolicyWord>();
+  let bootedAtMs = readBootTime();
   const preparedWindows = new Set<object>();
   const taken = new Set<number>();
   const key = new Uint8Array(4);
@@ -123,11 +82,39 @@ export function createPolicyWords(
     map.update(key, value);
   };
 
+  const storeEnd = (id: number, untilMs: number): void => {
+    const bootMs = Math.min(Math.max(untilMs - readBootTime(), 0), BOOT_MS_MAX);
+    maps.monitorWindows.update(u32(id), u64(BigInt(bootMs) * NS_PER_MS));
+  };
+  const readEnd = (id: number): number => bootedAtMs + readBootMs(maps.monitorWindows, id);
+
+  /** A word and its time are two writes. Between them, every container has its previous or its next verdict. */
+  const storeWithEnd = (id: number, wanted: PolicyWord): void => {
+    // A time that has passed is not written, because it would close the window of the previous word.
+    const word = withoutEnded(wanted);
+    const untilMs = endOf(word);
+    const previous = untilMs === undefined ? 0n : readWord(map, id);
+    // A window and an opening share one time. Remove an opening first, or it would last until the window's end.
+    if (word.openUntilMs === undefined && hasFlag(previous, PolicyFlag.POLICY_HAS_OPENING)) {
+      const isOpen = readEnd(id) > Date.now();
+      store(id, encodePolicyWord(isOpen ? word : decodePolicyWord(previous)));
+    }
+    if (untilMs !== undefined) storeEnd(id, untilMs);
+    store(id, encodePolicyWord(word));
+  };
+
+  const followClock = (): void => {
+    const nextMs = readBootTime();
+    if (Math.abs(nextMs - bootedAtMs) < CLOCK_STEP_MS) return;
+    for (const [id, word] of timed) storeWithEnd(id, word);
+    bootedAtMs = nextMs;
+  };
+
   return {
     capacity,
     followClock() {
-      windows.followClock();
-      return windows.size > 0 || preparedWindows.size > 0;
+      followClock();
+      return timed.size > 0 || preparedWindows.size > 0;
     },
     prepare(rule, settings) {
       fileChecks?.require(rule, settings?.enabled);
@@ -143,21 +130,20 @@ export function createPolicyWords(
       return last;
     },
     write(id, word) {
-      const { monitorUntilMs, ...withoutWindow } = word;
-      // A window and an opening share one time. Remove an opening first, or it would last until the window's end.
-      if (monitorUntilMs !== undefined && hasFlag(readWord(map, id), PolicyFlag.POLICY_HAS_OPENING))
-        store(id, encodePolicyWord(withoutWindow));
-      windows.set(id, word.openUntilMs ?? monitorUntilMs);
-      store(id, encodePolicyWord(word));
+      const isTimed = endOf(word) !== undefined;
+      if (isTimed) followClock();
+      storeWithEnd(id, word);
+      if (isTimed) timed.set(id, word);
+      else timed.delete(id);
       fileChecks?.require(id, word.enabled);
     },
     clear(id) {
+      timed.delete(id);
       store(id, 0n);
       fileChecks?.require(id, undefined);
     },
     free(id) {
       taken.delete(id);
-      windows.set(id, undefined);
     },
     async adopt() {
       const { keys, values } = await map.entries();
@@ -170,9 +156,8 @@ export function createPolicyWords(
         if (id === 0) continue;
         let decoded = decodePolicyWord(word);
         if (hasFlag(word, PolicyFlag.POLICY_HAS_MONITOR_WINDOW))
-          decoded = { ...decoded, monitorUntilMs: windows.read(id) };
-        if (hasFlag(word, PolicyFlag.POLICY_HAS_OPENING))
-          decoded = { ...decoded, openUntilMs: windows.read(id) };
+          decoded = { ...decoded, monitorUntilMs: readEnd(id) };
+        if (hasFlag(word, PolicyFlag.POLICY_HAS_OPENING)) decoded = { ...decoded, openUntilMs: readEnd(id) };
         found.set(id, decoded);
         taken.add(id);
         fileChecks?.require(id, decoded.enabled);
@@ -192,6 +177,25 @@ export function readModeInForce(
   const isOpen =
     hasFlag(word, PolicyFlag.POLICY_HAS_OPENING) && uptime() * 1_000 < readBootMs(monitorWindows, id);
   return isOpen ? 'monitor' : decodePolicyWord(word).mode;
+}
+
+/** Whether the kernel decides alike under both words. A time that was read back from the kernel is not exact. */
+export function isSameWord(one: PolicyWord, other: PolicyWord): boolean {
+  const [first, second] = [withoutEnded(one), withoutEnded(other)];
+  const distanceMs = Math.abs((endOf(first) ?? 0) - (endOf(second) ?? 0));
+  return encodePolicyWord(first) === encodePolicyWord(second) && distanceMs < CLOCK_STEP_MS;
+}
+
+function endOf({ openUntilMs, monitorUntilMs }: PolicyWord): number | undefined {
+  return openUntilMs ?? monitorUntilMs;
+}
+
+function withoutEnded(word: PolicyWord): PolicyWord {
+  if (endOf(word) === undefined) return word;
+  const { openUntilMs = 0, monitorUntilMs = 0, ...lasting } = word;
+  const nowMs = Date.now();
+  if (openUntilMs > nowMs) return { ...lasting, openUntilMs };
+  return monitorUntilMs > nowMs ? { ...lasting, monitorUntilMs } : lasting;
 }
 
 function readWord(policies: NativeMap, id: number): bigint {

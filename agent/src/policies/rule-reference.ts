@@ -1,11 +1,13 @@
-// Finds the rule of a container in a policy, and refers to it. The policy table counts the references to each rule, and
+// A container's reference to its rule in a policy. The policy table counts the references to each rule, and
 // keeps the rule in the kernel until the last one is released.
 
 import { exceptionsFor, type ExceptionSubject } from '@runtime-enforcer/api/policy/exceptions/exceptions';
 import type { PolicyMode } from '@runtime-enforcer/api/resources/container-rules';
 import { comparesWithImage, CONDITIONS } from '@runtime-enforcer/api/resources/rule-settings';
-import { isRetained, type PolicyEntry } from './policy-entry.ts';
-import { subjectKey, type PolicyRule } from './policy-rule.ts';
+import type { WorkloadPolicySpec } from '@runtime-enforcer/api/resources/workload-policy';
+import { commonInForce, isRetained, type PolicyEntry } from './policy-entry.ts';
+import { subjectKey, toWord, type PolicyRule, type RuleVersion } from './policy-rule.ts';
+import { isSameWord } from './policy-words.ts';
 
 /** A container's reference to a rule. It keeps the policy ID valid in the kernel. */
 export interface RuleReference {
@@ -18,8 +20,8 @@ export interface RuleReference {
   readonly hasConditions: boolean;
   /** Whether a different rule applies to the container now. */
   readonly stale: boolean;
-  /** Identifies the rule if it is one with exceptions. */
-  readonly exceptionRule?: string | undefined;
+  /** Identifies the name, workload and image for which the rule was acquired. */
+  readonly subjectKey?: string;
   /** Call when the BPF program can no longer look up the container. */
   release(): void;
 }
@@ -37,27 +39,32 @@ export type RuleLookup =
 /** What a container's reference points to. */
 export interface ReferenceTarget {
   readonly entry: PolicyEntry;
+  /** The rule of the subject. */
   readonly rule: PolicyRule;
+  /** The rule that has the policy ID, if the container still shares that as under the previous agent. */
+  readonly shared?: PolicyRule;
   readonly subject: ExceptionSubject;
   readonly policyId: number;
 }
 
 export class CountedReference implements RuleReference {
   readonly policyId: number;
-  readonly listed: boolean;
-  readonly exceptionRule: string | undefined;
   readonly #target: ReferenceTarget;
   #onRelease: (() => void) | undefined;
 
   constructor(target: ReferenceTarget, onRelease: () => void) {
-    const { entry, rule, subject } = target;
-    const isExcepted = rule.scope.kind === 'excepted';
-    const common = isExcepted ? entry.rules.common(subject.container) : rule;
     this.policyId = target.policyId;
-    this.listed = common?.scope.kind !== 'unlisted';
-    this.exceptionRule = isExcepted ? subjectKey(subject) : undefined;
     this.#target = target;
     this.#onRelease = onRelease;
+  }
+
+  get subjectKey(): string {
+    return subjectKey(this.#target.subject);
+  }
+
+  get listed(): boolean {
+    const { entry, subject } = this.#target;
+    return commonInForce(entry, subject.container)?.scope.kind !== 'unlisted';
   }
 
   get checksImage(): boolean {
@@ -69,8 +76,11 @@ export class CountedReference implements RuleReference {
   }
 
   get stale(): boolean {
-    const { entry, rule, subject } = this.#target;
-    return !isRetained(entry) && findRule(entry, subject) !== rule;
+    const { entry, rule, shared, subject } = this.#target;
+    if (isRetained(entry)) return false;
+    if (!rule.isWanted || lacksExceptions(entry, rule.wanted, subject)) return true;
+    if (shared?.current === undefined || rule.current === undefined) return false;
+    return !isSameWord(toWord(shared.current), toWord(rule.current));
   }
 
   release(): void {
@@ -80,21 +90,15 @@ export class CountedReference implements RuleReference {
   }
 }
 
-export function hasExceptions({ spec }: PolicyEntry, subject: ExceptionSubject): boolean {
+export function hasExceptions(spec: WorkloadPolicySpec | undefined, subject: ExceptionSubject): boolean {
   return spec !== undefined && exceptionsFor(spec, { ...subject, nowMs: Date.now() }).length > 0;
 }
 
-/** The rule of a container. Undefined also if it needs one with exceptions, and that does not exist yet. */
-export function findRule(entry: PolicyEntry, subject: ExceptionSubject): PolicyRule | undefined {
-  const own = entry.rules.get({ kind: 'excepted', subject });
-  if (own?.isWanted === true) return own;
-  return hasExceptions(entry, subject) ? undefined : entry.rules.common(subject.container);
-}
-
-/** Whether a container may use the inherited policy ID that another container has claimed for this rule. */
-export function maySharePolicyId(entry: PolicyEntry, rule: PolicyRule, subject: ExceptionSubject): boolean {
-  if (rule.scope.kind === 'excepted') return entry.rules.get({ kind: 'excepted', subject }) === rule;
-  // Containers of different names share the ID of `defaultRules`, which an inherited policy does not show.
-  if (entry.phase.kind === 'inherited') return entry.rules.has(rule);
-  return entry.rules.common(subject.container) === rule;
+/** Whether exceptions apply and the version has none: it is a previous or inherited one, or the clock was set back. */
+export function lacksExceptions(
+  entry: PolicyEntry,
+  version: RuleVersion,
+  subject: ExceptionSubject,
+): boolean {
+  return version.settings.hasExceptions !== true && hasExceptions(entry.spec, subject);
 }

@@ -80,8 +80,9 @@ export async function createExampleAgent({
   maps = createMemoryMaps(),
   countFailure = (place: string): void => expect.fail(place),
   cgroupId = exampleCgroupId,
+  readers = NO_READERS,
 } = {}) {
-  const kernel = { ...NO_READERS, cgroupId };
+  const kernel = { ...readers, cgroupId };
   const tree = { root: exampleCgroupRoot(), version: 2, hiddenLevelsMax: 0 } as const;
   // All example containers share this namespace, so it must not identify one of them.
   const hostMountNamespace = statSync('/proc/self/ns/mnt').ino;

@@ -167,6 +167,7 @@ export function createFakeKernel(): FakeKernel {
           containers.set(container.id, { ...bound, state: 'refused' });
         return Promise.resolve(isIdentified);
       },
+      settled: () => Promise.resolve(),
       hasVacated: () => false,
       hasEnded: (containerId) => Promise.resolve(fake.ended.has(containerId)),
       unbind(containerId) {

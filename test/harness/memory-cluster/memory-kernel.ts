@@ -24,6 +24,7 @@ import {
   SEEN_KEY_LAYOUT,
   SEEN_VALUE_LAYOUT,
 } from '@runtime-enforcer/agent/kernel/gen/abi';
+import type { KernelMaps } from '@runtime-enforcer/agent/kernel/maps';
 import type { NativeMap, RecordBatch, RecordReader } from '@runtime-enforcer/agent/kernel/native';
 import { createMemoryMaps } from '@runtime-enforcer/agent/testing/memory-maps';
 import type { PolicyRole } from '@runtime-enforcer/api/policy/applied-policies';
@@ -70,15 +71,24 @@ interface Report {
 }
 
 export class MemoryKernel {
-  readonly maps = createMemoryMaps({ capacity: CAPACITY, hasSeen: true });
+  readonly maps: KernelMaps;
   /** By ring buffer. */
   readonly #unread = new Map<NativeMap, Buffer[]>();
   readonly #readers = new Map<NativeMap, (batch: RecordBatch) => void>();
 
+  constructor(capacity = CAPACITY) {
+    this.maps = createMemoryMaps({ capacity, hasSeen: true });
+  }
+
   /** Like `exec`, without a record and without counting. */
   decide({ cgroupId }: Task, attempt: ExecAttempt): KernelDecision {
+    return this.decideBy(findBindings(this.maps, cgroupId)?.bindings ?? [], attempt);
+  }
+
+  /** Like `decide`, for an exec that has already found its slots. */
+  decideBy(bindings: readonly Binding[], attempt: ExecAttempt): KernelDecision {
     const byRole = new Map<PolicyRole, Verdict>();
-    for (const binding of findBindings(this.maps, cgroupId)?.bindings ?? []) {
+    for (const binding of bindings) {
       const violation = binding.mode === 'protect' ? 'denied' : 'reported';
       byRole.set(binding.role ?? 'named', this.#findReason(binding, attempt) ? violation : 'allowed');
     }

@@ -48,7 +48,12 @@ const listsByTable = new WeakMap<MapEntries, ReadonlyMap<number, Entries>>();
 /** The first slot of a cgroup, and its policies as bpf/policies.h finds them. Undefined for an unknown cgroup. */
 export function findBindings(maps: KernelMaps, cgroupId: bigint) {
   const found = containerOf(maps, cgroupId);
-  const first = found && readSlot(maps, found.slot);
+  return found && readBindings(maps, found.slot);
+}
+
+/** As {@link findBindings}, for a program that has already found the slot. */
+export function readBindings(maps: KernelMaps, slotNumber: number) {
+  const first = readSlot(maps, slotNumber);
   if (first === undefined) return undefined;
   const override = createNodeSettings(maps.settings).override();
   const slots = first.policyId === 0 || override === 'off' ? [] : slotsOf(first);

@@ -1,13 +1,16 @@
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
+import { setTimeout as delay } from 'node:timers/promises';
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
+import { eventually } from '../../harness/runner/eventually.ts';
 import { IS_WHOLE_SUITE } from '../../harness/runner/scope.ts';
 import { enforcedSuite } from '../../harness/runtime/enforced-suite.ts';
 import { mustBeDenied, mustRun } from '../../harness/runtime/expectations.ts';
-import { containerOf, runPod } from '../../harness/runtime/pod.ts';
+import { containerLog, containerOf, type Pod, removePod, runPod } from '../../harness/runtime/pod.ts';
 import { stormCounts } from '../../harness/runtime/storm.ts';
 
 const PAUSE = '/opt/test/pause';
+const STORM = '/opt/test/execstorm';
 const MAIN = { name: 'main', command: [PAUSE] };
 
 enforcedSuite('policy changes', (suite) => {
@@ -54,6 +57,54 @@ enforcedSuite('policy changes', (suite) => {
   });
 
   if (!IS_WHOLE_SUITE) return;
+
+  it('ten switches and ways back deny no waiting workload, and never open a protected one', async (test) => {
+    const forbidden = '/opt/test/tiny';
+    const waiting = ['cart', 'mail', 'search', 'worker'];
+    const inMode = (mode: string, name: string) => ({ workload: { kind: 'Pod', name }, mode });
+    const policy = { name: 'round', allowed: { main: [STORM] } };
+    const monitor = () =>
+      suite.enforcer.apply({
+        ...policy,
+        mode: 'monitor',
+        more: { exceptions: [inMode('protect', 'vault')] },
+      });
+    const exceptions = waiting.map((name) => inMode('monitor', name));
+    const protect = () => suite.enforcer.apply({ ...policy, mode: 'protect', more: { exceptions } });
+    const containers = [{ name: 'main', command: [STORM, '--seconds', '3600', `${forbidden}@50000`] }];
+    const pods: Pod[] = [];
+    test.after(async () => {
+      for (const pod of pods) await removePod(cri, pod);
+    });
+
+    await monitor();
+    // `switched` has no exception, and so shows that the switches reach the kernel.
+    for (const name of [...waiting, 'vault', 'switched'])
+      pods.push(await runPod(cri, { name, labels: { [POLICY_LABEL]: 'round' }, runtime, containers }));
+    for (let round = 0; round < 10; round++) {
+      for (const edit of [protect, monitor]) {
+        await edit();
+        await delay(500);
+      }
+    }
+
+    const outcomes: Record<string, string> = {};
+    for (const pod of pods) {
+      await cri.call('StopContainer', { containerId: containerOf(pod, 'main').id, timeout: 60 });
+      const output = await eventually(
+        'execstorm prints its counts',
+        async () => (await containerLog(pod, 'main')) || undefined,
+      );
+      test.diagnostic(`${pod.spec.name}: ${output.trim()}`);
+      const counts = stormCounts(output, forbidden);
+      assert.ok(counts.ran + counts.denied >= 40, output);
+      outcomes[pod.spec.name] = (['ran', 'denied', 'other'] as const)
+        .filter((each) => counts[each] > 0)
+        .join(' and ');
+    }
+    const spared = Object.fromEntries(waiting.map((name) => [name, 'ran']));
+    assert.deepEqual(outcomes, { ...spared, vault: 'denied', switched: 'ran and denied' });
+  });
 
   it('an invalid edit keeps the previous policy and reports file, line and field', async () => {
     await suite.enforcer.apply({ name: 'broken', mode: 'protect', allowed: { main: [PAUSE] } });

@@ -16,7 +16,7 @@ const SHARES: ReadonlyMap<number, number> = new Map([
   [512, 32],
 ]);
 const SHARE_OF_LONGEST = 64;
-/** Each container name in a policy takes one id. */
+/** Each container of a workload takes one id for each of its policies, and shares it with its replicas. */
 const PATHS_PER_POLICY_ID = 4;
 /** For each so many paths, `shell_tables` holds one block of a table. */
 const PATHS_PER_BLOCK = 128;
