@@ -4,19 +4,19 @@ import {
   findBulkGrants,
   type LeftCause,
   type SeparateCause,
+  type WorkloadEvidence,
 } from '@runtime-enforcer/api/advice/bulk-grants';
-import type { AdvisedExec, WorkloadEvidence } from '@runtime-enforcer/api/advice/case';
-import { hookCommands } from '@runtime-enforcer/api/learning/hook-command';
+import type { AdvisedExec } from '@runtime-enforcer/api/advice/adviser';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { hasShellName } from '@runtime-enforcer/api/shell/known-programs';
 import { clusterNowMs } from '../base/cluster-clock.ts';
-import type { Pod } from '../base/kube-types.ts';
 import type { Paragraph } from '../output/paragraphs.ts';
 import { WorkloadOrigins } from './lasting-scope.ts';
-import { listTraces } from './observed-workloads.ts';
+import { listTraces, type WorkloadTraces } from './observed-workloads.ts';
 import { grantCommand } from './violation-remedies.ts';
 import { findUnreported } from './workload-findings.ts';
 import type { NamespaceWorkloads } from './workload-pods.ts';
+import { findEntered } from './workload-readiness.ts';
 import { type WorkloadFacts, workloadKeyOf, workloadOfViolation } from './workload-rows.ts';
 
 /** It is constant, so that a later grant adds to the same exceptions. */
@@ -78,24 +78,23 @@ export function adviseOnSeparate(
 }
 
 function toWorkloadEvidence(facts: GrantFacts, policy: WorkloadPolicy): WorkloadEvidence {
-  const traces = new Map(listTraces(facts, []).map((each) => [each.key, each]));
+  let traces: ReadonlyMap<string, WorkloadTraces> | undefined;
+  const tracesOf = (key: string): WorkloadTraces | undefined => {
+    traces ??= new Map(listTraces(facts, []).map((each) => [each.key, each]));
+    return traces.get(key);
+  };
   const learned: AdvisedExec[] = [];
   for (const proposal of facts.proposals) {
-    const own = traces.get(workloadKeyOf(proposal));
+    const own = tracesOf(workloadKeyOf(proposal));
     if (own === undefined) continue;
     const subject = { ...own, template: own.object?.template };
     for (const { source, exec } of findUnreported({ policy, policies: facts.policies }, subject, proposal))
       if (source === 'learning') learned.push({ ...exec, isLearned: true });
   }
   const isEnteredOnlyBySessions = (exec: AdvisedExec): boolean => {
-    const { object, pods = [] } = traces.get(workloadOfViolation({ podName: '', ...exec })) ?? {};
+    const { object, pods = [] } = tracesOf(workloadOfViolation({ podName: '', ...exec })) ?? {};
     const specs = object === undefined ? pods : [object.template, ...pods];
-    return specs.length > 0 && !specs.some((pod) => isEnteredByOthers(pod, exec.containerName));
+    return facts.pods !== undefined && !findEntered(specs).has(exec.containerName);
   };
   return { learned, isEnteredOnlyBySessions };
-}
-
-function isEnteredByOthers({ spec }: Pod, container: string): boolean {
-  if (spec?.shareProcessNamespace === true || spec?.hostPID === true) return true;
-  return (new Map(hookCommands(spec)).get(container) ?? []).length > 0;
 }

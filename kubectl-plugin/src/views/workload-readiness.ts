@@ -248,7 +248,8 @@ function isRelevant(judged: JudgedWorkload): boolean {
   return naming === 'lasting' || (observation.gap !== undefined && observation.lastStartMs === undefined);
 }
 
-function findEntered(pods: readonly Pod[]): ReadonlySet<string> {
+/** The containers in which a probe, a hook or a neighbour's process has the same origin as a session. */
+export function findEntered(pods: readonly Pod[]): ReadonlySet<string> {
   const entered = new Set<string>();
   for (const { spec } of pods) {
     const sharesProcesses = spec?.shareProcessNamespace === true || spec?.hostPID === true;

@@ -1,5 +1,6 @@
 // `policy allow NAME --from-violations -A`: grants each workload of a cluster policy the shell commands that monitor mode
 // has recorded for it.
+import { isDeepStrictEqual } from 'node:util';
 import { type BulkGrant, type LeftCause, toException } from '@runtime-enforcer/api/advice/bulk-grants';
 import { isTrial, managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import { toOperand } from '@runtime-enforcer/api/resources/shell-commands';
@@ -10,13 +11,7 @@ import { escapeLine, type Line } from '../../base/line.ts';
 import { type Note, printLine } from '../../base/terminal.ts';
 import { describeApplyLimit } from '../../cluster/applied-fields.ts';
 import type { Connection } from '../../cluster/connection.ts';
-import {
-  type Change,
-  CLUSTER_POLICIES,
-  clusterPolicyOf,
-  objectAt,
-  PROPOSALS,
-} from '../../cluster/objects.ts';
+import { type Change, CLUSTER_POLICIES, clusterPolicyOf, objectAt } from '../../cluster/objects.ts';
 import { formatParagraphs, joinEqualParagraphs } from '../../output/paragraphs.ts';
 import { counted } from '../../output/named.ts';
 import { adding, editClusterExceptions } from '../../rules/policy-exceptions.ts';
@@ -32,8 +27,8 @@ import { pluginPrefix } from '../../base/programs.ts';
 import { type Plan, reporting, saying, toWarnings } from '../plan.ts';
 import { awaitClusterPolicy } from '../waits.ts';
 
-const NO_PROPOSALS =
-  'you may not list proposals, so a dropped program that only learning has seen goes unnoticed';
+const UNLISTED_COST =
+  'a dropped program that only learning has seen may go unnoticed, and an exception may miss the next run or revision';
 const READ_THEM =
   "an intruder's shell command can look like an honest one. Read each entry above; those seen once come first";
 
@@ -76,7 +71,8 @@ export async function planShellGrants(
     ...describeLeft(all, copies, namespace),
     ...toWarnings(describeDisplaced(copies)),
   );
-  if (forbidden.includes(PROPOSALS.plural)) notes.push({ warning: NO_PROPOSALS });
+  if (forbidden.length > 0)
+    notes.push({ warning: `you may not list ${forbidden.join(', ')}, so ${UNLISTED_COST}` });
   const change = toChange(grants, reason);
   const changed = change(stored);
   if (changed === undefined)
@@ -92,7 +88,8 @@ export async function planShellGrants(
   );
   const entryCount = grants.reduce((sum, { entries }) => sum + entries.length, 0);
   const what = `${counted(entryCount, 'shell command')} in ${target.title}, by ${counted(grants.length, 'exception')}`;
-  const write = async () => await target.update(change);
+  const write = async () =>
+    await target.update((current) => (isDeepStrictEqual(current, stored) ? changed : change(current)));
   return {
     summary(terminal) {
       for (const line of describeEntries(grants)) printLine(terminal, escapeLine(line));

@@ -11,12 +11,14 @@ import { findLimitError } from '../resources/rule-limits.ts';
 import { joinSettings, type Settings } from '../resources/rule-settings.ts';
 import type { WorkloadPolicy } from '../resources/workload-policy.ts';
 import { type Advice, advise } from './adviser.ts';
-import type { AdvisedExec, Question } from './case.ts';
+import type { AdvisedExec, Question, WorkloadEvidence } from './case.ts';
 import { addsToAny, hasLostCommands, hasOperator } from './hidden-additions.ts';
 import { listKnownExecs } from './intrusions.ts';
 import { findApplied } from './places.ts';
 import { isAllowedBy, type OfferedEntry } from './start-offer.ts';
 import { offerWithoutTokens, type TokenOffer } from './token-offer.ts';
+
+export type { WorkloadEvidence };
 
 const PLACE = '--from-violations -A';
 

@@ -146,8 +146,7 @@ function isAddedBy(
 
 /** The violations that ran in the same container, and may have started the exec directly or through each other. */
 function findAncestors(exec: SuspectedExec, all: readonly ViolationRecord[]): ViolationRecord[] {
-  const { podName, containerName, origin, firstObservedTimestamp = '', lastObservedTimestamp = '' } = exec;
-  if (origin === 'probe') return [];
+  const { podName, containerName, firstObservedTimestamp = '', lastObservedTimestamp = '' } = exec;
   const [firstMs, lastMs] = [Date.parse(firstObservedTimestamp), Date.parse(lastObservedTimestamp)];
   const running = all.filter(
     (each) =>

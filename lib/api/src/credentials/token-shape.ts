@@ -1,6 +1,11 @@
 // Recognizes a token by its shape, where no known place shows it. This guards only the way into a policy. An agent never
 // redacts by shape, because an attacker's encoded payload looks the same, and a responder needs it.
-import type { Settings } from '../resources/rule-settings.ts';
+
+/** The settings that hold commands. */
+interface CommandLists {
+  readonly allowedShellCommands?: readonly string[];
+  readonly allowedCommands?: readonly { readonly command: readonly string[] }[];
+}
 
 /** A clause about an entry. */
 export const TOKEN_CAVEAT =
@@ -50,7 +55,10 @@ export function findTokens(text: string): string[] {
 }
 
 /** The tokens in the entries for commands. */
-export function findListedTokens({ allowedShellCommands = [], allowedCommands = [] }: Settings): string[] {
+export function findListedTokens({
+  allowedShellCommands = [],
+  allowedCommands = [],
+}: CommandLists): string[] {
   return [...allowedShellCommands, ...allowedCommands.flatMap(({ command }) => command)].flatMap(findTokens);
 }
 
