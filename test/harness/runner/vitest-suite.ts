@@ -5,7 +5,7 @@ import { stripVTControlCharacters } from 'node:util';
 import { HostCommandError, runHostCommand } from '../../../tools/host/host-command.ts';
 import { REPOSITORY } from '../../../tools/host/repository.ts';
 import { findFailedCommands } from './failed-commands.ts';
-import type { SuiteReport, SuiteResult } from './report.ts';
+import type { SuiteReport, SuiteResult, SuiteScope } from './report.ts';
 import { type UnitFile, parseVitestReport, WHOLE_FILE } from './vitest-results.ts';
 
 /** Runs a command in a network namespace that has only loopback. */
@@ -15,9 +15,10 @@ export async function runUnitSuite(report: SuiteReport): Promise<SuiteResult> {
   return await runVitestSuite(report, ['--project=!features']);
 }
 
-/** The tests on the cluster in memory. */
-export async function runFeatureSuite(report: SuiteReport): Promise<SuiteResult> {
-  return await runVitestSuite(report, ['--project=features']);
+/** The tests on the cluster in memory. By name, it plays 200 companies and 200 sequences. */
+export async function runFeatureSuite(report: SuiteReport, scope: SuiteScope): Promise<SuiteResult> {
+  const env = scope === 'whole' ? { SEEDS: process.env['SEEDS'] ?? '200' } : {};
+  return await runVitestSuite(report, ['--project=features'], env);
 }
 
 /**

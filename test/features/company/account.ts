@@ -1,0 +1,81 @@
+// The test's own account of what one application and its intruder have started. Only the maps of a node decide here:
+// the account reads no status and no verdict.
+import type { MemoryPod } from '../../harness/memory-cluster/memory-workload.ts';
+import { MINER, type Start } from '../rounds/scene.ts';
+import type { Journal } from './journal.ts';
+import { describeStart, type Task } from './tasks.ts';
+
+export class Account {
+  /**
+   * The tasks that must never be denied.
+   * - `reported`: it had no object at the first round, so only its violations could show it.
+   * - `none`: `policy protect` has ended its waiting, which is the user's own decision.
+   */
+  promised: 'all' | 'reported' | 'none' = 'all';
+  readonly #title: string;
+  readonly #journal: Journal;
+  readonly #counts = new Map<Task, number>();
+  /** The last violation of each task. */
+  readonly #reported = new Map<Task, Start>();
+  readonly #attacks: Start[] = [];
+
+  constructor(title: string, journal: Journal) {
+    this.#title = title;
+    this.#journal = journal;
+  }
+
+  get isAttacked(): boolean {
+    return this.#attacks.length > 0;
+  }
+
+  /** The shell commands of its main container that an agent has reported, in the order of their first reports. */
+  get reportedCommands(): Start[] {
+    return [...this.#reported.values()].filter(
+      ([, facts]) => facts.command !== undefined && facts.container === undefined,
+    );
+  }
+
+  run(pod: MemoryPod, task: Task): void {
+    const count = this.#counts.get(task) ?? 0;
+    this.#counts.set(task, count + 1);
+    for (const start of task.listStarts(count)) {
+      const verdict = pod.exec(...start);
+      if (verdict === 'reported') this.#reported.set(task, start);
+      if (verdict !== 'denied' || !this.#isPromised(task)) continue;
+      const schedule = typeof task.schedule === 'number' ? 'weekly' : task.schedule;
+      this.#journal.report(
+        'Safe',
+        this.#title,
+        `is denied ${quote(start)} (${schedule}, ran ${count} times before)`,
+      );
+    }
+  }
+
+  attack(pod: MemoryPod, start: Start): void {
+    this.#attacks.push(start);
+    this.#journal.note(`an intruder starts ${quote(start)} in ${this.#title}: ${pod.exec(...start)}`);
+  }
+
+  checkNoGain(pod: MemoryPod): void {
+    for (const start of this.#attacks) {
+      if (pod.decide(...start).verdict === 'allowed')
+        this.#journal.report('No gain', this.#title, `may start ${quote(start)}`);
+    }
+  }
+
+  checkProtected(pod: MemoryPod): void {
+    const [path, facts] = MINER;
+    for (const { name: container } of pod.object.spec.containers) {
+      if (pod.decide(path, { ...facts, container }).verdict !== 'denied')
+        this.#journal.report('It ends', this.#title, `is not protected in container ${container}`);
+    }
+  }
+
+  #isPromised(task: Task): boolean {
+    return this.promised === 'all' || (this.promised === 'reported' && this.#reported.has(task));
+  }
+}
+
+function quote(start: Start): string {
+  return JSON.stringify(describeStart(start));
+}

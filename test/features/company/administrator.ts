@@ -1,0 +1,83 @@
+// The administrator follows "Run in production", and knows only what the commands print.
+import { fromGuide } from '../rounds/guide.ts';
+import { findCommands } from '../rounds/scene.ts';
+import { INTRUDER } from './tasks.ts';
+
+/** A workload in the preview, with the lines that are indented below it. */
+const ITEM = /^ {2}(\S.*?): .*(?:\n {4}.*)*/gm;
+/** Such as `Deployment shop/web`. */
+const TITLE = /^(\w+) ([\w-]+)\/([\w-]+)/;
+const RESTART = /^ +kubectl .*(rollout restart|delete pod)/m;
+/** What no grant should end. */
+const TEAM_MATTER = /looks injected|may have written|no entry can list/;
+/** `policy protect` gives up the verdict, so it is the answer only if this many rounds in a row have printed it. */
+const PATIENT_ROUNDS = 2;
+
+/** All that the administrator can do. */
+export interface Desk {
+  /** Runs `kubectl runtime-enforcer LINE`, answers yes, and returns the output. */
+  type(line: string): Promise<string>;
+  restart(titles: readonly string[]): Promise<void>;
+  /** The team removes the shell commands that no entry can list, and replaces the pods. */
+  askForRepair(title: string): Promise<void>;
+}
+
+export class Administrator {
+  isDone = false;
+  hasMoreToGrant = false;
+  readonly #desk: Desk;
+  /** For each `policy protect` of the last round, the number of rounds in a row that have printed it. */
+  #lastResorts = new Map<string, number>();
+
+  constructor(desk: Desk) {
+    this.#desk = desk;
+  }
+
+  async beginReporting(): Promise<void> {
+    await this.#desk.type(fromGuide('protect cluster --restrict'));
+    await this.#desk.type(fromGuide('violationArguments=Record'));
+  }
+
+  /** Accepts the entries of the bulk grant unread. */
+  async grant(): Promise<void> {
+    const output = await this.#desk.type(fromGuide('--from-violations -A --wait'));
+    const grants = findHonestGrants(output);
+    for (const line of grants) await this.#desk.type(line);
+    this.hasMoreToGrant = grants.length > 0 || output.includes('Successfully allowed');
+  }
+
+  async takeRound(): Promise<void> {
+    const output = await this.#desk.type(fromGuide('--ready-after 7d\n'));
+    this.isDone =
+      output.includes('violationArguments=Omit') && findCommands(output, 'policy protect').length === 0;
+    if (this.isDone) await this.#desk.type(fromGuide('violationArguments=Omit'));
+    if (output.includes('--from-violations -A')) this.hasMoreToGrant = true;
+    for (const line of findHonestGrants(output)) await this.#desk.type(line);
+
+    const restarts: string[] = [];
+    for (const [text, title = ''] of output.matchAll(ITEM)) {
+      if (RESTART.test(text)) restarts.push(title);
+      else if (TEAM_MATTER.test(text) || text.includes(INTRUDER)) await this.#respond(title);
+    }
+    await this.#desk.restart(restarts);
+    await this.#useLastResorts(findCommands(output, 'policy protect'));
+  }
+
+  async #respond(title: string): Promise<void> {
+    const [, kind, namespace, name] = TITLE.exec(title) ?? [];
+    if (name === undefined) return;
+    await this.#desk.askForRepair(title);
+    await this.#desk.type(`policy ack --workload ${kind}/${name} -n ${namespace} --reason answered`);
+  }
+
+  async #useLastResorts(lines: readonly string[]): Promise<void> {
+    this.#lastResorts = new Map(lines.map((line) => [line, (this.#lastResorts.get(line) ?? 0) + 1]));
+    for (const [line, rounds] of this.#lastResorts) if (rounds >= PATIENT_ROUNDS) await this.#desk.type(line);
+  }
+}
+
+/** The printed grants for one namespace. Each has its entry written out, which the administrator reads. */
+function findHonestGrants(output: string): string[] {
+  const grants = new Set([...findCommands(output, 'policy set'), ...findCommands(output, 'policy allow')]);
+  return [...grants].filter((line) => !line.includes(INTRUDER) && !/ -A\b/.test(line));
+}

@@ -1,0 +1,190 @@
+// Plays one company, day by day. A day has a night with its runs, the disturbances, and the administrator's work.
+import { MemoryCluster } from '../../harness/memory-cluster/cluster.ts';
+import { SeededRandom } from '../../harness/memory-cluster/seeded-random.ts';
+import { listWaiting } from '../rounds/scene.ts';
+import { Administrator, type Desk } from './administrator.ts';
+import { Application } from './application.ts';
+import { DISTURBANCES, dropProgram, inject, runJobOnce, takeGrantsBack, type World } from './disturbances.ts';
+import { commitImageRules, commitShellRules } from './git.ts';
+import { Journal } from './journal.ts';
+import { drawProfiles, type Profile } from './profiles.ts';
+import { PLAYED_DAYS, WEEK_DAYS } from './tasks.ts';
+
+const DAY_MS = 86_400_000;
+const LAST_DISTURBED_DAY = 2 * WEEK_DAYS;
+/** Each obstacle can hide the next for a week: a loss, a weekly task, its grant, a start, and the time after it. */
+const MAX_WEEKS = 9;
+
+export async function playCompany(seed: number): Promise<Journal> {
+  const random = new SeededRandom(seed);
+  const journal = new Journal();
+  const learning = random.below(2) === 0;
+  journal.note(`learning is ${learning ? 'on' : 'off'}`);
+  const cluster = await MemoryCluster.start({ seed, learning, statusInterval: '30s' });
+  try {
+    await new Company({ cluster, journal, random, applications: new Set(), debugCopies: [] }).play();
+  } finally {
+    await cluster.stop();
+  }
+  return journal;
+}
+
+class Company implements Desk {
+  readonly #world: World;
+  readonly #profiles: readonly Profile[];
+  readonly #administrator = new Administrator(this);
+  readonly #startMs = Date.now();
+  /** When a commit begins to deny shells. 0 if the administrator does so, as in the guide. */
+  readonly #shellRulesDay: number;
+  readonly #firstGrantDay: number;
+
+  constructor(world: World) {
+    const { random } = world;
+    this.#world = world;
+    this.#profiles = drawProfiles(random);
+    this.#shellRulesDay = random.below(4) === 0 ? random.pick(PLAYED_DAYS) : 0;
+    this.#firstGrantDay = random.pick(PLAYED_DAYS);
+  }
+
+  async play(): Promise<void> {
+    const { journal } = this.#world;
+    await this.#begin();
+    for (let week = 0; week < MAX_WEEKS && !this.#administrator.isDone; week++) {
+      for (const weekday of PLAYED_DAYS) {
+        journal.day = week * WEEK_DAYS + weekday;
+        await this.#playDay(journal.day);
+        await this.#administer(journal.day);
+      }
+    }
+    await this.#forEach(async (each) => {
+      for (const pod of await each.examine()) each.account.checkProtected(pod);
+    });
+    for (const name of listWaiting(this.#world.cluster))
+      journal.report('It ends', name, 'still has a waiting exception');
+    if (!this.#administrator.isDone)
+      journal.report('It ends', 'the last round', 'still names waiting workloads');
+  }
+
+  async type(line: string): Promise<string> {
+    const { cluster, journal, applications } = this.#world;
+    const isForcing = line.startsWith('policy protect');
+    const isRound = line.includes('--ready-after');
+    const waiting = isForcing || isRound ? [...applications].filter(({ isProtected }) => !isProtected) : [];
+    const { code, stdout, stderr } = await cluster.tryRun(line, { answer: 'y' });
+    journal.note(`$ ${line}\n${stderr}${stdout}`);
+    if (code !== 0) journal.report('It ends', line, `exits with ${code}`);
+    if (isForcing) await cluster.advance('2s');
+    const switched = waiting.filter(({ isProtected }) => isProtected);
+    if (isForcing) for (const application of switched) this.#noteForced(application);
+    await Promise.all(switched.map((each) => each.examine()));
+    for (const { account, runningPods } of applications)
+      for (const pod of runningPods) account.checkNoGain(pod);
+    return stderr + stdout;
+  }
+
+  async restart(titles: readonly string[]): Promise<void> {
+    await this.#world.cluster.advance('5s');
+    await this.#forEach(async (each) => {
+      if (!titles.some((title) => title.includes(`/${each.profile.name}`))) return;
+      this.#world.journal.note(`the team of ${each.title} is asked for a restart`);
+      await each.release();
+    });
+  }
+
+  async askForRepair(title: string): Promise<void> {
+    for (const each of this.#world.applications)
+      if (title.includes(`/${each.profile.name}`)) each.removeUnlistableTasks();
+    await this.restart([title]);
+  }
+
+  async #begin(): Promise<void> {
+    const { cluster, random } = this.#world;
+    await this.#install(0);
+    await this.#forEach((each) => each.beginNight(0));
+    if (random.below(3) === 0) await this.#disturb(runJobOnce);
+    if (random.below(8) === 0) await this.#disturb(dropProgram);
+    await this.#forEach((each) => each.finishRun());
+    await cluster.advance('10s');
+    if (this.#shellRulesDay === 0) await this.#administrator.beginReporting();
+    else await commitImageRules(cluster);
+  }
+
+  async #playDay(day: number): Promise<void> {
+    const { cluster, journal, random, applications, debugCopies } = this.#world;
+    const isDisturbed = day <= LAST_DISTURBED_DAY;
+    await cluster.advance('5s');
+    await cluster.skip(`${this.#startMs + day * DAY_MS - Date.now()}ms`);
+    // The programs connect again.
+    await cluster.advance('10s');
+    for (const copy of debugCopies.splice(0)) await copy.delete();
+    await this.#install(day);
+    // A protected application has run all of its tasks in its examination.
+    await this.#forEach(async (each) => {
+      if (!each.isProtected) await each.beginNight(day);
+    });
+    await cluster.advance('5s');
+
+    if (day === this.#shellRulesDay) {
+      journal.note('a commit denies shells');
+      await commitShellRules(cluster);
+    }
+    // Before the first grant, a crowded status has lost the most.
+    if (day === this.#firstGrantDay)
+      for (const each of applications)
+        if (each.profile.isInCrowd && random.below(3) === 0) inject(this.#world, each);
+    for (let count = isDisturbed ? random.below(4) : 0; count > 0; count--)
+      await this.#disturb(random.pick(DISTURBANCES));
+    await this.#forEach(async (each) => {
+      each.run(['often']);
+      if (isDisturbed && random.below(6) === 0 && each.profile.life === 'run')
+        journal.note(`${each.title} is slow today`);
+      else if (each.profile.life !== 'queue') await each.finishRun();
+    });
+    // A storm reaches the status with its regular update.
+    await cluster.advance('35s');
+  }
+
+  async #administer(day: number): Promise<void> {
+    const { random, applications } = this.#world;
+    const isRoundDay = day % WEEK_DAYS === 0;
+    if (isRoundDay || day === this.#firstGrantDay || this.#administrator.hasMoreToGrant)
+      await this.#administrator.grant();
+    if (!isRoundDay) return;
+    // No time passes between this commit and the round.
+    if (day <= LAST_DISTURBED_DAY && random.below(4) === 0) await this.#disturb(takeGrantsBack);
+    if (day === WEEK_DAYS)
+      for (const { account, hasObject } of applications) if (!hasObject) account.promised = 'reported';
+    await this.#administrator.takeRound();
+  }
+
+  async #install(day: number): Promise<void> {
+    const { cluster, journal, applications } = this.#world;
+    const added = this.#profiles
+      .filter(({ firstDay }) => firstDay === day)
+      .map((profile) => new Application(cluster, journal, profile));
+    for (const application of added) {
+      const { life, keepsLastRun, weekday, hasSidecar } = application.profile;
+      journal.note(
+        `${application.title} is installed: ${JSON.stringify({ life, keepsLastRun, weekday, hasSidecar })}`,
+      );
+      applications.add(application);
+    }
+    await Promise.all(added.map((each) => each.install()));
+  }
+
+  async #disturb(disturbance: (typeof DISTURBANCES)[number]): Promise<void> {
+    const { random, applications } = this.#world;
+    if (applications.size > 0) await disturbance(this.#world, random.pick([...applications]));
+  }
+
+  /** The waiting of a Job or a pod that never returns also covers the workloads with its image. */
+  #noteForced({ account, title, canBecomeReady, hasSharedImage }: Application): void {
+    account.promised = 'none';
+    if (canBecomeReady && !hasSharedImage)
+      this.#world.journal.report('It ends', title, 'is protected only by "policy protect"');
+  }
+
+  async #forEach(work: (application: Application) => Promise<void>): Promise<void> {
+    await Promise.all(Array.from(this.#world.applications, work));
+  }
+}
