@@ -85,6 +85,10 @@ export class Convergence {
     const location = await this.#locate(facts, phase);
     const policies = location.kind === 'ignored' ? [] : await choosePolicies(table, implicit, facts);
     const replaced = bindings.get(containerId);
+    for (const { key, rule } of replaced?.policies ?? []) {
+      const acquired = policies.find((each) => each.key === key)?.rule;
+      if (rule !== undefined && acquired !== undefined) table.redirect(rule, acquired);
+    }
     const failure = this.#write(facts, location, policies);
     const written = bindings.get(containerId);
     const errors = failure === undefined ? findErrors(policies, location, written) : [failure];

@@ -62,3 +62,29 @@ it('keeps an exception for one pod of a workload from its other pods', async () 
   for (const example of [first, second]) await agent.bind(example);
   expect([first, second].map((each) => agent.enforced(each))).toEqual([['/web', '/base'], ['/web']]);
 });
+
+it.each([
+  ['alone', 0],
+  ['with another container', 1],
+])(
+  'applies a later exception by the identity that a container got after it was bound %s',
+  async (_, others) => {
+    const agent = await createAgent({ image: 'example.org/other' });
+    const [example, unidentified] = [start(), Array.from({ length: others }, start)];
+    const known = new Set<string>();
+    agent.binder.identifyBy(({ containerId }) => ({
+      workload: ROLLOUT,
+      image: known.has(containerId) ? IMAGE : '',
+    }));
+    for (const each of [example, ...unidentified]) await agent.bind(each);
+    const slot = agent.inKernel(example)?.slot;
+    known.add(example.container.id);
+    await agent.binder.identitiesChanged([...known]);
+    expect(agent.inKernel(example)?.slot === slot).toBe(others === 0);
+
+    const exceptions = [{ image: 'example.org/cart', executables: { allowed: ['/base'] } }];
+    await agent.table.apply(defaultPolicy('web', 2026, { binding: {}, exceptions }));
+    expect(agent.enforced(example)).toEqual(['/web', '/base']);
+    for (const each of unidentified) expect(agent.enforced(each)).toEqual(['/web']);
+  },
+);

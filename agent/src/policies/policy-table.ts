@@ -25,10 +25,11 @@ import {
   type PolicyRule,
   type RuleVersion,
   toInheritedVersion,
+  toWord,
   withMonitoringOf,
 } from './policy-rule.ts';
 import type { PolicyState, PolicyStates } from './policy-state.ts';
-import { createPolicyWords, type PolicyWords } from './policy-words.ts';
+import { createPolicyWords, isSameWord, type PolicyWords } from './policy-words.ts';
 import {
   CountedReference,
   hasExceptions,
@@ -237,6 +238,24 @@ export class PolicyTable {
     const target = this.#targets.get(reference);
     if (target === undefined) throw new TypeError('the RuleReference belongs to another table');
     return this.#reference(target);
+  }
+
+  /**
+   * Lets a container whose workload or image has become known keep its policy ID, and so its slot. Does nothing unless
+   * each reference is the only one to its rule, and both rules have the same word.
+   */
+  redirect(inForce: RuleReference, acquired: RuleReference): void {
+    const [from, to] = [this.#targets.get(inForce), this.#targets.get(acquired)];
+    if (from === undefined || from.entry !== to?.entry || from.shared !== undefined) return;
+    const [left, joined] = [from.rule, to.rule];
+    if (left.users > 1 || joined.users > 1 || left.current === undefined || joined.current === undefined)
+      return;
+    if (!isSameWord(toWord(left.current), toWord(joined.current))) return;
+    joined.ids.push(...left.ids.splice(left.ids.indexOf(from.policyId), 1));
+    joined.users++;
+    this.#release(from);
+    from.rule = joined;
+    from.subject = to.subject;
   }
 
   /** Removes the previous agent's policies that no container inherited, except the IDs that its slots still use. */

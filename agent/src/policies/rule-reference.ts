@@ -39,11 +39,11 @@ export type RuleLookup =
 /** What a container's reference points to. */
 export interface ReferenceTarget {
   readonly entry: PolicyEntry;
-  /** The rule of the subject. */
-  readonly rule: PolicyRule;
+  /** The rule of the subject. Only `PolicyTable.redirect` changes the two. */
+  rule: PolicyRule;
   /** The rule that has the policy ID, if the container still shares that as under the previous agent. */
   readonly shared?: PolicyRule;
-  readonly subject: ExceptionSubject;
+  subject: ExceptionSubject;
   readonly policyId: number;
 }
 
