@@ -2,6 +2,7 @@ import { inspect } from 'node:util';
 import { describe, expect, it } from 'vitest';
 import { hasMark, parseRecordedArgument, replaceMarks } from '../shell/redaction-mark.ts';
 import { ContainerCredentials } from './container-credentials.ts';
+import { CredentialCandidates } from './credential-candidates.ts';
 import { CREDENTIAL_PLACES } from './credential-places.ts';
 import { describeListedCredentials } from './listed-credentials.ts';
 import { redactArguments } from './redaction.ts';
@@ -10,7 +11,10 @@ const TOKEN = 'tk9Xq2LmVb77';
 const LONG_TOKEN = 'tk9Xq2LmVb77Rw4z';
 
 function toKnown(...variables: readonly string[]): ContainerCredentials {
-  return new ContainerCredentials(variables.map((each) => Buffer.from(each)));
+  const candidates = new CredentialCandidates();
+  for (const variable of variables) candidates.add(variable);
+  const known = candidates.toCredentials() ?? new ContainerCredentials([]);
+  return known === 'unknown' ? expect.fail('the environment is too large') : known;
 }
 
 function record(command: readonly string[], { known = toKnown(), isCut = false } = {}): readonly string[] {

@@ -228,7 +228,7 @@ function withinRoom<Seen extends SeenCommand>(
   });
 }
 
-/** Nobody can read a redacted value, so its placeholder needs a decision of its own unless its place shows what it is. */
+/** The user cannot read a redacted value, so its placeholder needs a decision of its own unless its place shows what it is. */
 function withCostOfRedaction<Seen extends SeenCommand>(offer: CommandOffer<Seen>): CommandOffer<Seen> {
   const { seen } = offer;
   if (offer.kind !== 'listed' || !seen.some(isRedacted)) return offer;
