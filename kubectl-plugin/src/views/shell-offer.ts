@@ -4,12 +4,16 @@ import { type Advice, LAST_RESORT_PAGE } from '@runtime-enforcer/api/advice/advi
 import { listPrinted, type OptionKind, type Place } from '@runtime-enforcer/api/advice/places';
 import { managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import { rulesForRecord } from '@runtime-enforcer/api/policy/effective-rules';
+import type { RecordedExec } from '@runtime-enforcer/api/policy/recorded-exec';
 import { describeScope } from '@runtime-enforcer/api/policy/exceptions/exceptions';
 import type { NarrowScope } from '@runtime-enforcer/api/policy/exceptions/narrow-scope';
+import { offerCommands } from '@runtime-enforcer/api/policy/shell-offer/command-offer';
+import { toShellCommand } from '@runtime-enforcer/api/policy/shell-offer/text-structure';
 import { isEnabled, joinSettings } from '@runtime-enforcer/api/resources/rule-settings';
 import { toOperand } from '@runtime-enforcer/api/resources/shell-commands';
 import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
+import { hasMark } from '@runtime-enforcer/api/shell/redaction-mark';
 import { isFull } from '@runtime-enforcer/api/status/violations/violation-status';
 import { groupsOf } from '../base/groups.ts';
 import { indentLine, type Line } from '../base/line.ts';
@@ -63,6 +67,21 @@ export function findUnlistable(policy: WorkloadPolicy, all: readonly ViolationRe
   return adviseNow(policy, [], recorded).flatMap(({ entry }) =>
     entry?.kind === 'unlistable' && entry.cause === 'varies' ? entry.why : [],
   )[0];
+}
+
+/** Why the credential in one of these shell commands gets no plain entry, and which change helps, as a clause. */
+export function findUnlistableCredential(execs: readonly RecordedExec[]): string | undefined {
+  const commands = execs
+    .filter(({ reason }) => reason === 'Caller')
+    .flatMap((exec) => toShellCommand(exec) ?? []);
+  const redacted = commands.filter(({ command }) => command.some(hasMark));
+  for (const offer of offerCommands(redacted.map((each) => ({ ...each, count: 1 })))) {
+    if (offer.kind !== 'unlistable' || offer.cause !== 'credential') continue;
+    return offer.wider === undefined
+      ? offer.why
+      : `${offer.why}; "violations" shows how to allow it all the same`;
+  }
+  return undefined;
 }
 
 /**

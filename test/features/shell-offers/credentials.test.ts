@@ -106,6 +106,13 @@ it.each([BY_PLACE, 'redis-cli -a % save'])(
   },
 );
 
+it('the round and violations say how a command with export gets an entry', async () => {
+  const { cluster, web } = await startRecording();
+  for (const form of [BY_PLACE, WITHOUT_ENTRY]) web.exec(SHELL, shell(form));
+  for (const line of ['violations', 'protect cluster --mode protect --ready-after 0 --dry-run'])
+    expect(await print(cluster, line)).toContain('write TOKEN=VALUE directly before each program');
+});
+
 it('withholds the arguments of a container that has ended while no agent ran', async () => {
   const { cluster, web } = await startRecording();
   const { pod } = web;

@@ -15,7 +15,7 @@ import { counted } from '../../output/named.ts';
 import type { ListedStep } from '../../output/readiness.ts';
 import { shellWord } from '../../output/shell-word.ts';
 import { workloadOperand } from '../../rules/policy-exceptions.ts';
-import { findUnlistable } from '../../views/shell-offer.ts';
+import { findUnlistable, findUnlistableCredential } from '../../views/shell-offer.ts';
 import { clusterRecordingCommand, rulesFor } from '../../views/violation-remedies.ts';
 import type { JudgedWorkload } from '../../views/workload-readiness.ts';
 import { clusterScope } from './namespace-policy.ts';
@@ -134,6 +134,10 @@ function describeWorkload(
   const reason = obstacle?.cause === 'tooShort' ? `observed for ${formatAge(observedMs)}` : obstacle?.reason;
   const summary = `${title}${scopes.length === 0 ? ' (not found)' : ''}: ${reason}`;
   const remedy = step === undefined ? describeRemedy(workload, context) : formatParagraphs(step);
+  if (obstacle?.cause === 'shell' && !context.offersShells) {
+    const change = findUnlistableCredential(workload.denied.map(({ exec }) => exec));
+    if (change !== undefined) remedy.unshift(change);
+  }
   return [summary, ...remedy.map(indentLine)];
 }
 
