@@ -57,7 +57,7 @@ export interface MeasuredAgent {
 
 /** Resolves when the agent is ready and knows all policies. Ends this process if the agent exits by itself. */
 export async function startMeasuredAgent(order: NodeOrder, policies: number): Promise<MeasuredAgent> {
-  const cgroup = `/sys/fs/cgroup/agent-${policies}`;
+  const cgroup = `/sys/fs/cgroup/agent-${Date.now()}`;
   writeFileSync('/sys/fs/cgroup/cgroup.subtree_control', '+memory');
   mkdirSync(cgroup);
   mkdirSync('/var/log/containers', { recursive: true });

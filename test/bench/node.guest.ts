@@ -1,5 +1,5 @@
 import { once } from 'node:events';
-import { readFileSync } from 'node:fs';
+import { readFileSync, rmSync } from 'node:fs';
 import { type IncomingMessage, request } from 'node:http';
 import { release } from 'node:os';
 import { text } from 'node:stream/consumers';
@@ -8,8 +8,9 @@ import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { WORKLOAD_NAMESPACE } from '../harness/host-agent/workload.ts';
 import { openCri } from '../harness/runtime/cri.ts';
 import { linkContainerLog } from '../harness/runtime/kubelet-link.ts';
-import { runSandbox, startContainer, type Pod } from '../harness/runtime/pod.ts';
+import { removePod, runSandbox, startContainer, type Pod } from '../harness/runtime/pod.ts';
 import { forwardHostPorts } from '../node/cluster-agent/host-network.ts';
+import { median } from './figure.ts';
 import { PROFILE, startMeasuredAgent, type MeasuredAgent } from './node-agent.ts';
 import {
   containerNames,
@@ -24,6 +25,8 @@ import {
 const IDLE_SECONDS = 60;
 /** V8 returns the garbage of a busy period some 8 s after it. */
 const WARM_UP_MS = 15_000;
+/** So many new agents are measured, because single runs vary by more than their distance from a limit. */
+const RUNS = { withoutPolicies: 5, withPolicies: 3 };
 const EDITS = 20;
 const STARTS = 4;
 /** The least time for an edit and the time after a start, which include the work that the agent defers. */
@@ -35,12 +38,22 @@ const cri = openCri();
 
 const isWanted = (...figures: NodeFigure[]): boolean => figures.some((each) => order.figures.includes(each));
 
-function report(figure: NodeFigure, value: number): void {
-  if (!isWanted(figure)) return;
-  const unit = figure.endsWith('_mib')
-    ? 'MiB'
-    : `million instructions${figure.startsWith('idle') ? '/s' : ''}`;
-  console.log(JSON.stringify({ figure: `node.${figure}`, value, unit, kernel: release() }));
+/** The value of each run. */
+const samples = new Map<NodeFigure, number[]>();
+
+function addSample(figure: NodeFigure, value: number): void {
+  if (isWanted(figure)) samples.set(figure, [...(samples.get(figure) ?? []), value]);
+}
+
+function reportMedians(): void {
+  for (const [figure, values] of samples) {
+    const unit = figure.endsWith('_mib')
+      ? 'MiB'
+      : `million instructions${figure.startsWith('idle') ? '/s' : ''}`;
+    console.log(`${figure}, each run: ${values.map((value) => value.toFixed(2)).join(' ')}`);
+    console.log(JSON.stringify({ figure: `node.${figure}`, value: median(values), unit, kernel: release() }));
+  }
+  samples.clear();
 }
 
 async function askHost(path: string, body?: Buffer): Promise<void> {
@@ -50,7 +63,7 @@ async function askHost(path: string, body?: Buffer): Promise<void> {
   if (response.statusCode !== 200) throw new Error(`${path} has failed on the host: ${answer}`);
 }
 
-/** Reports the mean cost of `count` steps. Prints the cost of each, and the wake-ups of each thread. */
+/** Samples the mean cost of `count` steps. Prints the cost of each, and the wake-ups of each thread. */
 async function measure(
   agent: MeasuredAgent,
   figure: NodeFigure,
@@ -66,7 +79,7 @@ async function measure(
     costs.push(now - counted);
     counted = now;
   }
-  report(figure, costs.reduce((sum, cost) => sum + cost) / count);
+  addSample(figure, costs.reduce((sum, cost) => sum + cost) / count);
   console.log(`${figure}, each step: ${costs.map((cost) => cost.toFixed(2)).join(' ')}`);
   for (const [thread, now] of agent.threads()) {
     const wakeUps = now.wakeUps - (previous.get(thread)?.wakeUps ?? 0);
@@ -84,7 +97,7 @@ async function measureIdle(agent: MeasuredAgent, idle: NodeFigure, memory?: Node
     delay(start + (second + 1) * 1_000 - performance.now()),
   );
   const { workingSet, parts } = agent.memory();
-  if (memory !== undefined) report(memory, workingSet);
+  if (memory !== undefined) addSample(memory, workingSet);
   console.log(`${idle}, MiB: ${parts}`);
 }
 
@@ -117,19 +130,28 @@ async function runPods(first: number, end: number): Promise<void> {
   }
 }
 
+async function measureReady(figure: NodeFigure, policies: number): Promise<MeasuredAgent> {
+  const agent = await startMeasuredAgent(order, policies);
+  addSample(figure, agent.instructions());
+  return agent;
+}
+
 async function measureWithoutPolicies(): Promise<void> {
-  const agent = await startMeasuredAgent(order, 0);
-  report('ready', agent.instructions());
+  for (let run = 1; run < RUNS.withoutPolicies && isWanted('ready'); run++) {
+    const earlier = await measureReady('ready', 0);
+    await earlier.stop();
+  }
+  const agent = await measureReady('ready', 0);
   await agent.connect();
   await measureIdle(agent, 'idle', 'working_set_mib');
   await agent.check(0);
   await stop(agent, 'no-policy');
+  reportMedians();
 }
 
-async function measureWithPolicies(): Promise<void> {
-  await askHost('/policies');
-  const agent = await startMeasuredAgent(order, POLICIES);
-  report('ready_1000', agent.instructions());
+/** Measures the first starts and edits of a new agent, which keeps running with its pods. */
+async function measureFirstEvents(): Promise<{ agent: MeasuredAgent; pods: Pod[] }> {
+  const agent = await measureReady('ready_1000', POLICIES);
   await agent.connect();
   await delay(WARM_UP_MS);
 
@@ -148,6 +170,18 @@ async function measureWithPolicies(): Promise<void> {
       Promise.all([agent.reported(), askHost(`/edits/${edit + 1}`), delay(EDIT_MS)]),
     );
   }
+  return { agent, pods };
+}
+
+async function measureWithPolicies(): Promise<void> {
+  await askHost('/policies');
+  for (let run = 1; run < RUNS.withPolicies && isWanted('ready_1000', 'first_pod', 'start', 'edit'); run++) {
+    const earlier = await measureFirstEvents();
+    await earlier.agent.stop();
+    for (const pod of earlier.pods) await removePod(cri, pod);
+    rmSync('/var/log/containers', { recursive: true });
+  }
+  const { agent } = await measureFirstEvents();
   if (isWanted('idle_20', 'working_set_20_mib', 'idle_100')) {
     await runPods(STARTS, STARTS + 1);
     await measureIdle(agent, 'idle_20', 'working_set_20_mib');
@@ -159,6 +193,7 @@ async function measureWithPolicies(): Promise<void> {
     await agent.check(100);
   }
   await stop(agent, 'policies');
+  reportMedians();
 }
 
 const ports = await forwardHostPorts(Object.values(order.ports));
