@@ -4,7 +4,11 @@ import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { setTimeout as delay } from 'node:timers/promises';
 import type { IncomingMessage } from 'node:http';
-import { startFakeRuntime } from '@runtime-enforcer/agent/testing/fake-runtime';
+import {
+  type FakeRuntime,
+  type FakeRuntimePlugin,
+  startFakeRuntime,
+} from '@runtime-enforcer/agent/testing/fake-runtime';
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { freePorts } from '../harness/control-plane/port.ts';
 import { AGENT_NAMESPACE, AGENT_POD, type AgentAccess } from '../harness/host-agent/bench-cluster.ts';
@@ -51,13 +55,15 @@ export async function startClusterHostAgent(options: {
   readonly args?: readonly string[];
   readonly env?: Readonly<Record<string, string>>;
   readonly running?: readonly HostContainer[];
+  /** Replaces the runtime's side of the registration. */
+  readonly serve?: (runtime: FakeRuntime) => Promise<FakeRuntimePlugin>;
   readonly onLine?: (line: LogLine) => void;
 }): Promise<ClusterHostAgent> {
   const { directory, command, access, policies, args = [], running = [], onLine } = options;
   const [probePort = 0] = await freePorts(1);
   const socketPath = join(directory, 'nri.sock');
   const runtime = await startFakeRuntime({ socketPath });
-  const served = serveAgent(
+  const served = (options.serve ?? serveAgent)(
     runtime,
     running.map(({ pod }) => pod),
     running.map(({ container }) => ({ ...container, state: 'running' })),

@@ -41,6 +41,8 @@ const BARS: Readonly<Record<string, Bar>> = {
   'nri.start_p99_ms': { bound: 'at most', must: 5, goal: 2 },
   'hold.agent_ms': { bound: 'at most', must: 100 },
   'hold.controller_ms': { bound: 'at most', must: 200, goal: 100 },
+  // Half of the runtime's deadline.
+  'connect.answer_ms': { bound: 'at most', must: 1_000 },
   'age.stored_ratio': { bound: 'at most', must: 1.15 },
   'age.controller_data_ratio': { bound: 'at most', must: 1.15 },
   'age.agent_data_ratio': { bound: 'at most', must: 1.15 },

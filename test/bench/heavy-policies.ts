@@ -224,3 +224,10 @@ export function toClusterPolicyObject(name: string, { spec }: HeavyRules): KubeO
     spec: { mode: 'monitor', namespaceSelector, ...spec },
   };
 }
+
+/** Denies shells, and records their arguments. */
+export const RECORDING_POLICY: HeavyRules = {
+  spec: {
+    defaultRules: { executables: { allowed: ['/bin/sh'], shells: 'Deny', violationArguments: 'Record' } },
+  },
+};

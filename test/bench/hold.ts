@@ -29,6 +29,7 @@ import {
   HEAVY_CLUSTER_POLICIES,
   HEAVY_POLICIES,
   type HeavyPolicy,
+  RECORDING_POLICY,
   REFUSED_POLICY,
   toClusterPolicyObject,
   toPolicyObject,
@@ -84,13 +85,10 @@ export async function benchHold(reportMeasured: (measured: Measured) => void): P
         note(policy.name, 'start_ms', await playPolicy(scene, versions, container)),
       );
     }
-    const recording = {
-      defaultRules: { executables: { allowed: ['/bin/sh'], shells: 'Deny', violationArguments: 'Record' } },
-    };
     await create(
       scene.client,
       collectionPath(WORKLOAD_POLICIES, WORKLOAD_NAMESPACE),
-      toPolicyObject(HOSTILE, { spec: recording }),
+      toPolicyObject(HOSTILE, RECORDING_POLICY),
     );
     await awaitStatus(
       scene.client,

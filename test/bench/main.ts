@@ -33,6 +33,7 @@ const BENCHES: readonly {
   { name: 'memory', load: async () => (await import('./memory.ts')).benchMemory },
   { name: 'nri', load: async () => (await import('./nri.ts')).benchNri },
   { name: 'hold', load: async () => (await import('./hold.ts')).benchHold },
+  { name: 'connect', load: async () => (await import('./connect.ts')).benchConnect },
   { name: 'age', load: async () => (await import('./age/age.ts')).benchAge },
   { name: 'node', load: async () => (await import('./node.ts')).benchNode },
   { name: 'agent', load: async () => (await import('./agent.ts')).benchAgent },

@@ -24,7 +24,7 @@ import { createRunningEnforcer } from '@runtime-enforcer/agent/kernel/load/runni
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
 import { createPolicyTable } from '@runtime-enforcer/agent/policies/policy-table';
 import type { SupportedNode, OpenKernelHandles } from '@runtime-enforcer/agent/node/kernel-side';
-import { replayHostileCommands, replayRecords, replayStarts } from './record-replay.ts';
+import { HOSTILE_RECORDS, replayHostileCommands, replayRecords, replayStarts } from './record-replay.ts';
 import { loadNative } from '@runtime-enforcer/agent/kernel/addon';
 
 /** Replayed records per second; none by default. */
@@ -33,6 +33,8 @@ export const EVENTS_VARIABLE = 'RUNTIME_ENFORCER_BENCH_EVENTS';
 export const STARTS_VARIABLE = 'RUNTIME_ENFORCER_BENCH_STARTS';
 /** `true`: each container that has credentials starts shells with hostile arguments. */
 export const HOSTILE_VARIABLE = 'RUNTIME_ENFORCER_BENCH_HOSTILE';
+/** `true`: each such container starts only one shell. */
+export const FIRST_RECORDS_VARIABLE = 'RUNTIME_ENFORCER_BENCH_FIRST_RECORDS';
 /** Where nothing is pinned. */
 const PIN_ROOT = '/run/runtime-enforcer-bench-no-pins';
 
@@ -134,7 +136,9 @@ async function open(native: Native, { options, log, failures }: KernelSideParts)
           deliver: (batch: RecordBatch) => handleBatch(batch, { clock, lookup, handlers, log, countFailure }),
         };
         if (process.env[STARTS_VARIABLE] === 'true') stopReplay = replayStarts(replay);
-        if (process.env[HOSTILE_VARIABLE] === 'true') stopReplay = replayHostileCommands(replay);
+        if (process.env[HOSTILE_VARIABLE] === 'true')
+          stopReplay = replayHostileCommands(replay, HOSTILE_RECORDS);
+        if (process.env[FIRST_RECORDS_VARIABLE] === 'true') stopReplay = replayHostileCommands(replay, 1);
         if (eventsPerSecond === 0) return;
         stopReplay = replayRecords({
           ...replay,

@@ -1,4 +1,5 @@
 // What a tenant can pass to make redaction as slow as possible.
+import { MAX_CANDIDATE_BYTES } from '@runtime-enforcer/api/credentials/credential-candidates';
 import { MAX_COMMAND_BYTES } from '@runtime-enforcer/api/resources/limits';
 
 const MEGABYTE = 1024 * 1024;
@@ -25,15 +26,16 @@ export const HOSTILE_COMMANDS: readonly string[] = [
 
 /** Environments of one megabyte. The first has as many credentials as are kept, and they overlap. */
 export const HOSTILE_ENVIRONMENTS: Readonly<Record<string, () => string[]>> = {
-  credentials: () => fill((index) => `TOKEN_${index}=${'A'.repeat(8 + (index % 64))}`),
+  credentials: () => fill((index) => `TOKEN_${index}=${'A'.repeat(8 + (index % 255))}`),
   names: () => fill((index) => `${'key_'.repeat(60)}a${index}=Value-${index}`),
   options: () => fill((index) => `OPTIONS_${index}=${HOSTILE_COMMANDS[index % HOSTILE_COMMANDS.length]}`),
   variables: () => fill((index) => `V${index}=Value:${index}`),
 };
 
+/** Most variables are short, because the agent would not search an environment with more candidates. */
 function fill(create: (index: number) => string): string[] {
   const variables: string[] = [];
   for (let bytes = 0; bytes < MEGABYTE; bytes += variables.at(-1)?.length ?? 0)
-    variables.push(create(variables.length));
+    variables.push(bytes < MAX_CANDIDATE_BYTES - 2 * TEXT_BYTES ? create(variables.length) : 'SHORT=value');
   return variables;
 }

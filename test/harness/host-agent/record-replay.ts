@@ -1,4 +1,5 @@
 import { uptime } from 'node:os';
+import { setImmediate } from 'node:timers/promises';
 import type { BoundContainer } from '@runtime-enforcer/agent/base/bound-container';
 import {
   CALL_LAYOUT,
@@ -99,22 +100,28 @@ export function replayStarts(options: {
 /** So many records with the longest arguments fill a ring buffer. */
 export const HOSTILE_RECORDS = 230;
 
-/** Replays one full ring buffer of hostile shell commands for each new container that has credentials. */
-export function replayHostileCommands({ slots, deliver }: Parameters<typeof replayStarts>[0]): () => void {
+/** Replays `count` hostile shell commands for each new container that has credentials. */
+export function replayHostileCommands(
+  { slots, deliver }: Parameters<typeof replayStarts>[0],
+  count: number,
+): () => void {
   const startedIds = new Set<string>();
+  let delivered: Promise<unknown> = Promise.resolve();
   const timer = setInterval(() => {
+    const records: Buffer[] = [];
     for (const container of slots()) {
       if (container.credentials === undefined || startedIds.has(container.containerId)) continue;
       startedIds.add(container.containerId);
-      const records = Array.from({ length: HOSTILE_RECORDS }, (_, index) =>
-        toHostileRecord(container, index),
-      );
-      let end = 0;
-      deliver({
-        data: Buffer.concat(records),
-        offsets: Uint32Array.of(0, ...records.map(({ length }) => (end += length))),
-      });
+      for (let index = 0; index < count; index++) records.push(toHostileRecord(container, index));
     }
+    if (records.length === 0) return;
+    let end = 0;
+    const offsets = Uint32Array.of(0, ...records.map(({ length }) => (end += length)));
+    // The reader of a ring buffer delivers one batch at a time.
+    delivered = delivered.then(async () => {
+      await setImmediate();
+      return deliver({ data: Buffer.concat(records), offsets });
+    });
   }, START_POLL_MS);
   return () => clearInterval(timer);
 }
