@@ -3,7 +3,7 @@ import { describe, expect, it, vi } from 'vitest';
 
 // Test files share modules, and an earlier file may have left an urgent call pending.
 vi.resetModules();
-const { nextTurn, urgently } = await import('./event-loop.ts');
+const { nextTurn, pauseBackground, urgently } = await import('./event-loop.ts');
 
 describe('nextTurn', () => {
   it('yields to due timers and I/O', async () => {
@@ -42,6 +42,11 @@ describe('nextTurn', () => {
     order.push('reply');
     await turn;
     expect(order).toEqual(['reply', 'background']);
+  });
+
+  it('limits a pause', async () => {
+    pauseBackground(1, Promise.withResolvers().promise);
+    await expect(nextTurn()).resolves.toBeUndefined();
   });
 
   it('limits the wait', async () => {

@@ -6,6 +6,8 @@ import { setImmediate as turn } from 'node:timers/promises';
 const MAX_WAIT_MS = 20;
 
 let urgentCalls = 0;
+/** Each resolves when its pause ends. */
+const pauses = new Set<Promise<unknown>>();
 let idle = Promise.withResolvers<undefined>();
 
 /** Runs latency-sensitive work, such as an NRI request, with priority over callers of {@link nextTurn}. */
@@ -22,9 +24,16 @@ export async function urgently<T>(work: () => Promise<T>): Promise<T> {
   }
 }
 
-/** Yields to the event loop, and waits up to 20 ms for urgent work to finish. */
+/** Makes callers of {@link nextTurn} wait for `work`, which must not reject, but for at most `limitMs`. */
+export function pauseBackground(limitMs: number, work: Promise<unknown>): void {
+  const pause: Promise<unknown> = endsWithin(limitMs, work).then(() => pauses.delete(pause));
+  pauses.add(pause);
+}
+
+/** Yields to the event loop. Waits for the end of a pause, and up to 20 ms for urgent work to finish. */
 export async function nextTurn(): Promise<void> {
   await turn();
+  if (pauses.size > 0) await Promise.all(pauses);
   if (urgentCalls === 0) return;
   // Aborting a timer of `node:timers/promises` would create two errors with stack traces.
   const late = Promise.withResolvers<undefined>();

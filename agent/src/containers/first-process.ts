@@ -4,7 +4,7 @@ import { uptime } from 'node:os';
 import { readMounts } from '../kernel/mount-info.ts';
 import type { Slot } from './slot-entry.ts';
 import { isProcessPresent } from './sandboxed-runtime.ts';
-import { isGone, PF_FORKNOEXEC, processesBelow, readMountNamespace } from './running-programs.ts';
+import { isGone, PF_FORKNOEXEC, processesBelow } from './running-programs.ts';
 
 /** Search limit for the first process. crun with the systemd driver creates one child cgroup. */
 const STARTING_CGROUPS_MAX = 16;
@@ -52,8 +52,17 @@ export function findStartingProcess(directory: string, pid: number): ContainerPr
 /** Finds the first process of a running container; pid 0 if it has ended. Rejects if the cgroup is unreadable. */
 export async function findRunningProcess(directory: string, pid: number): Promise<ContainerProcess> {
   const { pids } = await processesBelow(directory);
-  const mountNamespace = pids.has(pid) ? await readMountNamespace(pid).catch(() => 0) : 0;
+  const mountNamespace = pids.has(pid) ? findMountNamespace(pid) : 0;
   return { pid: mountNamespace === 0 ? 0 : pid, mountNamespace, isAgent: pids.has(process.pid) };
+}
+
+/** Returns 0 if the process has ended. Synchronous, because /proc is in memory. */
+function findMountNamespace(pid: number): number {
+  try {
+    return statSync(`/proc/${pid}/ns/mnt`).ino;
+  } catch {
+    return 0;
+  }
 }
 
 /** Whether the reported process does not exist and the cgroup is empty or missing. */

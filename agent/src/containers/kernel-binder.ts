@@ -4,6 +4,8 @@
 // A container has four forms. `ContainerFacts` is what the runtime and the node show of it. `TrackedContainer` adds its
 // binding and its `Slot`, the entries in the BPF maps. `BoundContainer` is what the rest of the agent sees.
 
+import { setImmediate as turn } from 'node:timers/promises';
+import { createPacer } from '@runtime-enforcer/rpc/pacer';
 import { isDeepStrictEqual } from 'node:util';
 import { describeError, toError } from '@runtime-enforcer/api/base/errors';
 import { parsePolicyKey } from '@runtime-enforcer/api/resources/policy-key';
@@ -35,6 +37,9 @@ import { InheritedSlots } from './inherited-slots.ts';
 import { createImplicitPolicies } from './policy-choice.ts';
 import { readRunningPrograms, type RunningPrograms } from './running-programs.ts';
 import type { SandboxedRuntimeError } from './sandboxed-runtime.ts';
+
+/** Longer than a slice of background work, because the runtime waits until running containers are bound. */
+const BINDING_SLICE_MS = 25;
 
 interface KernelBinderParts extends ConvergenceParts, LocatorParts {
   readonly probe?: Pick<ProcessProbe, 'executableState'>;
@@ -178,7 +183,9 @@ export class KernelBinder implements ContainerBinder {
   ): Promise<ReconcileReport> {
     const podsById = new Map(pods.map((pod) => [pod.id, pod]));
     const report = createReport();
+    const pace = createPacer(BINDING_SLICE_MS, turn);
     for (const container of containers.filter(isPresent)) {
+      await pace();
       const { id: containerId, name: containerName, state } = container;
       const pod = podsById.get(container.podSandboxId);
       try {

@@ -264,7 +264,10 @@ export async function processesBelow(
     if (read >= CGROUPS_MAX || pids.size >= PROCESSES_MAX) return { pids, incomplete: true };
     const directory = waiting.pop() ?? root;
     try {
-      for (const pid of (await readFile(`${directory}/cgroup.procs`, 'utf8')).split('\n')) {
+      const file = `${directory}/cgroup.procs`;
+      // Most containers have one cgroup. The thread pool would take several turns of the event loop for each container.
+      const text = directory === root ? readFileSync(file, 'utf8') : await readFile(file, 'utf8');
+      for (const pid of text.split('\n')) {
         if (pid !== '' && pids.size >= PROCESSES_MAX) return { pids, incomplete: true };
         if (pid !== '') pids.add(Number(pid));
       }

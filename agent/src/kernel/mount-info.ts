@@ -5,6 +5,8 @@ export const HOST_PID = 1;
 
 /** About 1,000 mounts. A tenant can create any number. */
 const BYTES_MAX = 262_144;
+/** A new buffer for each container of a node would cause full garbage collections while the runtime waits. */
+let sharedBuffer: Buffer | undefined;
 
 /** A line of /proc/PID/mountinfo. Paths have one character for each byte. */
 export interface Mount {
@@ -23,7 +25,8 @@ export interface Mount {
 
 /** Undefined if the process has ended or has more mounts than fit. Synchronous: the runtime waits, and /proc is in memory. */
 export function readMounts(pid: number, bytesMax = BYTES_MAX): readonly Mount[] | undefined {
-  const buffer = Buffer.allocUnsafe(bytesMax);
+  sharedBuffer ??= Buffer.allocUnsafe(BYTES_MAX);
+  const buffer = bytesMax === BYTES_MAX ? sharedBuffer : Buffer.allocUnsafe(bytesMax);
   let length = 0;
   try {
     const file = openSync(`/proc/${pid}/mountinfo`, 'r');

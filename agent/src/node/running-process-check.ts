@@ -16,6 +16,7 @@ import type { ContainerBinder, LateContainer } from '../containers/container-bin
 import type { EnteringProcess, RunningProgram } from '../containers/running-programs.ts';
 import type { Learner } from '../learning/learner.ts';
 import type { AgentCounters } from '../base/metrics.ts';
+import { nextTurn } from '../base/event-loop.ts';
 import { createBackgroundPacer } from '../base/pacer.ts';
 import type { Occurrence } from '../violations/occurrence.ts';
 import type { ViolationTracker } from '../violations/violation-tracker.ts';
@@ -64,6 +65,8 @@ export function createRunningProcessCheck(parts: {
   const examine = async (check: Check): Promise<void> => {
     const { container, policy: { slot } = container } = check;
     if (check.policy === undefined && learner === undefined) return;
+    // All containers of a node can be due at once, and the runtime's requests come first.
+    await nextTurn();
     const { programs, entering = [], incomplete } = await binder.running(container);
     if (container.isLearned && slot === container.slot) learner?.running(container, programs);
     if (check.policy === undefined) {

@@ -1,7 +1,7 @@
 // Reads the environment of a container from an NRI message. The kubelet adds seven variables for each Service to every
 // container, so one Synchronize can have a million variables. A buffer for each would take most of the runtime's deadline.
 
-import { CredentialCandidates } from '@runtime-enforcer/api/credentials/credential-candidates';
+import { CredentialCandidates, isSearchPath } from '@runtime-enforcer/api/credentials/credential-candidates';
 import protobuf from 'protobufjs/light.js';
 
 /** Field 8 of Container, with a length. */
@@ -36,22 +36,22 @@ interface KeptEnvironment {
 /** @param runs `Container.env`, as an {@link EnvironmentReader} has decoded it */
 export function readEnvironment(runs: readonly Uint8Array[]): KeptEnvironment {
   const candidates = new CredentialCandidates();
-  let path = '';
+  let path: { readonly run: Uint8Array; readonly start: number; readonly end: number } | undefined;
   for (const run of runs) {
-    const text = toBuffer(run).toString('latin1');
     const reader = protobuf.Reader.create(run);
     while (reader.pos < reader.len) {
       const length = reader.uint32();
-      const variable = text.slice(reader.pos, reader.pos + length);
-      if (variable.startsWith(PATH_PREFIX)) path = variable;
-      candidates.add(variable);
+      const start = reader.pos;
+      const end = start + length;
+      if (isSearchPath(run, start, end))
+        path = length <= MAX_PATH_VARIABLE_BYTES ? { run, start, end } : undefined;
+      candidates.add(run, start, end);
       // This also skips the tag of the next variable.
-      reader.pos += length + 1;
+      reader.pos = end + 1;
     }
   }
-  const hasPath = path !== '' && path.length <= MAX_PATH_VARIABLE_BYTES;
   return {
-    searchPath: hasPath ? Buffer.from(path, 'latin1').toString('utf8', PATH_PREFIX.length) : undefined,
+    searchPath: path && toBuffer(path.run).toString('utf8', path.start + PATH_PREFIX.length, path.end),
     credentials: candidates.toCredentials(),
   };
 }

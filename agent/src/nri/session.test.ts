@@ -1,5 +1,7 @@
 import { once } from 'node:events';
+import { setImmediate as immediate } from 'node:timers/promises';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import { nextTurn } from '../base/event-loop.ts';
 import type { EventCarrier } from '../testing/fake-runtime.ts';
 import { ContainerRefusedError } from './handlers.ts';
 import {
@@ -12,6 +14,23 @@ const CARRIERS: EventCarrier[] = ['dedicated', 'StateChange'];
 const NEVER = Promise.withResolvers<undefined>().promise;
 
 const { startRuntime, createPlugin, connectPlugin } = usePluginFixture();
+
+it('pauses background work until Synchronize has arrived', async () => {
+  const runtime = await startRuntime();
+  const started = createPlugin({}).plugin.start();
+  const seen = await runtime.accept();
+  vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'], shouldClearNativeTimers: true });
+  onTestFinished(() => void vi.useRealTimers());
+  await seen.configure();
+  let hasResumed = false;
+  const resumed = nextTurn().then(() => (hasResumed = true));
+  for (let turn = 0; turn < 10; turn++) await immediate();
+  expect(hasResumed).toBe(false);
+  await seen.synchronize([], []);
+  await vi.advanceTimersByTimeAsync(100);
+  await Promise.all([started, resumed]);
+  vi.useRealTimers();
+});
 
 describe.each(CARRIERS)('container events by %s', (carrier) => {
   it('pass all fields to the handlers', async () => {

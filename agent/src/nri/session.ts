@@ -4,7 +4,7 @@
 
 import { once } from 'node:events';
 import type { Socket } from 'node:net';
-import { urgently } from '../base/event-loop.ts';
+import { pauseBackground, urgently } from '../base/event-loop.ts';
 import { createNriConnection } from './connection.ts';
 import { nriMethodLabel, type NriCounters } from '../base/nri-counters.ts';
 import {
@@ -42,6 +42,12 @@ import { TtrpcCode, TtrpcStatusError } from './ttrpc-status.ts';
  */
 const HANDSHAKE_TIMEOUT_MS = 30_000;
 
+/**
+ * Background work pauses for at most this time while Synchronize arrives. Each turn of the event loop reads only one socket
+ * buffer, so a slice of other work in each turn would delay a large Synchronize by seconds.
+ */
+const RECEIVE_PAUSE_MS = DEFAULT_REQUEST_TIMEOUT_MS;
+
 const EMPTY = new Uint8Array();
 
 interface NriSessionOptions {
@@ -66,6 +72,7 @@ export class NriSession {
   readonly #connection: ReturnType<typeof createNriConnection>;
   readonly #handshakeTimer: NodeJS.Timeout;
   readonly #collect = createSynchronizeCollector();
+  readonly #stateReceived = Promise.withResolvers<undefined>();
   #runtime: NriRuntime = { name: '', version: '', requestTimeoutMs: DEFAULT_REQUEST_TIMEOUT_MS };
   /** The work of Synchronize. Events wait for it, so that its older state does not overwrite their effect. */
   #synchronized: Promise<void> | undefined;
@@ -125,6 +132,7 @@ export class NriSession {
       version: runtimeVersion,
       requestTimeoutMs: acceptRequestTimeout(requestTimeout),
     };
+    pauseBackground(RECEIVE_PAUSE_MS, Promise.race([this.#stateReceived.promise, this.ended]));
     const events = [
       EVENT_CREATE_CONTAINER,
       EVENT_START_CONTAINER,
@@ -141,6 +149,7 @@ export class NriSession {
     const state = this.#collect(call.payload);
     if (state === undefined) return nriCodecs().synchronizeResponse.encode({ more: true });
     clearTimeout(this.#handshakeTimer);
+    this.#stateReceived.resolve(undefined);
     const work = this.#applyState(state);
     this.#synchronized = work;
     try {
