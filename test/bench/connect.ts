@@ -122,15 +122,32 @@ async function measure(
 ): Promise<Figures> {
   const parts = encodeSynchronize(running, env);
   const connectionsMs: number[] = [];
+  const answersMs: number[] = [];
+  const container = { ...starting.container, env };
+  const startContainer = async (plugin: FakeRuntimePlugin): Promise<void> => {
+    for (const event of ['createContainer', 'startContainer', 'removeContainer'] as const) {
+      const start = performance.now();
+      await plugin[event](starting.pod, container);
+      answersMs.push(performance.now() - start);
+    }
+  };
   let beganAtMs: number | undefined;
   const connect = async (runtime: FakeRuntime): Promise<FakeRuntimePlugin> => {
     const plugin = await runtime.accept(TIMEOUT_MS);
     await plugin.configure();
     // A runtime has one deadline for all parts. This one waits longer, so that a miss has a figure too.
-    const start = performance.now();
-    beganAtMs ??= start;
-    for (const part of parts) await plugin.call('Synchronize', part, TIMEOUT_MS);
-    connectionsMs.push(performance.now() - start);
+    beganAtMs ??= performance.now();
+    let waitedMs = 0;
+    for (const part of parts) {
+      const replied = plugin.call('Synchronize', part, TIMEOUT_MS);
+      // The call has framed the message, which is the runtime's work, and has begun to write it.
+      const start = performance.now();
+      await replied;
+      waitedMs += performance.now() - start;
+    }
+    connectionsMs.push(waitedMs);
+    // If the agent has replied before all containers were bound, this start waits for the rest.
+    await startContainer(plugin);
     return plugin;
   };
   const agent = await startClusterHostAgent({
@@ -147,14 +164,8 @@ async function measure(
   });
   try {
     const deadline = AbortSignal.timeout(TIMEOUT_MS);
-    const answersMs: number[] = [];
-    const container = { ...starting.container, env };
     do {
-      for (const event of ['createContainer', 'startContainer', 'removeContainer'] as const) {
-        const start = performance.now();
-        await agent.plugin[event](starting.pod, container);
-        answersMs.push(performance.now() - start);
-      }
+      await startContainer(agent.plugin);
       await delay(START_PAUSE_MS, undefined, { signal: deadline });
     } while ((await agent.metric('runtime_enforcer_events_violation_total')) < CONTAINERS);
     return {
