@@ -135,7 +135,7 @@ agent:
   # CPU and memory requests and limits.
   resources:
     limits:
-      cpu: 250m
+      cpu: '2'
       memory: 256Mi
     requests:
       cpu: 100m
