@@ -85,7 +85,7 @@ async function readCpuLimit(): Promise<number> {
   const limit = process.env['RUNTIME_ENFORCER_CPU_LIMIT'] ?? String(agent.resources.limits.cpu);
   if (!/^[1-9]\d*m?$/.test(limit))
     throw new RangeError(`the CPU limit is "${limit}": expected one like 250m or 2`);
-  return Number.parseInt(limit, 10) * (limit.endsWith('m') ? 1 : 1_000);
+  return limit.endsWith('m') ? Number(limit.slice(0, -1)) : Number(limit) * 1_000;
 }
 
 async function startScene(
