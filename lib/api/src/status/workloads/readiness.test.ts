@@ -28,6 +28,9 @@ const CRON: Scene = { workload: { kind: 'CronJob', name: 'report' }, pods: [] };
 const JOB: Scene = { workload: { kind: 'Job', name: 'migrate' }, naming: 'run', knownAtMs: [day(29)] };
 const REVISION: Scene = { naming: 'revision', knownAtMs: [day(29)], pods: [pod(29)] };
 const ENTRY = { executables: { allowedShellCommands: ['date', 'PGPASSWORD=old psql'] } };
+const listing = (caller: object) => ({
+  executables: { allowedCommands: [{ command: ['sh', '/app/check'], ...caller }] },
+});
 
 function pod(days: number, facts: Partial<ObservedPod> = {}): ObservedPod {
   return { createdMs: day(days), startedMs: day(days), phase: 'Running', problem: undefined, ...facts };
@@ -208,6 +211,27 @@ describe.each<[string, [name: string, scene: Scene, cause: string, step: string]
         { records: [TOOL, MINER], hasGrant: true },
         'intrusion',
         'protect intruder',
+      ],
+      [
+        'a program that only scripts may start',
+        {
+          records: [record({ executablePath: '/bin/curl' })],
+          exceptions: [{ executables: { allowedInScripts: ['/bin/curl'] } }],
+        },
+        'file',
+        'protect noGrant',
+      ],
+      [
+        'a learned shell beside a command for anyone',
+        { ...seen('learning', UNRECORDED), exceptions: [listing({}), listing({ startedBy: 'Anyone' })] },
+        'ready',
+        'round',
+      ],
+      [
+        'a learned shell beside a command for a probe',
+        { ...seen('learning', UNRECORDED), exceptions: [listing({})] },
+        'shell',
+        'protect notRepeated',
       ],
       ['a session', { records: [{ ...MINER, origin: 'exec' }] }, 'ready', 'round'],
       [
@@ -392,9 +416,16 @@ describe.each<[string, [name: string, scene: Scene, cause: string, step: string]
       ['seconds after a run', { ...CRON, pods: [succeeded(30)] }, 'notStarted', 'start'],
       [
         'whose runs overlap',
-        { ...CRON, runs: [run(1, 29)], pods: [pod(28)] },
+        { ...CRON, runs: [run(10, 29)], pods: [pod(28)] },
         'notStarted',
         'protect noStart',
+      ],
+      ['whose old pod is left', { ...CRON, runs: [run(28, 29)], pods: [succeeded(5)] }, 'ready', 'round'],
+      [
+        'beside a run from before the rules',
+        { ...CRON, pods: [pod(5, { startedMs: day(11) }), pod(29)] },
+        'notStarted',
+        'start',
       ],
       ['after a run', { ...CRON, pods: [succeeded(29)] }, 'ready', 'round'],
       [
@@ -420,6 +451,12 @@ describe.each<[string, [name: string, scene: Scene, cause: string, step: string]
   [
     'a run',
     [
+      [
+        'that began before a loss',
+        { ...JOB, pods: [], runs: [run(27, 29)], ...lost(28, {}) },
+        'lostEvidence',
+        'protect noStart',
+      ],
       ['that is young', { ...JOB, pods: [pod(29)] }, 'tooShort', 'protect youngRun'],
       [
         'that has succeeded after a loss',
