@@ -62,10 +62,11 @@ async function typeAs(person: Person, command: string, expected: readonly string
   return printed;
 }
 
+/** Like Flux, it tries again if a webhook does not answer in time. */
 async function sync(): Promise<void> {
-  await reader.type(
-    'kubectl apply --server-side --force-conflicts --field-manager=kustomize-controller -f policy.yaml',
-  );
+  const apply =
+    'kubectl apply --server-side --force-conflicts --field-manager=kustomize-controller -f policy.yaml';
+  await expect.poll(() => reader.type(apply), SEEN).toContain('serverside-applied');
 }
 
 async function commit(file: string): Promise<void> {
