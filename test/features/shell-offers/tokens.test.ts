@@ -42,6 +42,13 @@ it('the bulk grant writes no token, and its placeholders outlast a rotation and 
   expect(await cluster.run('export -A')).not.toMatch(new RegExp(`${TOKEN}|${NAMED}`));
 });
 
+it('the placeholder also covers the parts of a token that look like words', async () => {
+  const { cluster, start } = await record(['notify _tan-%-red']);
+  const [withPlaceholder] = findCommands(await cluster.run(GRANT), 'policy set');
+  await cluster.run(`${withPlaceholder} --wait`);
+  expect(start('notify %', ROTATED)).toBe('allowed');
+});
+
 it('offers only the constant where a placeholder would be code, and each command names that entry', async () => {
   const text = `perl -e 'ping("%")'`;
   const { cluster, start } = await record([text]);

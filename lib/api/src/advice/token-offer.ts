@@ -23,7 +23,9 @@ export function offerWithoutTokens(
     .toSorted((one, other) => other.length - one.length)
     .join('|')
     .replaceAll('+', String.raw`\+`)})`;
-  const value = new RegExp(String.raw`${anyToken}(?:\.${anyToken})*={0,2}`, 'g');
+  // So do adjacent parts that happen to look like words, unless they begin an option.
+  const part = String.raw`(?:(?<![\w+-])\w[\w+-]*)?${anyToken}[\w+-]*`;
+  const value = new RegExp(String.raw`${part}(?:\.${part})*={0,2}`, 'g');
   const redact = (argument: string): string =>
     argument.replaceAll(value, (token) => toMark(token, 'none', 'place'));
   const seen: SeenCommand[] = [];

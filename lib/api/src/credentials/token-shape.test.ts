@@ -32,6 +32,9 @@ it.each([
   "notify --with='%'",
   'curl https://10.0.0.1:8443/%/done',
   'curl example.io/%',
+  'apprise slack://%/alerts',
+  'apprise tgram://123:%/chat',
+  'apprise pover://app@%',
   'curl https://example.org/services/%?to=all',
   'git clone https://%@example.org/site.git',
 ])('finds only the token in %s', (text) => {

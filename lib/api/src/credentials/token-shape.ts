@@ -17,8 +17,8 @@ const PUBLIC_PARTS = {
   uuid: /[\da-f]{8}(?:-[\da-f]{4}){3}-[\da-f]{12}/gi,
   /** `sha256:9f86d0…`, or `sha512-z4PhNX…==` */
   digest: /\b(?:sha-?(?:1|224|256|384|512)|md5|blake[23][bs]?)[:=/-](?:[\da-f]{32,}\b|[a-z\d+/]{22,})/gi,
-  /** `d1x7k2q9zb4w8m3f.example.net:8443` in a URL */
-  host: /(?<=:\/\/|@)[\w.:-]+(?=[/\s'"?]|$)/g,
+  /** `d1x7k2q9zb4w8m3f.example.net:8443` in a URL. Some clients take a token there, as in `slack://TOKEN/channel`. */
+  host: /(?<=:\/\/|@)[a-z\d-]+(?:\.[a-z\d-]+)+(?::\d+)?(?=[/\s'"?]|$)/g,
   /** `.io` in `example.io/hooks` */
   topLevelDomain: /\.[a-z]+(?::\d+)?(?=\/)/g,
   /** `-k` in `-kVALUE` */
