@@ -21,8 +21,8 @@ const NO_CREDENTIAL = [
   /^(?:file:\/*|@)?(?:\.\.?|~|\0|\/[a-z]{3,})(?:\/[a-z\d_.-]+)+$/,
 ];
 const MIN_TOKEN_CHARACTERS = 16;
-/** As `backup`, `reportReader2`, `READONLY` and `2026`. */
-const WORD = /^(?:[A-Z]?[a-z]{1,24}(?:[A-Z][a-z]{2,12})*|[A-Z]{1,12})?\d{0,4}$/;
+/** As `backup`, `reportReader2`, `READONLY`, `k8s` and `2026`. */
+const WORD = /^(?:[A-Z]?[a-z]{1,24}(?:[A-Z][a-z]{2,12})*|[A-Z]{1,12}|[a-z]{1,2}\d{1,2}[a-z]{1,10})?\d{0,4}$/;
 const UNPRONOUNCEABLE = /[b-df-hj-np-tv-xz]{6}/i;
 const SCHEME_AND_HOST = /^\w+:\/\/[^/?]*[/?]?/;
 

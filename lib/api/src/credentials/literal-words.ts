@@ -174,10 +174,14 @@ class WordReader {
     const redirectionLength = this.#measure(REDIRECTION);
     if (character === '(') {
       const isSubstitution = level.redirection !== undefined;
+      const before = level.list;
       this.#openLevel(')', 1);
       level.list = this.#addList({ isCommand: true, receiver: level.list.receiver });
-      // The pipe after a subshell gets its output.
-      if (!isSubstitution) this.#level.list.receiver = level.list;
+      if (!isSubstitution) {
+        // A subshell reads from the pipe before it, and writes to the pipe after it.
+        before.receiver = this.#level.list;
+        this.#level.list.receiver = level.list;
+      }
     } else if (redirectionLength > 0) {
       const isDescriptor = /^\d$/.test(level.word?.text ?? '') && level.list.words.at(-1) === level.word;
       if (isDescriptor) level.list.words.pop();
@@ -192,9 +196,22 @@ class WordReader {
 
   #readSeparator(character: string): void {
     const level = this.#level;
+    // The receiver is still to come after `|&`, and after a line break that follows a pipe.
+    if (level.list.isCommand && level.list.words.length === 0 && /[&\n]/.test(character)) return;
     const next = this.#addList({ isCommand: true, receiver: level.list.receiver });
-    if (character === '|' && this.#text.charAt(this.#at + 1) !== '|') level.list.receiver = next;
+    if (character === '|' && this.#text.charAt(this.#at + 1) !== '|') {
+      for (const list of this.#findWriters()) list.receiver = next;
+    }
     level.list = next;
+  }
+
+  /** The commands whose output a pipe gets here: the last one, or those of the group `{ …; }` that it closes. */
+  #findWriters(): WordList[] {
+    const { list } = this.#level;
+    if (list.words[0]?.text !== '}') return [list];
+    const start = this.#lists.findLastIndex(({ words }) => words[0]?.text === '{');
+    const group = this.#lists.slice(start, -1);
+    return group.filter(({ isCommand, receiver }) => isCommand && receiver === list.receiver);
   }
 
   #openLevel(closing: Level['closing'], openingLength: number): void {

@@ -46,6 +46,7 @@ describe('a credential by its place', () => {
     `curl -u «key»: h; curl -su«${LONG_TOKEN}»:«X» h; curl --user=«${LONG_TOKEN}» h`,
     'PGPASSWORD_STANDBY=«a» API_TOKEN_EU_WEST=«b» GITHUB_PAT=«c» tool',
     `SLACK_WEBHOOK=https://h/«a/${TOKEN}» tool --webhook-url https://h:8443/«${TOKEN}»`,
+    'MYSQL_PWD_REPLICA=«a» DB_PASS_EU=«b» GITHUB_PAT_CI=«c» AWS_SECRET_ACCESS_KEY_BACKUP=«d» tool',
     'curl -Hapikey:«a» --header=api-key:«b» -sH token:«c» -H accept:text h',
     'sudo -H mysql -p«a»; ssh h sudo -u app -H mysql -Bp«b»; zip -rP «c» a.zip; ldapsearch -xw «d»',
     `mysql -e 'Alter User a Identified With ed25519 By "«a b»"'`,
@@ -79,6 +80,7 @@ describe('a credential by its place', () => {
     'curl http://auth:8080/a@b https://me@host/ ssh://git@host:22/a registry/token:latest -u me',
     `tool https://${LONG_TOKEN.slice(1)}@h ssh://deployment-service-account@h ftp://nightlyReportReader2@h`,
     'TOKEN_SERVICE_HOST=a SECRET_NAME=b PASSWORD_MIN_LENGTH=12 WEBHOOK_URL=http://h/api/v2/alerts tool --hook a1b2',
+    'AWS_ACCESS_KEY_ID=a DB_PASS_FILE=b tool ftp://k8s-backup-operator@h ftp://s3backup-production@h',
     'sudo -u mysql mkdir -pv a; sudo ldapsearch -H mysql -pa; aws configure set region eu; grep token a',
     'echo a; echo b || docker login --password-stdin < c',
     'PGPASSWORD=$PW tool --token "${TOKEN}" --password= --secret "$(cat /run/a)"',
@@ -123,6 +125,13 @@ describe('a quoted text', () => {
     'printf %s TEXT | tee log | sudo bash -s a',
     '(date; printf TEXT) | ssh host sh -',
     'bash <<< TEXT',
+    'echo TEXT | bash -euo pipefail',
+    'echo TEXT |& sh',
+    'echo TEXT |\n sh',
+    'echo TEXT | (sh)',
+    '{ echo TEXT; date; } | sh',
+    '. <(echo TEXT)',
+    'printf TEXT a | sh',
     'bash <(echo TEXT)',
     'sh -c "$(echo TEXT)"',
     'eval `echo TEXT`',
@@ -130,8 +139,16 @@ describe('a quoted text', () => {
     expectHidden(form.replace('TEXT', "'TOKEN=«x»; curl host'"));
   });
 
+  it('ends a value at a printed line break, unless the environment has that in a value', () => {
+    expectHidden(String.raw`printf 'TOKEN=«x»\ncurl host\n' | sh`);
+    const known = toKnown(String.raw`TOKEN=Open\nsesame`);
+    expectHidden(String.raw`echo 'notify "«Open\nsesame»"' | sh`, { known });
+  });
+
   it.each([
     '/app/retry TEXT | sh',
+    'echo TEXT; { date; } | sh',
+    'echo TEXT | jq .',
     'echo TEXT | sh /app/unlock.sh',
     'echo TEXT | sh -c cat',
     'echo TEXT > a; sh',
@@ -145,6 +162,7 @@ describe('a credential by its value', () => {
     `PGPASSWORD_STANDBY=«${TOKEN}»`,
     `SLACK_WEBHOOK_URL=https://h/«services/T1/${TOKEN}»`,
     `WEBHOOK_URL_ALERTS=https://h/«${TOKEN}»`,
+    `WEBHOOK_SLACK_URL=https://h/«${TOKEN}»`,
     `DEPLOY_HOOK_URL=https://h?«id=${TOKEN}»`,
     'WEBHOOK_URL=https://receiver.example/api/alerts',
     `REPORT_URL=https://h/${TOKEN}`,

@@ -222,8 +222,10 @@ function maskText(text: string, role: 'shellCommand' | 'code', search: Search): 
     const texts = words.map((word) => word.text);
     const roles = isCommand && role === 'shellCommand' ? findRoles(texts) : [];
     const piped = findPipedText(list);
-    for (const index of findPipedCommands(piped))
-      if (SHELL_SYNTAX.test(texts[index] ?? '')) roles[index] = 'shellCommand';
+    for (const index of findPipedCommands(piped)) {
+      texts[index] = withLineBreaks(texts[index] ?? '', search);
+      if (SHELL_SYNTAX.test(texts[index])) roles[index] = 'shellCommand';
+    }
     const { start = 0, length = 0 } = words.at(-1)?.runs.at(-1) ?? {};
     const inner = { ...search, isCut: start + length >= cutAt, depth: search.depth + 1 };
     const masks = maskWords(texts, roles, inner, piped);
@@ -234,6 +236,14 @@ function maskText(text: string, role: 'shellCommand' | 'code', search: Search): 
     }
   }
   return mask.some(Boolean) ? mask : undefined;
+}
+
+/** `printf` and `echo` print `\n` as a line break. The result has the same length, and the same known values. */
+function withLineBreaks(text: string, search: Search): string {
+  const known = search.known?.findIn(text, search) ?? [];
+  return text.replaceAll(/\\./g, (escape, at: number) =>
+    escape === '\\n' && !known.some(({ start, end }) => start <= at + 1 && at < end) ? ' \n' : escape,
+  );
 }
 
 function copyRun(

@@ -16,11 +16,11 @@ const LAST_WORD =
 /** They distinguish credentials of one kind, as in `DB_PASSWORD_PROD`, `TOKEN2` and `SECRET_KEY_BASE`. */
 const QUALIFIERS =
   /(?:_(?:b64|base|base64|dev|hash|new|old|prod|production|ro|rw|staging|string|value))?_?\d*$/;
-/** As in `SLACK_WEBHOOK_URL`, `DEPLOY_HOOK_URL` and `--webhook`. */
-const WEBHOOK = /(?:web_?hook|hook_(?:url|uri|endpoint))$/;
+/** As in `SLACK_WEBHOOK_URL`, `WEBHOOK_SLACK_URL`, `DEPLOY_HOOK_URL` and `--webhook`. */
+const WEBHOOK = /(?:web_?hook(?:(?:_[a-z\d]+){1,2}_url)?|hook_(?:url|uri|endpoint))$/;
 /** In the name of a variable, up to two words may say whose credential it is, as in `PGPASSWORD_STANDBY`. */
 const WITH_OWNER =
-  /^([A-Z\d_]*(?:PASSWORD|PASSWD|PASSPHRASE|SECRET|TOKEN|API_?KEY|WEBHOOK(?:_URL)?))_([A-Z\d]+)(?:_([A-Z\d]+))?$/;
+  /^([A-Z\d_]*(?:PASSWORD|PASSWD|PASSPHRASE|_PASS|_PAT|_PWD|SECRET|TOKEN|(?:ACCESS|API|PRIVATE|SECRET)_?KEY|WEBHOOK(?:_URL)?))_([A-Z\d]+)(?:_([A-Z\d]+))?$/;
 /** They name a property of a credential, and no owner. */
 const PROPERTIES = toSet(
   `ADDR ADDRESS AGE ALG ALGO ALGORITHM ARGS ARN AUDIENCE BACKEND BIN BUCKET CACHE CHANNEL CLASS CMD COMMAND CONFIG COUNT
