@@ -102,12 +102,35 @@ describe('the name of a task', () => {
     'rake RAILS_ENV=production',
     'bin/rails',
     'npm run',
+    'npm --prefix /app run',
+    'yarn',
+    'php app/console',
+    'rake environment',
+    'rake -f /app/Rakefile',
+    'bin/rails runner -e production',
+    'drush @prod',
+    'wp db',
+    'wp cron event',
+    'ddtrace-run python manage.py',
+    '/app/with-env bin/console',
   ])('stays constant after %s', (launcher) => {
-    const tasks = ['mail:send', 'clear_carts', 'prune --hours=24'].map((task) => `${launcher} ${task}`);
+    const tasks = ['mail:send', 'clear_carts', 'cache/flush', 'queue/run', 'prune --hours=24'].map(
+      (task) => `${launcher} ${task}`,
+    );
     const addition = `${launcher} mail:send; id`;
     expect(offer([...tasks, addition])).toMatchObject({
       settings: { allowedShellCommands: tasks },
       leftOut: [addition],
+    });
+  });
+
+  it.each(['/bin/bash -l -c', 'sudo -u app -- sh -c'])('stays constant in the command of %s', (shell) => {
+    const toText = (task: string) => `${shell} 'cd /app && bundle exec rake ${task}'`;
+    const tasks = ['mail:send', 'carts:clear'].map(toText);
+    const injected = ['mail:send db:drop', 'mail:send; rake db:drop'].map(toText);
+    expect(offer([...tasks, ...injected])).toMatchObject({
+      settings: { allowedShellCommands: tasks },
+      leftOut: injected,
     });
   });
 
@@ -134,6 +157,9 @@ describe('an argument that varies, or that holds a date or a generated name, bec
     ['curl -d to={}{}? h', ['curl -d to=ann h', "curl -d 'to=Bob Lee' h"]],
     ['php artisan user:show {}{}?', ['php artisan user:show ann', 'php artisan user:show bob']],
     ['php greet.php rails {}{}?', ['php greet.php rails ann', 'php greet.php rails bob']],
+    ['curl -d to={}{}? h', ['curl -d to=ann h', 'curl -d to=n/a h']],
+    ['mail --text={}{}?', ["mail --text='due in May'", "mail --text='see http://h/a'"]],
+    ['search {}{}? {}{}?', ['search yarn blue', 'search wool red']],
     ['/app/console {}{}?', ['/app/console ann', '/app/console bob']],
     ['dd of=/out/{}{}', ['dd of=/out/a', 'dd of=/out/b']],
     ['convert a -rotate -?{}{} b', ['convert a -rotate 90 b', 'convert a -rotate 180 b']],

@@ -23,7 +23,7 @@ import {
   structureOf,
 } from './text-structure.ts';
 import { findPatterns, type ValuePattern } from './value-patterns.ts';
-import { toPrefixEntry, toShellEntry } from './varying-entry.ts';
+import { toPrefixEntry, toShellEntry, type WideEntry } from './varying-entry.ts';
 
 export interface SeenCommand extends ShellCommand {
   readonly count: number;
@@ -282,14 +282,17 @@ function toSignedArgument(entry: string, signed: readonly string[]): Answer {
   };
 }
 
-/** For commands that fit no plain entry. @param entry has wide placeholders where a program can run the value */
+/** For commands that fit no plain entry. @param wide has wide placeholders where a program can run the value */
 function offerWider<Seen extends SeenCommand>(
   seen: readonly Seen[],
   why: string,
-  entry: string | undefined,
+  wide: WideEntry | undefined,
 ): CommandOffer<Seen> {
-  if (entry === undefined || !fitAll([entry], seen)) return toUnlistable(seen, why);
-  const wider = { entry, settings: { allowedShellCommands: [entry] }, costs: [RUNS_VALUE] };
+  if (wide === undefined) return toUnlistable(seen, why);
+  const { entry, signed } = wide;
+  const allowedShellCommands = [[entry], [entry, ...signed]].find((entries) => fitAll(entries, seen));
+  if (allowedShellCommands === undefined) return toUnlistable(seen, why);
+  const wider = { entry, settings: { allowedShellCommands }, costs: [RUNS_VALUE] };
   const redacted = seen.find(isRedacted);
   if (redacted === undefined) {
     const varies = 'these shell commands vary, and only wide placeholders fit their quoted values';

@@ -132,6 +132,7 @@ it.each(['PGPASSWORD=ab!cd psql', 'export TOKEN=a; tool', "su app -c 'mysql -pa'
 
 it.each([
   ['export TOKEN=a && tool', 'write TOKEN=VALUE directly before each program that needs it, without export'],
+  ['export DB_URL=postgres://a:b@h/d; tool', 'write DB_URL=VALUE directly before'],
   ['TOKEN=a; tool', 'without a separator'],
   ['TOKEN=a!b tool', 'put the value in single quotes'],
 ])('names the change that gives %s an entry', (text, change) => {
@@ -143,6 +144,11 @@ it.each([
   ["/app/retry 'PGPASSWORD=x pg_dump shop'", 'may run as a command'],
   [String.raw`env A=1 /app/retry --job=TOKEN=x\ sync`, 'may run as a command'],
   ["git clone 'https://Rw4zXq2LmVb77tk9@h/a'", 'SHELL says allowed'],
+  ["/app/retry 'cd /a && TOKEN=x sync'", 'may run as a command'],
+  ["/app/retry 'mysqldump -px shop'", 'may run as a command'],
+  ["/app/retry 'db.password=x; sync'", 'may run as a command'],
+  ["sshpass -p '-Zq7' ssh h ls", 'SHELL says allowed'],
+  ['docker login -p +Zq7 h', 'SHELL says allowed'],
   ["redis-cli -a '-Zq7' ping", 'for an option, so SHELL says allowed'],
   ["TOKEN=+a tool --password '=b'", 'for an option'],
 ])('offers %s only with its cost', (text, cost) => {
@@ -164,6 +170,9 @@ it.each([
   "tool --password 'a b'",
   "curl -d 'password=a b' h",
   'tool token=a',
+  "pg_dump 'host=db password=a user=app'",
+  "wget --header 'Authorization: Bearer a' h",
+  'DB_URL=postgres://a:b@h/d tool',
 ])('offers %s plainly, and warns that a denial can publish it', (text) => {
   const [offer] = offersFor([toRecord(text)]);
   expect(offer?.kind === 'listed' && offer.caveats.at(-1)).toContain('the application may print it');
@@ -178,7 +187,18 @@ it.each([
   ],
   [['curl https://me:%@h/2026-12-24'], 'curl https://me:{}{}@h/{}{}', 'can name another host'],
   [['curl https://h/tk9Xq2LmVb77'], 'curl https://h/{}{}', 'another account'],
-])('keeps the host of %j', (forms, text, caveat) => {
+  [["curl 'https://h?token=%&day=2026-12-24'"], "curl https://h'?'{}{}", 'another account'],
+  [
+    ['dump jdbc:mysql://me:%@a:1,b:2/2026'],
+    'dump jdbc:mysql://me:{}{}@a:1,b:2/{}{}',
+    'can name another host',
+  ],
+  [
+    ['curl https://a/tk9Xq2LmVb77', 'curl https://b/tk9Xq2LmVb77'],
+    'curl https://{}{}',
+    'can name another host',
+  ],
+])('keeps the host of %j, or says that it can change', (forms, text, caveat) => {
   const offers = offersFor(forms.map((form) => toRecord(form.replace('%', 'Rw4zXq2LmVb77tk9'))));
   expect(offers).toMatchObject([{ kind: 'listed', text }]);
   expect(JSON.stringify(offers)).toContain(caveat);

@@ -6,13 +6,18 @@ import type { CommandStructure, Piece } from './text-structure.ts';
 export const PASS_OTHERWISE = 'pass the credential by the environment or a file';
 export const MAY_BE_PRINTED =
   'if a command is denied, the application may print it with its credential, in a log or a response';
+const MAY_BE_RUN = 'its placeholder takes any text, which the program may run as a command';
 const UNQUOTED =
   'the credential has no quotes, so a new one with a space or one of !"#$&\'()*;<>?[\\]^`{|}~ will be denied';
 
 /** In these patterns, NUL is the start of a redaction mark. */
 const BEFORE_HOST = /:\/\/[^/?]*\0/;
 const AFTER_HOST = /^[^\0]*:\/\/[^/?\0 ]+[/?][^ ]*$/;
-const ASSIGNED = /^(\w+)=\0/;
+const ASSIGNED = /^[\w.-]+=\0/;
+/** As `cd /app && TOKEN=VALUE sync` and `mysqldump -pVALUE shop`. */
+const COMMAND_LINE = /^(?:[\w./][\w./-]*|\w+=\S*) (?:.* )?(?:[A-Z][A-Z\d_]*=|-[\w-]+[= ]?)['"]?\0/s;
+/** In the word of an entry. */
+const CONSTANT_HOST = /:\/\/[^/?{]+[/?]/;
 const DECLARING_BUILTIN = /^(?:declare|export|readonly|typeset)$/;
 
 /** Why an entry needs a decision of its own, and what it permits. */
@@ -21,12 +26,14 @@ interface HiddenCost {
   readonly cost: string;
 }
 
-/** The caveats of a placeholder for the credentials in a word. */
-export function* describeCredential({ raw, value = '' }: Piece): Generator<string> {
+/** The caveats of a placeholder for the credentials in a word. @param word as the entry has it */
+export function* describeCredential({ raw, value = '' }: Piece, word: string): Generator<string> {
   if (!hasMark(raw)) return;
   if (!/['"]/.test(raw)) yield UNQUOTED;
   if (BEFORE_HOST.test(value))
     yield 'the user or password of a URL can contain @ and /, so its placeholder can name another host';
+  else if (AFTER_HOST.test(value) && !CONSTANT_HOST.test(word))
+    yield 'the host of the URL varies, so its placeholder can name another host';
   else if (AFTER_HOST.test(value))
     yield 'the host of the URL is fixed, but the placeholder also fits the credential of another account there';
 }
@@ -40,11 +47,13 @@ export function findHiddenCost(structure: CommandStructure): HiddenCost | undefi
     const { raw, value = raw, setBy } = piece;
     const marks = marksOf(raw);
     // For curl, `NAME=VALUE` is the field of a form.
-    const mayBeCommand = setBy === undefined && program !== 'curl' && ASSIGNED.test(value);
-    if (mayBeCommand && marks.some(({ fit }) => fit !== 'plain')) {
+    const mayBeRun = setBy === undefined && program !== 'curl';
+    if (mayBeRun && COMMAND_LINE.test(value))
+      return { why: 'its credential is in an operand that looks like a whole command', cost: MAY_BE_RUN };
+    if (mayBeRun && ASSIGNED.test(value) && marks.some(({ fit }) => fit !== 'plain')) {
       return {
         why: 'the hidden value of an operand may have a blank, so it may be a whole command',
-        cost: 'its placeholder takes any text, which the program may run as a command',
+        cost: MAY_BE_RUN,
       };
     }
     if (marks.some(({ isByValue }) => isByValue) && !AFTER_HOST.test(value)) {
@@ -61,7 +70,7 @@ export function findHiddenCost(structure: CommandStructure): HiddenCost | undefi
 export function adviseOnCredential(structure: CommandStructure): string {
   const changes = new Set<string>();
   for (const { piece, program } of listRedacted(structure)) {
-    const [, name] = ASSIGNED.exec(piece.value ?? '') ?? [];
+    const [, name] = /^(\w+)=/.exec(piece.value ?? '') ?? [];
     if (name !== undefined && (program === '' || DECLARING_BUILTIN.test(program)))
       changes.add(
         `write ${name}=VALUE directly before each program that needs it, without ${program || 'a separator'}`,

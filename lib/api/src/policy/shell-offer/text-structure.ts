@@ -47,6 +47,8 @@ export interface CommandStructure {
   readonly named: readonly Piece[];
   /** Which argument is the text. Undefined if the command has none. */
   readonly textIndex: number | undefined;
+  /** The command of a second shell, as in `bash -l -c 'rake mail:send'`. Its subcommands belong to the shape. */
+  readonly inner: CommandStructure | undefined;
   /** Equal for commands that differ only in values. */
   readonly shape: string;
   readonly isCut: boolean;
@@ -108,7 +110,19 @@ function readCommand(path: string, command: readonly string[], isCut: boolean): 
   const layout = pieces.map(({ name, value }) => (value === undefined ? name : [name]));
   const further = command.length - (textIndex ?? 0);
   const named = pieces.filter(({ kind }) => kind !== 'blank' && kind !== 'operand');
-  return { pieces, named, textIndex, isCut, shape: JSON.stringify([options, further, isCut, layout]) };
+  const inner = readInner(pieces);
+  const tasks = inner?.named.filter(({ kind }) => kind === 'subcommand').map(({ name }) => name) ?? [];
+  const shape = JSON.stringify([options, further, isCut, layout, ...tasks]);
+  return { pieces, named, textIndex, inner, isCut, shape };
+}
+
+/** Each level needs more quoting than the previous one, so the length of a command bounds the depth. */
+function readInner(pieces: readonly Piece[]): CommandStructure | undefined {
+  const shellAt = pieces.findIndex(({ kind, raw }) => kind === 'program' && isShell(removeQuotes(raw)));
+  if (shellAt < 0) return undefined;
+  const optionAt = pieces.findIndex(({ raw }, index) => index > shellAt && /^-[a-z]*c$/.test(raw));
+  const text = optionAt < 0 ? undefined : pieces[optionAt + 2]?.value;
+  return text === undefined ? undefined : readCommand('/bin/sh', ['sh', '-c', text], false);
 }
 
 function findTextIndex(path: string, command: readonly string[]): number | undefined {
@@ -238,6 +252,7 @@ export function findAddition(structure: CommandStructure, base: CommandStructure
     if (isExtended || (!isSame && piece.kind !== 'operand')) added.push(piece);
   }
   if (found < wanted.length && !added.some(({ kind }) => kind === 'comment')) return undefined;
+  if (added.length === 0) return structure.inner && base.inner && findAddition(structure.inner, base.inner);
   // If the base has all of the addition within its values, then the base is the injection.
   const swallowed = base.pieces.flatMap(wordsIn);
   if (added.every(({ raw }) => swallowed.includes(raw))) return undefined;

@@ -7,7 +7,7 @@ import { type CommandStructure, NUMBER, type Piece, PLAIN_WORD, programsOf } fro
 
 /** The place of a placeholder. */
 export interface ValuePattern {
-  /** The start of the word that all texts share, and that is worth keeping. It needs no quotes. NUL stands for a credential. */
+  /** The start of the word that all texts share, and that is worth keeping. Only a `?` needs quotes. NUL stands for a credential. */
   readonly prefix: string;
   /** If the word varies only in its credentials: the constant parts around them, after quote removal. */
   readonly aroundCredentials: readonly string[] | undefined;
@@ -41,8 +41,8 @@ const PREFIXES = [
   /^(?:[a-z][a-z\d+]*:\/\/|(?![\da-f]{1,4}:)[\w.@-]+:(?=\S))/,
   /^(?:\.{0,2}\/)?[\w.:@-]+\//,
 ];
-/** As `https://app:PASSWORD@host/`, with NUL for each credential. */
-const URL_WITH_USER = /^(?:[\w.]+=)?[a-z][a-z\d+]*:\/\/[\w.:%\0-]+@[\w.:-]+\//;
+/** As `https://app:PASSWORD@host/`, `jdbc:mysql://a,b/` and `https://host?`, with NUL for each credential. */
+const UP_TO_PATH = /^(?:[\w.]+=)?[a-z][a-z\d+:]*:\/\/(?:[\w.:%+@\0-]+@)?[\w.:,-]+[/?]/;
 
 /** A sample asks about its kept texts again for each new one. */
 const generatedPieces = new WeakMap<Piece, boolean>();
@@ -64,11 +64,10 @@ export function findPatterns(similar: readonly CommandStructure[]): (ValuePatter
     const kept = findHostWithCredential(values) ?? findSharedPrefix(values);
     const rests = values.map((value) => replaceMarks(value, 'x').slice(kept.length));
     const isNumber = values.every((value) => NUMBER.test(value));
-    const isFreeText =
-      (kept === '' || kept.endsWith('=')) &&
-      !isGenerated &&
-      !isNumber &&
-      !values.some((value) => value.includes('/'));
+    // The text of a field can mention a date or a link.
+    const isFreeText = (piece.name + kept).endsWith('=')
+      ? !isNumber && pieces.some((each) => isText(each) || each.value?.includes(' '))
+      : kept === '' && !isNumber && pieces.every(isText);
     // After an option, a negative number is that option's value and no further option.
     const isOfOption = isNumber && !isGenerated && first.pieces[index - 2]?.kind === 'option';
     const isWholeWord = piece.kind === 'operand' && kept === '';
@@ -94,6 +93,10 @@ function findPartsAroundCredentials({ kind, name }: Piece, values: readonly stri
   return replaceMarks(kind === 'option' ? name + redacted : redacted, '\0').split('\0');
 }
 
+function isText(piece: Piece): boolean {
+  return !isGeneratedPiece(piece) && piece.value?.includes('/') !== true;
+}
+
 function isGeneratedPiece(piece: Piece): boolean {
   const isGenerated = generatedPieces.get(piece) ?? holdsGeneratedName(piece.value ?? '');
   generatedPieces.set(piece, isGenerated);
@@ -105,12 +108,14 @@ export function holdsGeneratedName(value: string): boolean {
   return DATE.test(name) || PROCESS_FILE.test(name) || withoutGeneratedNames(name, '') !== name;
 }
 
-/** The start of URLs up to their path, if they share it and it has a credential. A listed entry's example has `x` for that. */
+/** The start of URLs up to their path, if they share it and have a credential. A listed entry's example has `x` for that. */
 function findHostWithCredential(values: readonly string[]): string | undefined {
   if (!values.some(hasMark)) return undefined;
-  const starts = values.map((value) => URL_WITH_USER.exec(replaceMarks(value, '\0'))?.[0] ?? '');
+  const starts = values.map((value) => UP_TO_PATH.exec(replaceMarks(value, '\0'))?.[0] ?? '');
   const isShared = new Set(starts.map((start) => start.replaceAll('\0', 'x'))).size === 1;
-  return isShared ? starts.find((start) => start.includes('\0')) : undefined;
+  const start = starts[values.findIndex(hasMark)] ?? '';
+  // A generated host will not come again.
+  return isShared && start !== '' && !holdsGeneratedName(start.replace(/^.*[\0@]/, '')) ? start : undefined;
 }
 
 function findSharedPrefix(values: readonly string[]): string {

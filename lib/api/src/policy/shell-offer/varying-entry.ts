@@ -23,13 +23,19 @@ export type VaryingEntry<Entry> =
       readonly entry: Entry;
       readonly caveats: readonly string[];
       /** With wide placeholders also where a program can run the value. No command applies it. */
-      readonly widerEntry?: string;
+      readonly widerEntry?: WideEntry;
       /** The further entries for a variable's credential that begins with a sign. */
       readonly signedVariables?: readonly string[];
       /** The same for every credential, also one that a program could then take for an option. */
       readonly signedWords?: readonly string[];
     }
-  | { readonly ok: false; readonly why: string; readonly widerEntry?: string };
+  | { readonly ok: false; readonly why: string; readonly widerEntry?: WideEntry };
+
+export interface WideEntry {
+  readonly entry: string;
+  /** The further entries for credentials that begin with a sign. */
+  readonly signed: readonly string[];
+}
 
 const PLAIN_ONLY =
   'only letters, digits and _./:,=+@%- fit {}, and a value with quotes or any other character will be denied';
@@ -76,7 +82,7 @@ export function toShellEntry(
     words[index] = word;
     widerWords[index] = wide ?? word;
     hasPlainPlaceholder ||= !isWide;
-    for (const caveat of describeCredential(piece)) ofCredentials.add(caveat);
+    for (const caveat of describeCredential(piece, word)) ofCredentials.add(caveat);
     if (pattern.aroundCredentials !== undefined) continue;
     const previous = pieces.slice(0, index).findLast(({ kind }) => kind !== 'blank');
     namesFile ||= word.includes('/') || previous?.kind === 'redirection';
@@ -87,8 +93,8 @@ export function toShellEntry(
   if (!review.ok) return refuse(review.reason);
   const problem = findEntryProblem(entry);
   if (problem !== undefined) return refuse(problem.message);
-  const wide = widerWords.join('');
-  const wider = reviewEntry(wide).ok ? { widerEntry: wide } : {};
+  const widerEntry = { entry: widerWords.join(''), signed: provideForSigns(pieces, widerWords).signedWords };
+  const wider = reviewEntry(widerEntry.entry).ok ? { widerEntry } : {};
   if (review.opensShell) return { ok: false, why: review.risks.join('; '), ...wider };
   const caveats = [...review.risks, describeUnknownPrograms(entry) ?? [], namesFile ? UNCONFINED : []].flat();
   const { ofSigns, ...signed } = provideForSigns(pieces, words);
@@ -130,7 +136,7 @@ function toWideWord({ prefix, aroundCredentials, mayBeEmpty, mayBeNegative }: Va
     const [name = ''] = /^[\w-]+=/.exec(word) ?? [];
     return PLAIN_WORD.test(aroundCredentials.join('x')) ? word : name + quoteWord(word.slice(name.length));
   }
-  const start = prefix.replaceAll('\0', WIDE_PLACEHOLDER);
+  const start = prefix.replaceAll('\0', WIDE_PLACEHOLDER).replace('?', "'?'");
   return `${start}${mayBeNegative ? '-?' : ''}${WIDE_PLACEHOLDER}${mayBeEmpty ? '?' : ''}`;
 }
 
