@@ -12,7 +12,7 @@ const LONG_TOKEN = 'tk9Xq2LmVb77Rw4z';
 
 function toKnown(...variables: readonly string[]): ContainerCredentials {
   const candidates = new CredentialCandidates();
-  for (const variable of variables) candidates.add(variable);
+  for (const variable of variables) candidates.add(Buffer.from(variable), 0, Buffer.byteLength(variable));
   const known = candidates.toCredentials() ?? new ContainerCredentials([]);
   return known === 'unknown' ? expect.fail('the environment is too large') : known;
 }
