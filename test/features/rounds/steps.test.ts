@@ -162,3 +162,15 @@ it.each(['cluster', 'namespace shop'])(
     expect([web.exec(...shell('date')), web.exec(...MINER)]).toEqual(['allowed', 'denied']);
   },
 );
+
+it('gives a workload that a large bulk grant leaves out its own step once that grant has run', async () => {
+  const { cluster, web } = await startWeb(shell('sh /tmp/setup.sh'));
+  cluster.createNamespace('lab');
+  await cluster.untilQuiet();
+  for (let index = 0; index < 8; index++)
+    (await cluster.deploy(`app-${index}`, { namespace: 'lab' })).exec(...shell('date'));
+  await pass(cluster, '7d');
+  expect(await cluster.run(ROUND)).toMatch(/shop\/web: .*\n.*left out:\n.*--from-violations -A/);
+  await cluster.run(ALLOW);
+  expect(await followSteps(cluster, web)).toEqual(matching(/^protect: No narrow rule/));
+});
