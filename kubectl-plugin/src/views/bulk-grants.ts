@@ -38,7 +38,7 @@ const SEPARATE_CAUSES: Readonly<Record<SeparateCause, string>> = {
   token: 'a constant looks like a token',
 };
 const NO_PLACEHOLDER =
-  'No placeholder can stand for the token, so pass a credential by the environment or a file.';
+  'No plain entry can have a placeholder for the token, so pass a credential by the environment or a file.';
 const AS_CONSTANT = 'If the value is no credential, allow the constant instead:';
 
 type GrantFacts = NamespaceWorkloads & Pick<WorkloadFacts, 'name' | 'policies' | 'proposals'>;
