@@ -25,8 +25,9 @@ export async function bundlePlugin(directory: string): Promise<Bundle> {
     platform: 'node',
     format: 'cjs',
     target: 'node24',
-    minify: true,
-    keepNames: true,
+    // Stack traces need the names. `keepNames` would define one on each closure at run time, which slows the matcher.
+    minifySyntax: true,
+    minifyWhitespace: true,
     plugins: [withLazyImports(), withEmbeddedPage(page.files)],
     metafile: true,
     logLevel: 'warning',

@@ -5,7 +5,7 @@ import { findListedTokens } from '../credentials/token-shape.ts';
 import { AFTER_ALL_ENDS, rulesForRecord, withSettings } from '../policy/effective-rules.ts';
 import { isInScope, type NarrowScope } from '../policy/exceptions/narrow-scope.ts';
 import { mayBeDropped } from '../policy/recorded-exec.ts';
-import { shellAccessOf } from '../policy/shell-access.ts';
+import { hasOpenCommand, shellAccessOf } from '../policy/shell-access.ts';
 import type { PolicyException } from '../resources/policy-exception.ts';
 import { findLimitError } from '../resources/rule-limits.ts';
 import { joinSettings, type Settings } from '../resources/rule-settings.ts';
@@ -173,6 +173,8 @@ function findJointProblem({ policy, exec, scope }: Advice, settings: Settings): 
   if (scope === undefined) return 'noScope';
   const before = { ...rulesForRecord(policy.spec, exec, AFTER_ALL_ENDS), mode: 'protect' } as const;
   const after = withSettings(before, settings);
+  // A grant adds only entries, and asking about each known shell takes far longer than this test.
+  if (after.executables === undefined || !hasOpenCommand(after.executables)) return undefined;
   if (shellAccessOf([after]) === 'allowed' && shellAccessOf([before]) !== 'allowed') return 'opensShell';
   return undefined;
 }

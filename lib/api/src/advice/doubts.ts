@@ -45,7 +45,9 @@ export function findDoubtsOnFile(each: Case, settings: Settings, suspicion: Susp
 /** Whether protect mode has denied the exec, or would deny it now. The workload lives without it. */
 export function isDeniedToday({ exec, policies, all, nowMs }: Case): boolean {
   const denies = ({ spec }: WorkloadPolicy): boolean => {
-    const decision = decideRecorded(rulesForRecord(spec, exec, nowMs), asViolation(exec));
+    const rules = rulesForRecord(spec, exec, nowMs);
+    if (rules.mode !== 'protect') return false;
+    const decision = decideRecorded(rules, asViolation(exec));
     return decision.outcome === 'violation' && decision.action === 'protect';
   };
   return (

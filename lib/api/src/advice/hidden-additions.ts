@@ -13,7 +13,7 @@ import {
 import { workloadOfRecord } from '../resources/pod-workload.ts';
 import { isSameWorkload } from '../resources/workload.ts';
 import type { WorkloadPolicy } from '../resources/workload-policy.ts';
-import type { LostEvidence } from '../resources/workload-policy-status.ts';
+import type { LostEvidence, WorkloadPolicyStatus } from '../resources/workload-policy-status.ts';
 import { isOfImage } from '../schema/image-reference.ts';
 import { hasShellName, isShell } from '../shell/known-programs.ts';
 import { hasUntrackedLosses } from '../status/violations/lost-evidence.ts';
@@ -27,6 +27,9 @@ const OPERATOR_KINDS: ReadonlySet<Piece['kind']> = new Set([
 ]);
 /** Such as the `$` of the program `"$(id)"`, or the `;` of `env sh -c 'date; id'`. */
 const OPERATOR_CHARACTER = /[;&|<>`$\n]/;
+
+/** The answer takes the size of the whole status, and each entry asks for it. */
+const untracked = new WeakMap<WorkloadPolicyStatus, boolean>();
 
 /** Whether a shell command has an operator or a substitution. Quoted ones count if it starts another shell. */
 export function hasOperator(exec: RecordedExec): boolean {
@@ -58,7 +61,9 @@ export function hasLostCommands(
   covered: readonly AdvisedExec[],
 ): boolean {
   if (status === undefined) return false;
-  if (covered.some(isOnlyCounted) || hasUntrackedLosses(status)) return true;
+  const isUntracked = untracked.get(status) ?? hasUntrackedLosses(status);
+  untracked.set(status, isUntracked);
+  if (isUntracked || covered.some(isOnlyCounted)) return true;
   return (status.lostEvidence ?? []).some((loss) => covered.some((exec) => mayConcern(loss, exec, scope)));
 }
 

@@ -41,12 +41,7 @@ function findAccess(executables: ExecutableRules): ShellAccess {
   const shells = [...listed.slice(0, USUAL_SHELLS.length), ...USUAL_SHELLS] as ExecutablePath[];
   const commands = (executables.allowedCommands ?? []).filter(({ startedBy }) => startedBy === 'Anyone');
   const hasTexts = commands.length > 0 || isEnabled(executables, 'allowedShellCommands');
-  const hasOpenCommand =
-    commands.some(isOpenShell) ||
-    (executables.allowedShellCommands ?? []).some(opensShell) ||
-    listApplicationCommands(executables).some(
-      (command, _, all) => findChosenCode(command, all) !== undefined,
-    );
+  const isOpen = hasOpenCommand(executables);
   let access: ShellAccess = 'denied';
   for (const path of shells) {
     const decision = decidePath(rules, path);
@@ -54,10 +49,20 @@ function findAccess(executables: ExecutableRules): ShellAccess {
     const isListed = decidePath(rules, path, { caller: FIRST_PROGRAM }).outcome !== 'violation';
     if (decision.reason !== 'Caller' || !isListed) continue;
     const hasCallers = isEnabled(executables, 'shellCallers') && !isRestrictedPath(executables, path);
-    if (hasCallers || hasOpenCommand) return 'allowed';
+    if (hasCallers || isOpen) return 'allowed';
     if (hasTexts) access = 'limited';
   }
   return access;
+}
+
+/** Whether the entries for the application's commands, alone or together, let it run any command. */
+export function hasOpenCommand(executables: ExecutableRules): boolean {
+  const { allowedCommands = [], allowedShellCommands = [] } = executables;
+  return (
+    allowedCommands.some((each) => each.startedBy === 'Anyone' && isOpenShell(each)) ||
+    allowedShellCommands.some(opensShell) ||
+    listApplicationCommands(executables).some((command, _, all) => findChosenCode(command, all) !== undefined)
+  );
 }
 
 function opensShell(entry: string): boolean {

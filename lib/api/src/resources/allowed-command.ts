@@ -17,8 +17,6 @@ export interface AllowedCommand {
 /** The bytes around the arguments of a command in the allow-list of the kernel. */
 export const COMMAND_MARKS = { runtime: 'R', program: 'P', exact: '.', more: '+' } as const;
 
-const encoder = new TextEncoder();
-
 const fields = object(
   {
     command: list(
@@ -61,7 +59,7 @@ export function findCommandProblem({ command, moreArguments }: AllowedCommand) {
 
 /** The size of the arguments in the kernel, each with its NUL. */
 export function commandBytes(command: readonly string[]): number {
-  return command.reduce((sum, argument) => sum + encoder.encode(argument).length + 1, 0);
+  return command.reduce((sum, argument) => sum + Buffer.byteLength(argument) + 1, 0);
 }
 
 /** Equal exactly for entries that allow the same. */
