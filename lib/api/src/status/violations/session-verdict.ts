@@ -8,7 +8,7 @@ const MAX_SESSION_OCCURRENCES = 3;
 const PERSISTENT_REPEATS = 9;
 
 export type SessionVerdict = 'session' | 'noSession' | 'uncertain';
-type SessionFacts = Partial<Pick<ViolationRecord, 'origin' | 'matchedUsers' | 'occurrences'>>;
+type SessionFacts = Partial<Pick<ViolationRecord, 'origin' | 'matchedUsers' | 'occurrences' | 'podName'>>;
 
 /**
  * The one answer for alerts, lost evidence and readiness. Treat an `uncertain` exec as one that the workload may need.
@@ -27,13 +27,12 @@ export function judgeSession(
 }
 
 /**
- * Whether the uncertain ones among the records of one program repeat as a probe does. The first occurrence of a record
- * does not count, so a person can try one command in many pods.
+ * Whether the uncertain ones among the records of one program repeat as a probe does. The first occurrence in each pod
+ * does not count, so a person can try one command in many pods. A probe whose arguments vary has many records in a pod.
  */
 export function keepsRepeating(records: readonly SessionFacts[]): boolean {
-  let repeats = 0;
-  for (const record of records) {
-    if (judgeSession(record) === 'uncertain') repeats += (record.occurrences ?? 1) - 1;
-  }
-  return repeats >= PERSISTENT_REPEATS;
+  const uncertain = records.filter((record) => judgeSession(record) === 'uncertain');
+  const total = uncertain.reduce((sum, { occurrences = 1 }) => sum + occurrences, 0);
+  const pods = new Set(uncertain.map(({ podName }) => podName));
+  return total - pods.size >= PERSISTENT_REPEATS;
 }

@@ -81,6 +81,16 @@ it.each<[string, Partial<ViolationRecord>, string]>([
   expect(alertsOf(policy(records))).toMatchObject([{ severity }]);
 });
 
+it.each([
+  [9, 'warning'],
+  [10, 'critical'],
+])('judges %i execs of a probe whose arguments vary as %s', (length, severity) => {
+  const records = Array.from({ length }, (_, index) =>
+    record({ origin: 'exec', occurrences: 1, arguments: ['curl', `localhost/health?t=${index}`] }),
+  );
+  expect(alertsOf(policy(records))).toMatchObject([{ severity }]);
+});
+
 it('does not call a program denied that was found running', () => {
   expect(alertsOf(policy([record({ origin: 'snapshot' })]))).toMatchObject([{ outcome: 'ran' }]);
 });
