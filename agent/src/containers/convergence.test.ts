@@ -12,7 +12,7 @@ import {
 } from '../testing/agent-example.ts';
 import type { ExampleContainer } from '../testing/container-example.ts';
 import { createMemoryMaps } from '../testing/memory-maps.ts';
-import { entryCount } from '../testing/policy-example.ts';
+import { entryCount, examplePolicy, wordOf } from '../testing/policy-example.ts';
 
 const { OWN, ALL, CLUSTER } = examplePolicies();
 
@@ -204,13 +204,48 @@ it('moves containers that share an inherited policy ID as soon as a failed versi
   const next = await createExampleAgent({ maps, countFailure: () => undefined });
   await next.apply(OWN);
   const slots = examples.map(first.inKernel);
-  await next.reconcile(...examples);
+  // Without a full comparison, the agent cannot tell that no other container has the ID.
+  for (const { pod, container } of examples) await next.binder.bindRunning([pod], [container]);
   expect(examples.map(next.inKernel)).toEqual(slots);
   faults.to = Number.POSITIVE_INFINITY;
   await next.apply({ ...OWN, spec: { ...ALL.spec, binding: OWN.spec.binding } });
   faults.to = 0;
   await next.table.retry();
   await expect.poll(() => examples.flatMap((each) => next.enforced(each))).toEqual(['/all', '/all']);
+});
+
+const WEB = { kind: 'Deployment', name: 'web' } as const;
+const MONITORED = { exceptions: [{ container: 'app', mode: 'monitor' }] };
+
+it.each([
+  ['replicas', { mode: 'monitor' }, true],
+  ['replicas', MONITORED, true],
+  ['workloads', { mode: 'monitor' }, true],
+  // The next agent would take a word with exceptions for that of one workload.
+  ['workloads', MONITORED, false],
+])('applies to %s with one inherited policy ID %j, in their slots: %s', async (kind, change, isInPlace) => {
+  const first = await createExampleAgent();
+  const { maps } = first;
+  const examples = [start(), start()];
+  first.binder.identifyBy(() => ({ workload: WEB, image: '' }));
+  await first.apply(OWN);
+  for (const each of examples) await first.bind(each);
+  const slots = examples.map((each) => first.inKernel(each)?.slot);
+
+  const next = await createExampleAgent({ maps });
+  next.binder.identifyBy(({ containerId }) => ({
+    workload: kind === 'replicas' ? WEB : { ...WEB, name: containerId },
+    image: '',
+  }));
+  await next.apply(OWN);
+  await next.reconcile(...examples);
+  await next.apply(examplePolicy('web', { app: ['/all'] }, change));
+  for (const [index, each] of examples.entries()) {
+    const { slot, policy = 0 } = next.inKernel(each) ?? {};
+    expect([wordOf(maps, policy)?.mode, slot === slots[index]]).toEqual(['monitor', isInPlace]);
+  }
+  await next.settled();
+  expect(await entryCount(maps)).toBe(1);
 });
 
 it('refuses slots to the namespace that takes most, and keeps some for a cluster policy', async () => {

@@ -173,3 +173,39 @@ it('evicts no allow-list that a container of the previous agent may be using', a
   expect((await table.apply(clusterPolicyIn('bank', many('base', 40)))).state).toBe('failed');
   expect(allows(web, '/web/0')).toBe(true);
 });
+
+it('starts a workload with its exception although that of an inherited workload does not fit', async () => {
+  const large = { kind: 'Deployment', name: 'large' };
+  const small = { kind: 'Deployment', name: 'small' };
+  await table.apply(examplePolicy('web', { app: ['/a'] }));
+  const { policyId } = used(await table.acquire('shop/web', 'app', { workload: large }));
+  const countFailure = (place: string): void => void failures.push(place);
+  table = await createPolicyTable({ native: NO_READERS, maps, log: exampleLog().log, countFailure });
+  const exceptions = [
+    { workload: large, executables: { allowed: many('c', CAPACITY) } },
+    { workload: small, mode: 'monitor' },
+  ];
+  await table.apply(examplePolicy('web', { app: ['/a'] }, { exceptions }));
+  table.inherit('shop/web', 'app', policyId, { workload: large });
+  const started = used(await table.acquire('shop/web', 'app', { workload: small }));
+  expect([wordOf(maps, started.policyId)?.mode, table.state('shop/web')?.state]).toEqual([
+    'monitor',
+    'failed',
+  ]);
+});
+
+it('starts any container under the inherited default rules while their next version does not fit', async () => {
+  const withDefault = (allowed: readonly string[], byContainer = {}) =>
+    examplePolicy('web', byContainer, { defaultRules: { executables: { allowed } } });
+  await table.apply(withDefault(['/a'], { side: ['/side'] }));
+  const side = used(await table.acquire('shop/web', 'side'));
+  const { policyId } = used(await table.acquire('shop/web', 'app'));
+  const countFailure = (place: string): void => void failures.push(place);
+  table = await createPolicyTable({ native: NO_READERS, maps, log: exampleLog().log, countFailure });
+  await table.apply(withDefault(many('b', CAPACITY)));
+  table.inherit('shop/web', 'app', policyId);
+  expect(allows(used(await table.acquire('shop/web', 'init')), '/a')).toBe(true);
+  // Now either allow-list may have been the default one.
+  table.inherit('shop/web', 'side', side.policyId);
+  expect((await table.acquire('shop/web', 'other')).kind).toBe('failed');
+});

@@ -14,6 +14,7 @@ import type { AllowList, AllowLists } from './allow-list.ts';
 import { TableFullError } from './allowed-tables.ts';
 import {
   commonScopeOf,
+  findAgreedVersion,
   RuleSet,
   toDigestName,
   toWord,
@@ -203,6 +204,28 @@ export class PolicyEntries {
     if (scope.kind !== 'subject' || current === undefined || !isWanted) return;
     const opened = withMonitoringOf(current, wanted, Date.now());
     if (opened !== current) this.#logFailure(() => this.enforceRule(rule, opened));
+  }
+
+  /**
+   * Gives each shared policy ID the version of its subjects if they agree, so that their containers need no free slot.
+   * Never throws.
+   * @param unclaimed the IDs that unknown containers may be using
+   */
+  updateShared(entry: PolicyEntry, unclaimed: Pick<ReadonlySet<number>, 'has'>): void {
+    for (const rule of entry.rules.values()) {
+      const { scope } = rule;
+      if (scope.kind !== 'shared' || unclaimed.has(scope.policyId)) continue;
+      const subjects = [...new Set(scope.followed)];
+      const version = findAgreedVersion(subjects);
+      if (version === undefined || version === rule.current) continue;
+      // The next agent takes a word with exceptions for that of one subject.
+      if (subjects.length > 1 && version.settings.hasExceptions === true) continue;
+      this.#logFailure(() => {
+        this.enforceRule(rule, version);
+        this.#parts.lists.share(version.list);
+        this.setWantedRule(entry, { scope, version }).isWanted = false;
+      });
+    }
   }
 
   /** Reports that the latest version is not in force. The monitor mode of the wanted version applies all the same. */
@@ -438,6 +461,21 @@ export function commonInForce(
   if (specInForce === undefined) return rules.get({ kind: 'container', name: container });
   const scope = commonScopeOf(specInForce, container);
   return scope && rules.get(scope);
+}
+
+/**
+ * The default rule of the previous agent, for a container that has the default rule in the wanted version. The maps do not
+ * show that rule, so the result is what all inherited containers without an entry in the wanted version have.
+ */
+export function findInheritedDefault(
+  { rules, specInForce }: PolicyEntry,
+  container: string,
+): RuleVersion | undefined {
+  if (specInForce !== undefined || rules.common(container)?.scope.kind !== 'default') return undefined;
+  const withoutEntry = rules
+    .values()
+    .filter(({ scope, isWanted }) => scope.kind === 'container' && !isWanted);
+  return findAgreedVersion(withoutEntry.toArray());
 }
 
 export function listsInForce({ rules }: PolicyEntry): readonly AllowList[] {

@@ -8,7 +8,7 @@ import type { PolicyMode } from '@runtime-enforcer/api/resources/container-rules
 import type { WorkloadPolicySpec } from '@runtime-enforcer/api/resources/workload-policy';
 import { repositoryOf } from '@runtime-enforcer/api/schema/image-reference';
 import type { AllowList } from './allow-list.ts';
-import type { KernelSettings, PolicyWord } from './policy-words.ts';
+import { isSameWord, type KernelSettings, type PolicyWord } from './policy-words.ts';
 
 /** A common rule is what the policy demands without exceptions. It has no policy ID: the rules of subjects copy it. */
 export type CommonScope =
@@ -22,10 +22,10 @@ export type RuleScope =
   /** Those with this name, workload and image. */
   | { readonly kind: 'subject'; readonly subject: ExceptionSubject }
   /**
-   * Those to which the previous agent gave this policy ID. They may be different subjects, so the rule never changes.
-   * A container leaves it when the rule of its subject differs.
+   * Those to which the previous agent gave this policy ID. They may be different subjects, so the rule changes only if
+   * theirs change alike. Otherwise a container leaves it. `followed` has the rule of the subject for each reference.
    */
-  | { readonly kind: 'shared'; readonly policyId: number };
+  | { readonly kind: 'shared'; readonly policyId: number; readonly followed: PolicyRule[] };
 
 /** One version of a rule. It holds a reference to its allow-list. */
 export interface RuleVersion {
@@ -190,6 +190,15 @@ export function toWord({ list, mode, settings }: RuleVersion): PolicyWord {
     mode: settings.ownMode ?? mode,
     hasPatterns: list.patterns.length > 0,
   };
+}
+
+/** The version in force of these rules, if there are any and the kernel decides alike under all of them. */
+export function findAgreedVersion(rules: readonly PolicyRule[]): RuleVersion | undefined {
+  const first = rules[0]?.current;
+  if (first === undefined) return undefined;
+  const word = toWord(first);
+  const isAgreed = rules.every(({ current }) => current !== undefined && isSameWord(toWord(current), word));
+  return isAgreed ? first : undefined;
 }
 
 /** The version that a word of the previous agent holds. */

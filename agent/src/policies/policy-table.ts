@@ -19,7 +19,14 @@ import { createInheritance, type Inheritance } from './inheritance.ts';
 import { createListLoader, type ListLoader } from './list-loader.ts';
 import { createPathInterner, type PathInterner } from './path-interner.ts';
 import { createPatternHints } from './pattern-hints.ts';
-import { commonInForce, isRetained, listsInForce, PolicyEntries, type PolicyEntry } from './policy-entry.ts';
+import {
+  commonInForce,
+  findInheritedDefault,
+  isRetained,
+  listsInForce,
+  PolicyEntries,
+  type PolicyEntry,
+} from './policy-entry.ts';
 import {
   modeAt,
   type PolicyRule,
@@ -221,7 +228,7 @@ export class PolicyTable {
     };
     // Agents up to 0.7.0 gave one ID to all workloads without exceptions, and the maps do not show who wrote them.
     if (slotCount > 1 && claim.word.hasExceptions !== true) {
-      const shared = this.#entries.add(entry, { kind: 'shared', policyId }, inherited);
+      const shared = this.#entries.add(entry, { kind: 'shared', policyId, followed: [] }, inherited);
       shared.isWanted = false;
       target = { ...target, shared };
     }
@@ -322,7 +329,7 @@ export class PolicyTable {
     await runInSlices(this.#wanted.setSubjects(entry, () => [subject]));
     await this.#reconcile(entry, 'starting');
     const rule = entry.rules.of(subject);
-    if (rule === undefined || rule.current !== undefined || entry.specInForce === entry.spec) return;
+    if (rule === undefined || rule.current !== undefined) return;
     // If that does not fit either, the lookup reports the failure of the wanted version.
     await this.#loadPreviousRule(entry, rule, subject).catch(() => undefined);
     this.#entries.breakGlass(rule);
@@ -332,7 +339,8 @@ export class PolicyTable {
   async #loadPreviousRule(entry: PolicyEntry, rule: PolicyRule, subject: ExceptionSubject): Promise<void> {
     const { specInForce } = entry;
     if (specInForce === undefined || !hasExceptions(specInForce, subject)) {
-      const common = commonInForce(entry, subject.container)?.current;
+      const common =
+        commonInForce(entry, subject.container)?.current ?? findInheritedDefault(entry, subject.container);
       if (common !== undefined) this.#entries.enforceRule(rule, common);
       return;
     }
@@ -409,6 +417,7 @@ export class PolicyTable {
       while (version.list.id === 0) await this.#loader.loadNeeded(entry, version.list);
       // The last container may have ended meanwhile.
       if (entry.rules.has(rule)) this.#entries.enforceRule(rule, version);
+      this.#entries.updateShared(entry, this.#forUnclaimed);
     } finally {
       this.#fileChecks?.require(entry, undefined);
       this.#entries.releaseList(version.list);
@@ -423,6 +432,7 @@ export class PolicyTable {
       if (state instanceof Error) return this.#entries.fail(entry, state);
       return entry.phase.rejection ? this.#entries.fail(entry, entry.phase.rejection) : state;
     } finally {
+      this.#entries.updateShared(entry, this.#forUnclaimed);
       this.#fileChecks?.require(entry, undefined);
     }
   }
@@ -484,7 +494,10 @@ export class PolicyTable {
 
   #reference(target: ReferenceTarget): RuleReference {
     target.rule.users++;
-    if (target.shared !== undefined) target.shared.users++;
+    if (target.shared?.scope.kind === 'shared') {
+      target.shared.users++;
+      target.shared.scope.followed.push(target.rule);
+    }
     this.#entries.inUse.add(target.entry);
     const reference = new CountedReference(target, () => this.#release(target));
     this.#targets.set(reference, target);
@@ -492,6 +505,7 @@ export class PolicyTable {
   }
 
   #release({ entry, rule, shared }: ReferenceTarget): void {
+    if (shared?.scope.kind === 'shared') shared.scope.followed.splice(shared.scope.followed.indexOf(rule), 1);
     for (const each of shared === undefined ? [rule] : [shared, rule]) {
       each.users--;
       if (each.users === 0) this.#onUnused(entry, each);

@@ -211,6 +211,13 @@ function expectOutcome(edit: Edit, agent: ExampleAgent, title: string): void {
   }
 }
 
+async function expectWayBack(edit: Edit, agent: ExampleAgent, title: string): Promise<void> {
+  await agent.apply(edit.previous);
+  await agent.settled();
+  expect(Object.fromEntries(edit.kernel.faults), title).toEqual({});
+  expectOutcome({ ...edit, story: {}, tooLarge: undefined, next: edit.previous }, agent, title);
+}
+
 async function expectNoLeak(agent: ExampleAgent, title: string): Promise<void> {
   for (const { containerId } of agent.binder.containers()) await agent.binder.unbind(containerId);
   await agent.applier.remove('shop/web');
@@ -235,9 +242,10 @@ it.each(Object.entries(STORIES))('every verdict is that of a version during %s',
       await takeOver(edit, agent);
     }
     await agent.settled();
-    edit.kernel.stop();
     expect(Object.fromEntries(edit.kernel.faults), title).toEqual({});
     expectOutcome(edit, agent, title);
+    await expectWayBack(edit, agent, `${title}, the way back`);
+    edit.kernel.stop();
     await expectNoLeak(agent, title);
   }
 });
