@@ -137,9 +137,10 @@ export function createClusterAgent(parts: {
     implicit: binder.implicit,
     // The watch and the node need each other, so the node's applier is looked up at each call.
     applier: {
-      apply(policy, origin) {
+      async apply(policy, origin) {
+        if (await identities.identifyFor(policy)) await binder.settled();
         identities.onPolicy(policy);
-        return node.applier.apply(policy, origin);
+        await node.applier.apply(policy, origin);
       },
       reject: (key, message, origin) => node.applier.reject(key, message, origin),
       remove(key) {

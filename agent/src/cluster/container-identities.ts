@@ -20,6 +20,8 @@ import type { PodNames } from '../pods/pod-reader.ts';
 import { readIdentityFile, writeIdentityFile, type StoredPod } from './identity-file.ts';
 
 const STORE_DELAY_MS = 500;
+/** How long a policy waits for the first read of running pods. */
+const FIRST_READ_MS = 500;
 /** A pod without a bound container is kept for this long: its image may still be pulled, or its container restart. */
 const UNUSED_MS = 600_000;
 
@@ -100,12 +102,37 @@ export class ContainerIdentities implements IdentitySource {
     };
   }
 
+  isProvisional(names: PodNames): boolean {
+    return this.#use(names).isProvisional;
+  }
+
   async awaitPods(names: readonly PodNames[], limitMs: number): Promise<void> {
     const pending = names
       .map((each) => this.#use(each))
       .filter((pod) => pod.needsRead && pod.phase !== 'failed');
     if (pending.length > 0)
       await endsWithin(limitMs, Promise.all(pending.map((pod) => this.#pods.flush(pod))));
+  }
+
+  /**
+   * A container does not wait for its pod to be read unless a policy has exceptions, so an edit can overtake the read. This
+   * waits briefly for such reads, and has the containers bound again. Resolves with whether there were any. Never rejects.
+   */
+  async identifyFor(policy: WorkloadPolicy): Promise<boolean> {
+    if (!needsIdentities(policy)) return false;
+    const { isBound, onChange } = this.#options;
+    const unread = this.#pods
+      .all()
+      .filter((pod) => pod.names.namespace === policy.metadata.namespace && pod.isProvisional)
+      .filter(({ containers }) => containers.keys().some(isBound))
+      .toArray();
+    if (unread.length === 0) return false;
+    await this.awaitPods(
+      unread.map(({ names }) => names),
+      FIRST_READ_MS,
+    );
+    await onChange(unread.flatMap(({ containers }) => [...containers.keys()]));
+    return true;
   }
 
   /**

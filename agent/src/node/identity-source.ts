@@ -9,6 +9,8 @@ export interface IdentitySource {
   request(pod: PodNames): void;
   /** What is known of a container now. Begins to read what is missing. */
   identify(container: IdentifiedContainer): ContainerIdentity;
+  /** Whether neither this agent nor the previous one has read the pod's workload and images. Begins to read them. */
+  isProvisional(pod: PodNames): boolean;
   /** Reads these pods, and waits until they and their containers are known, at most for `limitMs`. Never rejects. */
   awaitPods(pods: readonly PodNames[], limitMs: number): Promise<void>;
 }

@@ -28,6 +28,7 @@ import type { AgentMetrics } from '../base/metrics.ts';
 import { createPeriodicTask, type PeriodicTask } from '../base/periodic-task.ts';
 import type { NriHandlers, NriRuntime } from '../nri/handlers.ts';
 import type { NriContainer, NriPodSandbox } from '../nri/messages.ts';
+import type { PodNames } from '../pods/pod-reader.ts';
 import { createNriPlugin, type NriPlugin } from '../nri/plugin.ts';
 import type { ViolationTracker } from '../violations/violation-tracker.ts';
 import type { AgentStatus } from './agent-status.ts';
@@ -384,17 +385,27 @@ export class NodeAgent {
     containers: readonly NriContainer[],
     runtime: NriRuntime,
   ): Promise<void> {
-    const { policies, kernel, initRuns } = this.#parts;
+    const { policies, kernel, identities, initRuns } = this.#parts;
     this.#runtimeLabels.connected(runtime);
     this.#containerWatch.remember(pods);
     initRuns?.onConnected(pods, containers);
     await Promise.all([policies.prepareRunning(pods), this.#identifyRunning(pods)]);
     const podsById = new Map(pods.map((pod) => [pod.id, pod]));
-    const waiting = containers.flatMap((container) => {
+    const withInitFiles: PodNames[] = [];
+    // The pods that have started while no agent ran would be denied until their exceptions are known.
+    const unread: PodNames[] = [];
+    for (const container of containers) {
       const pod = podsById.get(container.podSandboxId);
-      return pod !== undefined && this.#hasPolicyThat(needsInitRuns, pod, container) ? toPodNames(pod) : [];
-    });
-    await initRuns?.awaitPods(waiting, RUNNING_IDENTITIES_MS);
+      if (pod === undefined) continue;
+      const names = toPodNames(pod);
+      const applied = this.#select(pod, container).applied.map(({ policy }) => policy);
+      if (applied.some(needsInitRuns)) withInitFiles.push(names);
+      if (applied.some(needsIdentities) && identities?.isProvisional(names) === true) unread.push(names);
+    }
+    await Promise.all([
+      initRuns?.awaitPods(withInitFiles, RUNNING_IDENTITIES_MS),
+      identities?.awaitPods(unread, RUNNING_IDENTITIES_MS),
+    ]);
     policies.onPodsKnown();
     await this.#handlers.synchronize(pods, containers, runtime);
     policies.anticipate(kernel.binder.containers());

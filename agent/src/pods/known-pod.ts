@@ -86,6 +86,12 @@ export class KnownPod {
     return this.containers.values().some(({ image }) => image === undefined);
   }
 
+  /** Whether the workload or an image is only what the runtime shows, until a read ends. */
+  get isProvisional(): boolean {
+    if (this.workload === undefined) return this.needsRead;
+    return this.containers.values().some(({ image }) => image === undefined);
+  }
+
   /** False while a container may lack an exception, or have one that is not meant for it. */
   get isConfirmed(): boolean {
     return this.phase === 'new' || this.phase === 'current';
