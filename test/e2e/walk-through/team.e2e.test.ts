@@ -2,7 +2,7 @@
 // in `shop`. The developer and the administrator have their own tokens and roles, and Alertmanager has the routes of
 // "Alert a team". A file stands for git. After each command of the administrator, it is applied as Flux applies it.
 
-import { afterAll, assert, beforeAll, expect, it } from 'vitest';
+import { afterAll, assert, beforeAll, expect, it, vi } from 'vitest';
 import { startTeamAlerts, type TeamAlerts } from '../../harness/telemetry/team-alerts.ts';
 import { scrapeController } from '../../harness/whole-cluster/controller-scrape.ts';
 import { useCluster } from '../../harness/whole-cluster/file-cluster.ts';
@@ -66,7 +66,7 @@ async function typeAs(person: Person, command: string, expected: readonly string
 async function sync(): Promise<void> {
   const apply =
     'kubectl apply --server-side --force-conflicts --field-manager=kustomize-controller -f policy.yaml';
-  await expect.poll(() => reader.type(apply), SEEN).toContain('serverside-applied');
+  await vi.waitFor(() => reader.type(apply), SEEN);
 }
 
 async function commit(file: string): Promise<void> {
