@@ -10,7 +10,7 @@ const TITLE = /^(\w+) ([\w-]+)\/([\w-]+)/;
 const RESTART = /^ +kubectl .*(rollout restart|delete pod)/m;
 /** What no grant should end. */
 const TEAM_MATTER = /looks injected|may have written|no entry can list/;
-/** `policy protect` gives up the verdict, so it is the answer only if this many rounds in a row have printed it. */
+/** `policy protect` gives up the verdict, so the administrator does not run it in the first rounds. */
 const PATIENT_ROUNDS = 2;
 
 /** All that the administrator can do. */
@@ -26,8 +26,7 @@ export class Administrator {
   isDone = false;
   hasMoreToGrant = false;
   readonly #desk: Desk;
-  /** For each `policy protect` of the last round, the number of rounds in a row that have printed it. */
-  #lastResorts = new Map<string, number>();
+  #rounds = 0;
 
   constructor(desk: Desk) {
     this.#desk = desk;
@@ -59,8 +58,9 @@ export class Administrator {
       if (RESTART.test(text)) restarts.push(title);
       else if (TEAM_MATTER.test(text) || text.includes(INTRUDER)) await this.#respond(title);
     }
-    await this.#desk.restart(restarts);
-    await this.#useLastResorts(findCommands(output, 'policy protect'));
+    if (restarts.length > 0) await this.#desk.restart(restarts);
+    if (++this.#rounds <= PATIENT_ROUNDS) return;
+    for (const line of new Set(findCommands(output, 'policy protect'))) await this.#desk.type(line);
   }
 
   async #respond(title: string): Promise<void> {
@@ -68,11 +68,6 @@ export class Administrator {
     if (name === undefined) return;
     await this.#desk.askForRepair(title);
     await this.#desk.type(`policy ack --workload ${kind}/${name} -n ${namespace} --reason answered`);
-  }
-
-  async #useLastResorts(lines: readonly string[]): Promise<void> {
-    this.#lastResorts = new Map(lines.map((line) => [line, (this.#lastResorts.get(line) ?? 0) + 1]));
-    for (const [line, rounds] of this.#lastResorts) if (rounds >= PATIENT_ROUNDS) await this.#desk.type(line);
   }
 }
 

@@ -4,10 +4,19 @@ import { SeededRandom } from '../../harness/memory-cluster/seeded-random.ts';
 import { listWaiting } from '../rounds/scene.ts';
 import { Administrator, type Desk } from './administrator.ts';
 import { Application } from './application.ts';
-import { DISTURBANCES, dropProgram, inject, runJobOnce, takeGrantsBack, type World } from './disturbances.ts';
+import {
+  ATTACKS,
+  type Disturbance,
+  DISTURBANCES,
+  dropProgram,
+  inject,
+  runJobOnce,
+  takeGrantsBack,
+  type World,
+} from './disturbances.ts';
 import { commitImageRules, commitShellRules } from './git.ts';
 import { Journal } from './journal.ts';
-import { drawProfiles, type Profile } from './profiles.ts';
+import { drawCrowd, drawProfiles, type Profile } from './profiles.ts';
 import { PLAYED_DAYS, WEEK_DAYS } from './tasks.ts';
 
 const DAY_MS = 86_400_000;
@@ -22,7 +31,7 @@ export async function playCompany(seed: number): Promise<Journal> {
   journal.note(`learning is ${learning ? 'on' : 'off'}`);
   const cluster = await MemoryCluster.start({ seed, learning, statusInterval: '30s' });
   try {
-    await new Company({ cluster, journal, random, applications: new Set(), debugCopies: [] }).play();
+    await new Company({ cluster, journal, random, applications: new Set(), debugCopies: [] }, seed).play();
   } finally {
     await cluster.stop();
   }
@@ -37,11 +46,14 @@ class Company implements Desk {
   /** When a commit begins to deny shells. 0 if the administrator does so, as in the guide. */
   readonly #shellRulesDay: number;
   readonly #firstGrantDay: number;
+  /** No round protects an attacked application, so the companies without an intruder test the rounds more. */
+  readonly #hasIntruder: boolean;
 
-  constructor(world: World) {
+  constructor(world: World, seed: number) {
     const { random } = world;
     this.#world = world;
-    this.#profiles = drawProfiles(random);
+    this.#profiles = [...drawProfiles(random), ...(seed % 6 === 0 ? drawCrowd(random) : [])];
+    this.#hasIntruder = seed % 2 === 0;
     this.#shellRulesDay = random.below(4) === 0 ? random.pick(PLAYED_DAYS) : 0;
     this.#firstGrantDay = random.pick(PLAYED_DAYS);
   }
@@ -75,7 +87,7 @@ class Company implements Desk {
     if (code !== 0) journal.report('It ends', line, `exits with ${code}`);
     if (isForcing) await cluster.advance('2s');
     const switched = waiting.filter(({ isProtected }) => isProtected);
-    if (isForcing) for (const application of switched) this.#noteForced(application);
+    if (isForcing) for (const application of switched) this.#noteForced(application, line);
     await Promise.all(switched.map((each) => each.examine()));
     for (const { account, runningPods } of applications)
       for (const pod of runningPods) account.checkNoGain(pod);
@@ -102,7 +114,7 @@ class Company implements Desk {
     await this.#install(0);
     await this.#forEach((each) => each.beginNight(0));
     if (random.below(3) === 0) await this.#disturb(runJobOnce);
-    if (random.below(8) === 0) await this.#disturb(dropProgram);
+    if (this.#hasIntruder && random.below(4) === 0) await this.#disturb(dropProgram);
     await this.#forEach((each) => each.finishRun());
     await cluster.advance('10s');
     if (this.#shellRulesDay === 0) await this.#administrator.beginReporting();
@@ -134,6 +146,7 @@ class Company implements Desk {
         if (each.profile.isInCrowd && random.below(3) === 0) inject(this.#world, each);
     for (let count = isDisturbed ? random.below(4) : 0; count > 0; count--)
       await this.#disturb(random.pick(DISTURBANCES));
+    if (isDisturbed && this.#hasIntruder && random.below(3) === 0) await this.#disturb(random.pick(ATTACKS));
     await this.#forEach(async (each) => {
       each.run(['often']);
       if (isDisturbed && random.below(6) === 0 && each.profile.life === 'run')
@@ -172,15 +185,15 @@ class Company implements Desk {
     await Promise.all(added.map((each) => each.install()));
   }
 
-  async #disturb(disturbance: (typeof DISTURBANCES)[number]): Promise<void> {
+  async #disturb(disturbance: Disturbance): Promise<void> {
     const { random, applications } = this.#world;
     if (applications.size > 0) await disturbance(this.#world, random.pick([...applications]));
   }
 
   /** The waiting of a Job or a pod that never returns also covers the workloads with its image. */
-  #noteForced({ account, title, canBecomeReady, hasSharedImage }: Application): void {
+  #noteForced({ account, title, canBecomeReady, hasSharedImage }: Application, line: string): void {
     account.promised = 'none';
-    if (canBecomeReady && !hasSharedImage)
+    if (canBecomeReady && !(hasSharedImage && line.includes('--image')))
       this.#world.journal.report('It ends', title, 'is protected only by "policy protect"');
   }
 

@@ -20,7 +20,7 @@ export interface World {
 }
 
 /** It does nothing if it does not fit the application. */
-type Disturbance = (world: World, application: Application) => Promise<void> | void;
+export type Disturbance = (world: World, application: Application) => Promise<void> | void;
 
 export const DISTURBANCES: readonly Disturbance[] = [
   release,
@@ -31,12 +31,10 @@ export const DISTURBANCES: readonly Disturbance[] = [
   runJobOnce,
   takeGrantsBack,
   takeGrantsBack,
-  inject,
-  inject,
-  dropProgram,
   deletePreview,
   restartController,
 ];
+export const ATTACKS: readonly Disturbance[] = [inject, inject, dropProgram];
 
 async function release({ journal }: World, application: Application): Promise<void> {
   if (application.profile.life !== 'service') return;

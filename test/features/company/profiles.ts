@@ -6,6 +6,7 @@ import { drawManyTasks, drawTasks, type Schedule, SIDECAR_TASK, type Task, PLAYE
 /** The namespace of a pull request. It may be deleted. */
 export const PREVIEW_NAMESPACE = 'pr-1';
 const NAMESPACES = ['shop', 'shop', 'data', 'data', PREVIEW_NAMESPACE];
+const COMPANY_SIZE = 5;
 const CROWD_SIZE = 7;
 
 interface Shape {
@@ -22,7 +23,15 @@ interface Shape {
 
 const WEB: Shape = { stem: 'web', kind: 'Deployment', life: 'service' };
 const REPORT: Shape = { stem: 'report', kind: 'CronJob', life: 'run' };
+/** No list of kinds has its operator, so only a pod that stays can show that it runs once. */
+const DUMP: Shape = {
+  stem: 'dump',
+  kind: 'Job',
+  life: 'run',
+  operator: { apiVersion: 'example.org/v1', kind: 'Dump' },
+};
 const SHAPES: readonly Shape[] = [
+  DUMP,
   WEB,
   WEB,
   REPORT,
@@ -59,11 +68,14 @@ export interface Profile extends Shape {
 }
 
 export function drawProfiles(random: SeededRandom): Profile[] {
-  const profiles = Array.from({ length: 5 }, (_, index) => drawProfile(random, random.pick(SHAPES), index));
-  if (random.below(5) > 0) return profiles;
+  return Array.from({ length: COMPANY_SIZE }, (_, index) => drawProfile(random, random.pick(SHAPES), index));
+}
+
+export function drawCrowd(random: SeededRandom): Profile[] {
+  const profiles: Profile[] = [];
   for (let count = 0; count < CROWD_SIZE; count++) {
     const tasks = drawManyTasks(random);
-    const profile = drawProfile(random, WEB, profiles.length);
+    const profile = drawProfile(random, WEB, COMPANY_SIZE + count);
     profiles.push({ ...profile, namespace: 'shop', firstDay: 0, hasSidecar: false, isInCrowd: true, tasks });
   }
   return profiles;
@@ -86,7 +98,7 @@ function drawProfile(random: SeededRandom, shape: Shape, index: number): Profile
     name: `${stem}-${String.fromCodePoint(0x61 + index)}`,
     firstDay,
     weekday,
-    keepsLastRun: life === 'run' && random.below(2) === 0,
+    keepsLastRun: shape === DUMP || (life === 'run' && random.below(2) === 0),
     hasSidecar,
     isInCrowd: false,
     tasks: hasSidecar ? [...tasks, SIDECAR_TASK] : tasks,
