@@ -29,7 +29,8 @@ const PROTECT_CAUSES: Readonly<Record<ProtectCause, string>> = {
   notRepeated: 'Its shell has not run again since the recording began.',
   unrecordable: 'A redacted credential hides whether an entry allows its shell command.',
   noStart: 'Nothing shows a start, so no round can judge it.',
-  youngRun: 'Each of its pods is young, so a round can judge it only once one has succeeded or grown old.',
+  youngRun: 'Each of its pods is young, so a round can judge it only once they have succeeded or grown old.',
+  runUnderWay: 'Its finished Jobs are deleted, so a round can judge it only between two runs.',
   notEnforced: 'Its node does not check it, so no round can judge it.',
 };
 

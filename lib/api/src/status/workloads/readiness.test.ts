@@ -418,7 +418,7 @@ describe.each<[string, [name: string, scene: Scene, cause: string, step: string]
         'whose runs overlap',
         { ...CRON, runs: [run(10, 29)], pods: [pod(28)] },
         'notStarted',
-        'protect noStart',
+        'protect runUnderWay',
       ],
       ['whose old pod is left', { ...CRON, runs: [run(28, 29)], pods: [succeeded(5)] }, 'ready', 'round'],
       [
@@ -455,6 +455,18 @@ describe.each<[string, [name: string, scene: Scene, cause: string, step: string]
         'that began before a loss',
         { ...JOB, pods: [], runs: [run(27, 29)], ...lost(28, {}) },
         'lostEvidence',
+        'start',
+      ],
+      [
+        'that has not returned since a loss',
+        { ...JOB, pods: [succeeded(15)], ...lost(20, {}) },
+        'lostEvidence',
+        'protect noStart',
+      ],
+      [
+        'whose pods are deleted, after a loss',
+        { ...JOB, pods: [], ...lost(28, {}) },
+        'notStarted',
         'protect noStart',
       ],
       ['that is young', { ...JOB, pods: [pod(29)] }, 'tooShort', 'protect youngRun'],

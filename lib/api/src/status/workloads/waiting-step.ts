@@ -11,6 +11,7 @@ const LEAST_START_MS = 600_000;
  * - `acknowledged`: every violation is. `noGrant`: no narrow rule allows what it runs.
  * - `notRepeated`: a shell whose command is unknown has not run again. `unrecordable`: a redaction hides whether it is allowed.
  * - `noStart`: nothing shows a start, and no command causes one. `youngRun`: each run may end before its time has passed.
+ * - `runUnderWay`: a CronJob's active run hides when its last successful one began.
  * - `notEnforced`: its node does not check it.
  */
 export type ProtectCause =
@@ -21,6 +22,7 @@ export type ProtectCause =
   | 'unrecordable'
   | 'noStart'
   | 'youngRun'
+  | 'runUnderWay'
   | 'notEnforced';
 
 /** `start`: one is under way, or scheduled. `check`: a node or the controller has yet to confirm the rules. */
@@ -94,19 +96,23 @@ function chooseForDenials(readiness: Readiness, facts: StepFacts): WaitingStep {
 function chooseStart({ observation }: Readiness, facts: StepFacts): WaitingStep {
   const { pods, newPods, sinceMs, lastStartMs } = observation;
   const { kind, naming, leastObservedMs, nowMs } = facts;
-  const awaitFrom = (fromMs: number): WaitingStep =>
+  const awaitFrom = (fromMs: number, cause: ProtectCause = 'noStart'): WaitingStep =>
     nowMs < fromMs + Math.max(leastObservedMs, LEAST_START_MS)
       ? { kind: 'start' }
-      : { kind: 'protect', cause: 'noStart' };
+      : { kind: 'protect', cause };
   // With runs that overlap and are deleted, one is always under way, and none shows when it began.
   const hasSucceeded = pods.some(
     ({ phase, startedMs = 0, createdMs }) =>
       phase === 'Succeeded' && createdMs <= sinceMs && startedMs > sinceMs,
   );
-  if (kind === 'CronJob' && hasSucceeded) return awaitFrom(sinceMs);
+  if (kind === 'CronJob' && hasSucceeded)
+    return awaitFrom(sinceMs, pods.some(isRunning) ? 'runUnderWay' : 'noStart');
   const starting = newPods.find(({ phase, problem }) => phase !== 'Failed' && problem === undefined);
   if (starting !== undefined && lastStartMs === undefined) return awaitFrom(starting.createdMs);
   if (kind === 'CronJob') return awaitFrom(sinceMs);
+  // Its finished pods stay, so the next run will show a start.
+  const keepsRuns = naming === 'run' && pods.some(({ phase }) => phase === 'Succeeded');
+  if (keepsRuns && observation.gap !== undefined) return awaitFrom(sinceMs);
   // Nothing replaces the pod of a run.
   return naming !== 'run' && pods.some(isRunning)
     ? { kind: 'restart' }
