@@ -204,7 +204,7 @@ it('moves containers that share an inherited policy ID as soon as a failed versi
   const next = await createExampleAgent({ maps, countFailure: () => undefined });
   await next.apply(OWN);
   const slots = examples.map(first.inKernel);
-  // Without a full comparison, the agent cannot tell that no other container has the ID.
+  // Until a full comparison, an unknown container may have the ID too.
   for (const { pod, container } of examples) await next.binder.bindRunning([pod], [container]);
   expect(examples.map(next.inKernel)).toEqual(slots);
   faults.to = Number.POSITIVE_INFINITY;
@@ -212,6 +212,7 @@ it('moves containers that share an inherited policy ID as soon as a failed versi
   faults.to = 0;
   await next.table.retry();
   await expect.poll(() => examples.flatMap((each) => next.enforced(each))).toEqual(['/all', '/all']);
+  expect(examples.map(next.inKernel)).not.toEqual(slots);
 });
 
 const WEB = { kind: 'Deployment', name: 'web' } as const;
