@@ -193,6 +193,21 @@ it('rate limits violation Events per pod and per node, and counts the rest', asy
   expect(written + suppressed).toBe(1_000);
 });
 
+it('records a denial although monitor mode has reached the rate limits of its pod and node', async () => {
+  vi.spyOn(performance, 'now').mockReturnValue(0);
+  for (let i = 0; i < 100; i++)
+    notices.violation({
+      ...violation,
+      action: 'monitor',
+      podName: i < 10 ? violation.podName : `staging-${i}`,
+    });
+  await notices.flush();
+  notices.violation(violation);
+  await notices.flush();
+  expect(events.at(-1)?.reason).toBe('ExecutableDenied');
+  expect(notices.counters()).toMatchObject({ written: 9, suppressed: 92 });
+});
+
 it('rate limits Events of late bindings', async () => {
   for (let i = 0; i < 500; i++) {
     notices.boundLate?.(fakeContainer({ podName: `web-${i}`, podUid: UID }));

@@ -84,10 +84,15 @@ export function createPodNotices(parts: {
   };
 
   const hasBudget = createEventBudget(BOUNDED_EVENTS);
+  // A workload that monitors and records has a new violation for each value. That must not suppress a denial's Event.
+  const hasMonitorBudget = createEventBudget(BOUNDED_EVENTS);
   const uncheckedStarts = createTokenBucket(UNCHECKED_START_EVENTS);
   let rateLimited = 0;
-  const takeToken = ({ namespace, podName }: Pick<BoundContainer, 'namespace' | 'podName'>): boolean => {
-    const isAllowed = hasBudget(`${namespace}/${podName}`, performance.now());
+  const takeToken = (
+    { namespace, podName }: Pick<BoundContainer, 'namespace' | 'podName'>,
+    budget = hasBudget,
+  ): boolean => {
+    const isAllowed = budget(`${namespace}/${podName}`, performance.now());
     if (!isAllowed) rateLimited++;
     return isAllowed;
   };
@@ -153,7 +158,8 @@ export function createPodNotices(parts: {
         noteRunning(container, CONTAINER_EVENT.unchecked, `runs unchecked: ${problem}`);
     },
     violation(violation) {
-      if (violation.overflow === true || !takeToken(violation)) return;
+      const budget = violation.action === 'protect' ? hasBudget : hasMonitorBudget;
+      if (violation.overflow === true || !takeToken(violation, budget)) return;
       const { namespace, podName: name, containerName, containerId } = violation;
       const { executablePath, action, policyName, caller } = violation;
       const what = `${quote(executablePath)} in container ${shownName(containerName)}`;
