@@ -2,12 +2,14 @@
 // unprepared. The YAML and the administrator's commands come from the manual, or from what the plugin prints.
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { findBlockedWorkload } from '@runtime-enforcer/api/advice/unprepared-release';
 import { API_VERSION } from '@runtime-enforcer/api/resources/api-names';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { describe, expect, it } from 'vitest';
 import { parse } from 'yaml';
 import { policyOf } from '../../kubectl-plugin/src/cluster/objects.ts';
 import { groupViolations } from '../../kubectl-plugin/src/ui/server/violation-groups.ts';
+import { adviseNow } from '../../kubectl-plugin/src/views/violation-remedies.ts';
 import { REPOSITORY } from '../../tools/host/repository.ts';
 import { documentBlocks } from '../harness/checks/document-blocks.ts';
 import { type MemoryCluster, startCluster } from '../harness/memory-cluster/cluster.ts';
@@ -134,6 +136,23 @@ describe('a prepared release', () => {
     await expectProtectedService(cluster, orders);
   });
 
+  it('gets its entries after the opening has ended, and again after a sync', async () => {
+    const cluster = await startProtected();
+    for (const command of [OPEN, RECORD]) await cluster.run(command);
+    const orders = await cluster.deploy('orders');
+    serve(orders);
+    await cluster.untilQuiet();
+    await cluster.run(CLOSE);
+    expect(await cluster.run(GRANT, { answer: 'y' })).toContain('Left out');
+    await cluster.run(OPEN);
+    const printed = await cluster.run(GRANT, { answer: 'y' });
+    await cluster.untilQuiet();
+    await sync(cluster);
+    await cluster.run(commandsIn(printed).find((each) => each.startsWith('policy set')) ?? '');
+    await cluster.run(CLOSE);
+    await expectProtectedService(cluster, orders);
+  });
+
   it.each<[string, (orders: MemoryWorkload) => string]>([
     ['a dropped program', (orders) => orders.exec('/tmp/miner', { fileState: 'Created' })],
     [
@@ -185,6 +204,21 @@ describe('policy monitor --for', () => {
       expect(serve(await cluster.deploy('orders'))).toBe(false);
     },
   );
+
+  it('closes the opening of a deleted namespace as doctor prints', async () => {
+    const cluster = await startProtected();
+    await cluster.run(OPEN);
+    await cluster.deleteNamespace('shop');
+    await cluster.untilQuiet();
+    await expect(cluster.run(OPEN)).rejects.toThrow('does not apply');
+    const { stdout } = await cluster.tryRun('doctor');
+    const closing = commandsIn(stdout).find((each) => each.endsWith('--for 0'));
+    expect(await cluster.run(`${closing} --wait`)).toContain('Closed');
+    await expect(cluster.run(CLOSE)).rejects.toThrow('does not apply');
+    cluster.createNamespace('shop');
+    await cluster.untilQuiet();
+    expect(serve(await cluster.deploy('orders'))).toBe(false);
+  });
 
   it('names another policy that still denies, with the command that opens it', async () => {
     const cluster = await startProtected();
@@ -281,6 +315,59 @@ describe('an unprepared release', () => {
     expect((await cluster.tryRun(command)).stderr).toContain(WAY);
   });
 
+  it('gets an opening for a CronJob only if its run has a new image', async () => {
+    const cluster = await startProtected();
+    const updated = await cluster.deploy('updated', { kind: 'CronJob' });
+    const cronJobs = [updated, await cluster.deploy('unchanged', { kind: 'CronJob' })];
+    await passDay(cluster);
+    for (const each of cronJobs) await (await each.trigger()).finish();
+    await cluster.advance('2s');
+    const template = { spec: { containers: [{ name: 'app', image: 'shop/updated:next' }] } };
+    await cluster.request({
+      method: 'PATCH',
+      path: '/apis/batch/v1/namespaces/shop/cronjobs/updated',
+      patchType: 'application/merge-patch+json',
+      body: { spec: { jobTemplate: { spec: { template } } } },
+    });
+    for (const each of cronJobs) {
+      const pod = await each.trigger();
+      shell(pod, 'uptime');
+      await pod.finish('Failed');
+      await cluster.untilQuiet();
+      const { stderr } = await cluster.tryRun(`explain cronjob/${each.name} ${SHELL}`);
+      expect(stderr).toContain('If the workload needs it');
+      expect(stderr.includes(WAY)).toBe(each === updated);
+    }
+  });
+
+  it('gets an opening for the busybox of a StatefulSet, beside an intruder in another workload', async () => {
+    const cluster = await startProtected();
+    const orders = await cluster.deploy('orders', { kind: 'StatefulSet' });
+    orders.exec('/bin/busybox', { command: ['/bin/sh', '-c', 'uptime'] });
+    (await cluster.deploy('other')).exec('/tmp/miner', { fileState: 'Created' });
+    await cluster.untilQuiet();
+    expect((await cluster.tryRun('explain sts/orders /bin/busybox')).stderr).toContain(WAY);
+  });
+
+  // The kernel in memory has no files outside the container.
+  it('takes a file from outside the container for a sign, unless a session has tried it', async () => {
+    const cluster = await startProtected();
+    serve(await cluster.deploy('orders'));
+    await cluster.untilQuiet();
+    const stored = policyOf(cluster.policy('cluster-policy') ?? expect.fail());
+    const status = stored.status ?? expect.fail();
+    const denial = status.violations[0] ?? expect.fail();
+    const isOfferedBeside = (facts: Partial<typeof denial>): boolean => {
+      const violations = [denial, { ...denial, id: 1, executablePath: '/usr/bin/id', ...facts }];
+      const policy = { ...stored, status: { ...status, violations } };
+      return adviseNow(policy, [policy], [denial]).some((step) => findBlockedWorkload(step) !== undefined);
+    };
+    for (const reason of ['ForeignMount', 'OtherMountNamespace'] as const) {
+      expect(isOfferedBeside({ reason })).toBe(false);
+      expect(isOfferedBeside({ reason, origin: 'exec', matchedUsers: ['alice'] })).toBe(true);
+    }
+  });
+
   async function denyOldRevision(cluster: MemoryCluster, orders: MemoryWorkload): Promise<void> {
     await passDay(cluster);
     serve(orders);
@@ -340,6 +427,19 @@ describe('an unprepared release', () => {
     [
       'the workload has a dropped program',
       (_cluster, orders) => orders.exec('/tmp/miner', { fileState: 'Created' }),
+    ],
+    [
+      'the workload has a dropped library',
+      (_cluster, orders) => orders.exec('/tmp/a.so', { fileState: 'Created', loadedAs: 'Library' }),
+    ],
+    [
+      'the workload has tried a denied program',
+      async (cluster, orders) => {
+        await sync(cluster, [
+          { namespace: 'shop', executables: { denied: ['/usr/bin/nc'] }, reason: 'unused' },
+        ]);
+        expect(orders.exec('/usr/bin/nc')).toBe('denied');
+      },
     ],
     [
       'an earlier recording has an addition',

@@ -12,12 +12,19 @@ import { OTHER_CONTAINERS } from '@runtime-enforcer/api/policy/changes/rule-chan
 import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
 import type { WorkloadReference } from '@runtime-enforcer/api/resources/workload';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
+import { imagesOf } from '@runtime-enforcer/api/status/workloads/pod-containers';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { ownerOf } from '../base/kube-types.ts';
 import { kubectlPrefix, pluginPrefix } from '../base/programs.ts';
 import { ignoreForbidden, listObjects, PODS } from '../cluster/objects.ts';
-import { CONTROLLER_REVISIONS, findBuiltInWorkload, WORKLOADS } from '../cluster/workloads.ts';
+import {
+  CONTROLLER_REVISIONS,
+  findBuiltInWorkload,
+  POD_TEMPLATE,
+  templateOf,
+  WORKLOADS,
+} from '../cluster/workloads.ts';
 import type { Paragraph } from '../output/paragraphs.ts';
 import { shellWord } from '../output/shell-word.ts';
 import { workloadOperand } from '../rules/policy-exceptions.ts';
@@ -78,8 +85,10 @@ async function readHistory(client: ApiClient, namespace: string): Promise<Namesp
   const revisions: { readonly key: string; readonly createdMs: number }[] = [];
   for (const resource of pods === undefined ? [] : [...WORKLOADS, CONTROLLER_REVISIONS]) {
     const isRevision = resource.kind === 'ReplicaSet' || resource === CONTROLLER_REVISIONS;
-    for (const object of (await listObjects(client, resource, namespace).catch(ignoreForbidden)) ?? []) {
-      const owner = isRevision ? ownerOf(object) : '';
+    const objects = (await listObjects(client, resource, namespace).catch(ignoreForbidden)) ?? [];
+    const firstRuns = new Set(resource.kind === 'Job' ? findRunsWithNewImage(objects) : []);
+    for (const object of objects) {
+      const owner = isRevision || firstRuns.has(object) ? ownerOf(object) : '';
       revisions.push({
         key: owner || `${resource.kind}/${object.metadata.name}`,
         createdMs: createdMsOf(object),
@@ -90,6 +99,19 @@ async function readHistory(client: ApiClient, namespace: string): Promise<Namesp
     revisionsMs: revisions.filter(({ key }) => key === `${kind}/${name}`).map(({ createdMs }) => createdMs),
     podsMs,
   });
+}
+
+/** A CronJob stores no revisions. Its release shows in the Job whose images differ from those of the previous Job. */
+function findRunsWithNewImage(jobs: readonly KubeObject[]): KubeObject[] {
+  const found: KubeObject[] = [];
+  const imagesByOwner = new Map<string, string>();
+  for (const job of jobs.toSorted((one, other) => createdMsOf(one) - createdMsOf(other))) {
+    const images = JSON.stringify(imagesOf(templateOf(job, { template: POD_TEMPLATE })));
+    const previous = imagesByOwner.get(ownerOf(job));
+    if (previous !== undefined && previous !== images) found.push(job);
+    imagesByOwner.set(ownerOf(job), images);
+  }
+  return found;
 }
 
 function createdMsOf({ metadata }: KubeObject): number {
@@ -109,7 +131,7 @@ function describeWay(policy: WorkloadPolicy, workload: WorkloadReference): Parag
       text: `The denials of ${operand} began with a new workload or revision. An injection looks the same, so its team must first confirm that the release starts a shell.`,
     },
     {
-      text: `If so, you can instead see all of its shell commands at once. The cost: for ${OPENING_TIME}, this policy denies nothing in the workload and does not page, and arguments are recorded (${RECORDING_COST}):`,
+      text: `If so, you can skip the recording above, and see all of its shell commands at once. The cost: for ${OPENING_TIME}, this policy denies nothing in the workload and does not page, and arguments are recorded (${RECORDING_COST}):`,
       commands: [
         `${monitorFor(OPENING_TIME)} --reason ${shellWord('new release')} --wait`,
         recordingCommand(policy, workload, OPENING_TIME),
@@ -127,7 +149,7 @@ function describeWay(policy: WorkloadPolicy, workload: WorkloadReference): Parag
       ],
     },
     {
-      text: 'Close the opening. If git has the policy, first commit the grant and wait for the sync:',
+      text: 'Close the opening, after which a command that the grant left out is denied again. If git has the policy, first commit the grant and wait for the sync:',
       commands: [`${monitorFor('0')} --wait`],
     },
   ];

@@ -2,6 +2,8 @@
 import { RECORDING_COST } from '@runtime-enforcer/api/advice/adviser';
 import { isTrial, managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import { rulesForRecord } from '@runtime-enforcer/api/policy/effective-rules';
+import { type OpenedScope, setOpening } from '@runtime-enforcer/api/policy/exceptions/exception-edits';
+import { describeScope } from '@runtime-enforcer/api/policy/exceptions/exceptions';
 import { isReadable } from '@runtime-enforcer/api/resources/policy-outline';
 import { isEnabled } from '@runtime-enforcer/api/resources/rule-settings';
 import {
@@ -11,23 +13,25 @@ import {
 } from '@runtime-enforcer/api/resources/workload';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
+import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { clusterNow, clusterNowMs } from '../../base/cluster-clock.ts';
 import { parseEnd } from '../../base/duration.ts';
 import { labelsOf } from '../../base/kube-types.ts';
 import { PluginError } from '../../base/plugin-error.ts';
 import type { Note } from '../../base/terminal.ts';
 import type { Connection } from '../../cluster/connection.ts';
-import { policyOrOutlineOf } from '../../cluster/objects.ts';
+import { CLUSTER_POLICIES, ignoreForbidden, objectAt, policyOrOutlineOf } from '../../cluster/objects.ts';
 import { describePolicy, findPolicy } from '../../cluster/policy-lookup.ts';
+import { policyName } from '../../cluster/resource-names.ts';
 import { formatParagraphs, type Paragraph } from '../../output/paragraphs.ts';
 import { shellWord } from '../../output/shell-word.ts';
-import { workloadOperand } from '../../rules/policy-exceptions.ts';
+import { toTemporaryChange, workloadOperand } from '../../rules/policy-exceptions.ts';
 import { listPolicies } from '../../views/protection-facts.ts';
 import { monitorCommand, recordingCommand } from '../../views/release-steps.ts';
 import { policyOperand } from '../../views/violation-remedies.ts';
 import { findNamedPods } from '../../views/workload-names.ts';
 import { listWorkloads } from '../../views/workload-pods.ts';
-import type { Plan } from '../plan.ts';
+import { type Plan, reporting } from '../plan.ts';
 import { withoutFutileWaits } from './break-glass.ts';
 import { type OpeningRequest, planOpening } from './opening.ts';
 
@@ -42,12 +46,20 @@ export async function planWorkloadOpening(
   request: OpeningRequest,
 ): Promise<Plan> {
   const { client, namespace } = connection;
-  const stored = await findPolicy(connection, operand);
+  const until = parseEnd(request.time, clusterNow());
+  let stored: KubeObject;
+  try {
+    stored = await findPolicy(connection, operand);
+  } catch (error) {
+    if (until !== undefined || !(error instanceof PluginError)) throw error;
+    const closing = await planClosingWithoutCopy(connection, policyName(operand), { namespace, workload });
+    if (closing === undefined) throw error;
+    return closing;
+  }
   const policy = policyOrOutlineOf(stored);
   if (isTrial(policy)) throw new PluginError(`${describePolicy(stored)} denies nothing`);
   const places = [{ namespace, workload, policies: [policy] }];
   const plan = await withoutFutileWaits(client, planOpening(connection, places, request, ''));
-  const until = parseEnd(request.time, clusterNow());
   const isOpened = until !== undefined && plan.next !== undefined;
   if (!isOpened) return plan;
 
@@ -65,6 +77,25 @@ export async function planWorkloadOpening(
   const notes = [...(plan.notes ?? []), ...(await describeReach(connection, policy, workload, request))];
   if (policy.unreadable !== undefined) notes.push({ warning: policy.unreadable.cause });
   return { ...plan, notes, next: formatParagraphs(next) };
+}
+
+/**
+ * A cluster policy keeps the opening of a namespace that was deleted or is no longer selected, and applies it again when
+ * the namespace returns. Undefined if it has no such opening.
+ */
+async function planClosingWithoutCopy(
+  connection: Connection,
+  name: string,
+  scope: OpenedScope,
+): Promise<Plan | undefined> {
+  const handle = objectAt(connection, CLUSTER_POLICIES, name);
+  const stored = await handle.find().catch(ignoreForbidden);
+  const change = toTemporaryChange((exceptions) => setOpening(exceptions, scope, clusterNowMs()));
+  if (stored === undefined || change(stored) === undefined) return undefined;
+  const subject = `${handle.title} for ${describeScope(scope)}`;
+  return {
+    steps: [{ write: async () => await handle.update(change), ...reporting('Closed', 'close', subject) }],
+  };
 }
 
 /** Says if the opening covers no pod, which can be a typing error, and which other policies still deny. */

@@ -4,9 +4,11 @@ import { isTrial, managerOf } from '../policy/applied-policies.ts';
 import { rulesForRecord } from '../policy/effective-rules.ts';
 import { isInScope, type NarrowScope } from '../policy/exceptions/narrow-scope.ts';
 import { recordsOf } from '../policy/links.ts';
+import { mayBeDropped } from '../policy/recorded-exec.ts';
 import type { ViolationRecord } from '../resources/violation.ts';
 import { fromExceptedWorkload, type WorkloadReference } from '../resources/workload.ts';
 import type { WorkloadPolicy } from '../resources/workload-policy.ts';
+import { judgeSession } from '../status/violations/session-verdict.ts';
 import { causeOf, outcomeOf } from '../status/violations/violation-alerts.ts';
 import type { Advice } from './adviser.ts';
 import { findIntrusions } from './intrusions.ts';
@@ -41,7 +43,7 @@ export function findBlockedWorkload(advice: Advice<ViolationRecord>): BlockedWor
   if (managerOf(policy) === undefined || isTrial(policy) || scope?.workload === undefined) return undefined;
   if (rulesForRecord(policy.spec, exec, nowMs).mode !== 'protect') return undefined;
 
-  if (findIntrusions(advice).some((each) => isInScope(each, scope))) return undefined;
+  if (hasSignOfIntruder(advice, scope)) return undefined;
   const isDenial = (record: ViolationRecord): boolean =>
     isInScope(record, scope) && isDeniedShellStart(record);
   const others = policies.filter(({ metadata }) => metadata.name !== policy.metadata.name);
@@ -94,6 +96,22 @@ export function findLeftStarts({ policy, container, scope }: GrantedPlace): Viol
   );
   if (!left.some(isDeniedShellStart)) return [];
   return findIntrusions({ policy, policies: [policy] }).some((exec) => isInScope(exec, scope)) ? [] : left;
+}
+
+/**
+ * A grant of shell commands allows no file, but an opening lets every file run. So besides the intrusions, an active
+ * violation counts if its file is a dropped library, is on the denied list, or is from outside the container.
+ */
+function hasSignOfIntruder(advice: Advice, scope: NarrowScope): boolean {
+  const isSuspect = (record: ViolationRecord): boolean =>
+    mayBeDropped(record) ||
+    record.reason === 'ForeignMount' ||
+    record.reason === 'Denied' ||
+    record.reason === 'OtherMountNamespace';
+  const suspects = advice.policies
+    .flatMap(({ status }) => status?.violations ?? [])
+    .filter((record) => isSuspect(record) && judgeSession(record) !== 'session');
+  return [...findIntrusions(advice), ...suspects].some((exec) => isInScope(exec, scope));
 }
 
 function isDeniedShellStart(record: ViolationRecord): boolean {
