@@ -28,6 +28,7 @@ const ON_VOLUME = { ...PLACE, fileState: 'Volume' } as const;
 interface Scene {
   readonly text?: string;
   readonly records?: readonly object[];
+  readonly entries?: readonly string[];
   readonly loss?: object;
   readonly learned?: AdvisedExec;
   readonly hasProbe?: boolean;
@@ -42,6 +43,7 @@ function shell(text: string): AdvisedExec {
 function judge({
   text = PIPE,
   records = [],
+  entries,
   loss,
   learned,
   hasProbe = false,
@@ -61,7 +63,9 @@ function judge({
     spec: {
       mode: 'monitor',
       binding: { allPods: true },
-      defaultRules: { executables: { imageFiles: 'All', drift: 'Deny', shells: 'Deny' } },
+      defaultRules: {
+        executables: { imageFiles: 'All', drift: 'Deny', shells: 'Deny', allowedShellCommands: entries },
+      },
     },
     status: {
       violations: [shell(text), ...records].map((record, id) => ({ ...common, ...record, id })),
@@ -90,10 +94,27 @@ it.each([
   ['ping a # -c1', 'afterLoss'],
   ['HOST="$(id)" ping a', 'afterLoss'],
   ["bash -c 'ping a; id'", 'afterLoss'],
+  ["su app -c 'ping a; id'", 'afterLoss'],
+  ["flock /tmp/lock -c 'ping $(id)'", 'afterLoss'],
+  ["find . -exec sh -c 'ping a; id' {} +", 'afterLoss'],
+  ["curl 'http://db/?a&b'", 'served'],
   ['ping -c1 a', 'served'],
   ["echo 'a; b'", 'served'],
 ])('after a loss, %j is %s', (text, expected) => {
   expect(judge({ text, loss: {} })).toBe(expected);
+});
+
+it.each([
+  ['rake mail', 'rake x; id', 'addition'],
+  ['npm run build', 'npm run "$(id)"', 'addition'],
+  ['python3 /app/mail.py', 'python3 /app/`id`.py', 'addition'],
+  ['ping -c1 a', 'id; ping -c1 a', 'addition'],
+  ['git log | head', 'git status | head', 'served'],
+  ['git describe --tags', 'git log | head', 'served'],
+  ['ls -l', 'ps | wc -l', 'served'],
+])('beside the violation or the entry %j, %j is %s', (known, text, expected) => {
+  expect(judge({ text, records: [shell(known)] })).toBe(expected);
+  expect(judge({ text, entries: [known] })).toBe(expected);
 });
 
 it.each<[string, string, Scene]>([

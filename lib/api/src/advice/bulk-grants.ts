@@ -39,7 +39,7 @@ export type LeftCause =
 
 /**
  * - `afterLoss`: the command has an operator or a substitution, and the command to which it may add was lost.
- * - `addition`: it adds to a command that only learning, another caller or an earlier revision shows.
+ * - `addition`: it adds to a command that only learning, another caller or an earlier revision shows, or to a similar one.
  * - `droppedCaller`: a program that a session has copied into the container has started it.
  * - `token`: only that a constant of the entry looks like a token.
  */
@@ -149,7 +149,7 @@ function toSeparate(
 
 function findDoubt(
   { starts }: OfferedEntry,
-  { policy, scope }: Advice,
+  { policy, scope, exec: first }: Advice,
   covered: readonly AdvisedExec[],
 ): SeparateCause | undefined {
   const isDroppedCaller = (exec: AdvisedExec): boolean =>
@@ -158,7 +158,8 @@ function findDoubt(
     !isAllowedBy(rulesForRecord(policy.spec, exec, AFTER_ALL_ENDS), exec);
   if (covered.some(isDroppedCaller)) return 'droppedCaller';
   if (!starts.some(hasOperator)) return undefined;
-  if (starts.some((start) => addsToAny(start, covered))) return 'addition';
+  const { executables } = rulesForRecord(policy.spec, first, AFTER_ALL_ENDS);
+  if (starts.some((start) => addsToAny(start, covered, executables))) return 'addition';
   return hasLostCommands(policy, scope, covered) ? 'afterLoss' : undefined;
 }
 

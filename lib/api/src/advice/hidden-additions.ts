@@ -1,7 +1,8 @@
 // An injection shows only beside the command to which it adds. These questions find the shell commands that may be one
-// although the violations of their caller lack that command.
+// although the violations of their caller lack that command, or show only a similar one.
 import type { NarrowScope } from '../policy/exceptions/narrow-scope.ts';
 import type { RecordedExec } from '../policy/recorded-exec.ts';
+import { listEntryExamples } from '../policy/shell-offer/command-offer.ts';
 import {
   type CommandStructure,
   findAddition,
@@ -11,11 +12,13 @@ import {
   toShellCommand,
 } from '../policy/shell-offer/text-structure.ts';
 import { workloadOfRecord } from '../resources/pod-workload.ts';
+import type { Settings } from '../resources/rule-settings.ts';
 import { isSameWorkload } from '../resources/workload.ts';
 import type { WorkloadPolicy } from '../resources/workload-policy.ts';
 import type { LostEvidence, WorkloadPolicyStatus } from '../resources/workload-policy-status.ts';
 import { isOfImage } from '../schema/image-reference.ts';
-import { hasShellName, isShell } from '../shell/known-programs.ts';
+import { hasShellName } from '../shell/known-programs.ts';
+import { operandUseOf } from '../shell/operand-use.ts';
 import { hasUntrackedLosses } from '../status/violations/lost-evidence.ts';
 import type { AdvisedExec } from './case.ts';
 
@@ -30,23 +33,50 @@ const OPERATOR_CHARACTER = /[;&|<>`$\n]/;
 
 /** The answer takes the size of the whole status, and each entry asks for it. */
 const untracked = new WeakMap<WorkloadPolicyStatus, boolean>();
+/** Such as `"$(id)"`. Without quotes, the parentheses and backquotes are separators. */
+const SUBSTITUTION = /\$\(|`/;
 
-/** Whether a shell command has an operator or a substitution. Quoted ones count if it starts another shell. */
+/** Whether a shell command has an operator or a substitution. Quoted ones count if a program may run them, as `su -c` does. */
 export function hasOperator(exec: RecordedExec): boolean {
   const structure = findStructure(exec);
   if (structure === undefined) return false;
-  const isReadAgain = structure.textIndex === undefined || programsOf(structure).some(isShell);
+  const isReadAgain = structure.textIndex === undefined || programsOf(structure).some(mayRunOperands);
   return structure.pieces.some(
     ({ kind, raw }) =>
       OPERATOR_KINDS.has(kind) || ((isReadAgain || kind === 'program') && OPERATOR_CHARACTER.test(raw)),
   );
 }
 
-export function addsToAny(exec: RecordedExec, others: readonly RecordedExec[]): boolean {
+function mayRunOperands(program: string): boolean {
+  const use = operandUseOf(program);
+  return use !== 'data' && use !== 'unknown';
+}
+
+/** Whether it may add to another exec, or to an entry. That also holds for some honest commands, so it shows no intruder. */
+export function addsToAny(
+  exec: RecordedExec,
+  others: readonly RecordedExec[],
+  rules: Settings | undefined,
+): boolean {
   const structure = findStructure(exec);
   if (structure === undefined) return false;
   const bases = others.flatMap((other) => findStructure(other) ?? []);
-  return bases.some((base) => findAddition(structure, base) !== undefined);
+  if (bases.some((base) => findAddition(structure, base) !== undefined)) return true;
+  const listed = listEntryExamples(rules).map((each) => each.structure);
+  return [...bases, ...listed].some((base) => resemblesAddition(structure, base));
+}
+
+/** An injection can replace a word of the structure, as `rake x; id` does in `rake mail`, or come first, as in `id; rake mail`. */
+function resemblesAddition(structure: CommandStructure, base: CommandStructure): boolean {
+  if (countCommands(structure) <= countCommands(base)) return false;
+  const names = structure.named.map(({ name }) => name);
+  const missing = base.named.filter(({ name }) => !names.includes(name));
+  return missing.length <= (names[0] === base.named[0]?.name ? 1 : 0);
+}
+
+/** It grows with each further command or substitution. */
+function countCommands({ named }: CommandStructure): number {
+  return named.filter(({ kind, raw }) => kind === 'separator' || SUBSTITUTION.test(raw)).length;
 }
 
 /**

@@ -125,8 +125,9 @@ export function showCommand({ command }: ShellCommand): string {
   return showMarks(shellTextOf(command) ?? command.join(' '));
 }
 
-function collectEvidence(seen: readonly SeenCommand[], rules: Settings | undefined): Evidence {
-  const listed = listedTexts(rules)
+/** For each entry, a shell command that fits it. */
+export function listEntryExamples(rules: Settings | undefined): Evidence['listed'] {
+  return listedTexts(rules)
     .map(redactShellEntry)
     .map((entry) => {
       const command = ['sh', '-c', replaceMarks(entry, 'x').replaceAll(ANY_PLACEHOLDER, 'x')];
@@ -135,6 +136,10 @@ function collectEvidence(seen: readonly SeenCommand[], rules: Settings | undefin
         structure: structureOf({ executablePath: '/bin/sh', command, isCut: false }),
       };
     });
+}
+
+function collectEvidence(seen: readonly SeenCommand[], rules: Settings | undefined): Evidence {
+  const listed = listEntryExamples(rules);
   return {
     listed,
     all: [...listed, ...seen.map((each) => ({ shown: showCommand(each), structure: structureOf(each) }))],
