@@ -14,7 +14,7 @@ import type { WorkloadPolicySpec } from '@runtime-enforcer/api/resources/workloa
 import { imagesOf } from '@runtime-enforcer/api/status/workloads/pod-containers';
 import { labelsOf, type Pod } from '../base/kube-types.ts';
 import { findWorkloadOf } from '../cluster/pod-owners.ts';
-import { WORKLOADS } from '../cluster/workloads.ts';
+import { containerNames, WORKLOADS } from '../cluster/workloads.ts';
 import { WorkloadOrigins } from './lasting-scope.ts';
 import {
   type NamespaceWorkloads,
@@ -35,8 +35,10 @@ export interface WorkloadTraces {
   readonly object: WorkloadObject | undefined;
   /** Includes the finished ones. */
   readonly pods: readonly Pod[];
+  /** It still has its object, a Job or a pod. */
+  readonly hasSpec: boolean;
   readonly records: readonly ViolationRecord[];
-  /** Without debug containers. */
+  /** Without the debug containers of its pods. */
   readonly containers: readonly ContainerImage[];
 }
 
@@ -63,17 +65,26 @@ export function listTraces(sources: Sources, allRecords: readonly ViolationRecor
   });
 
   const origins = new WorkloadOrigins(sources);
+  const jobsOf = Map.groupBy(
+    sources.workloads.filter(({ key }) => key.startsWith('Job/')),
+    keyOfItsPods,
+  );
   const traces: WorkloadTraces[] = [];
   for (const key of new Set([...keys, ...recordsOf.keys()])) {
     const object = objects.get(key);
     const pods = podsOf.get(key) ?? [];
     const records = recordsOf.get(key) ?? [];
-    const specs = object === undefined ? pods : [object.template, ...pods];
+    const templated = object === undefined ? (jobsOf.get(key) ?? []) : [object];
+    const specs = [...templated.map(({ template }) => template), ...pods];
     const labels = labelsOf(specs[0] ?? {});
     if (isProductPod({ namespace: sources.name, labels }, sources.productNamespaces)) continue;
     const workload = pods[0] === undefined ? parseWorkloadKey(key) : findWorkloadOf(pods[0], owners);
     const naming = namingOf(origins.of(workload, records));
-    traces.push({ key, workload, naming, object, pods, records, containers: listContainers(specs, records) });
+    const hasSpec = specs.length > 0;
+    // No template shows an injected sidecar, and only a name that lasts covers it anyway.
+    const needsRecords = !hasSpec || (pods.length === 0 && naming !== 'lasting');
+    const containers = listContainers(specs, needsRecords ? records : []);
+    traces.push({ key, workload, naming, object, pods, hasSpec, records, containers });
   }
   return traces;
 }
@@ -87,6 +98,7 @@ export function toAbsentTraces({ workload, image = '', container = '' }: Excepti
     naming: namingOf(reference),
     object: undefined,
     pods: [],
+    hasSpec: false,
     records: [],
     containers: [[container, image]],
   };
@@ -122,11 +134,22 @@ export function isOfFamily(
  * both stand for an image of which nothing else is known.
  */
 export function familyOf(traces: WorkloadTraces, all: readonly WorkloadTraces[]): WorkloadTraces[] {
-  const { workload, naming, containers } = traces;
+  const { workload, naming, object, pods, containers } = traces;
   if (naming === 'lasting' || containers.some(([, image]) => image === '')) return [traces];
+  // Only pods show all injected sidecars.
+  const written = object === undefined ? containers : listContainers([object.template], []);
   const isRelative = (each: WorkloadTraces): boolean =>
-    each !== traces && (each.naming === naming || workload.name === '') && isOfFamily(each, containers);
+    each !== traces &&
+    (each.naming === naming || workload.name === '') &&
+    isOfFamily(each, pods.length > 0 && each.pods.length > 0 ? containers : written);
   return [traces, ...all.filter(isRelative)];
+}
+
+/** The containers that its pod template lacks. */
+export function listInjected({ object, containers }: WorkloadTraces): ContainerImage[] {
+  if (object === undefined) return [];
+  const written = containerNames(object.template);
+  return containers.filter(([container]) => !written.includes(container));
 }
 
 function keyOfItsPods({ key, owner }: WorkloadObject): WorkloadKey {
@@ -138,8 +161,9 @@ function listContainers(specs: readonly Pod[], records: readonly ViolationRecord
   const named: ContainerImage[] = specs.flatMap(({ spec }) =>
     imagesOf({ spec: { ...spec, ephemeralContainers: [] } }),
   );
-  if (specs.length === 0)
-    for (const { containerName, image = '' } of records) named.push([containerName, image]);
+  const written = new Set(named.map(([container]) => container));
+  for (const { containerName, image = '' } of records)
+    if (!written.has(containerName)) named.push([containerName, image]);
   const distinct = new Map<string, ContainerImage>();
   for (const [container, image] of named) {
     const repository = repositoryOfRecord({ image }) ?? '';

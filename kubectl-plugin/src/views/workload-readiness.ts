@@ -33,6 +33,7 @@ import {
   familyOf,
   isDeleted,
   isOfFamily,
+  listInjected,
   listTraces,
   toAbsentTraces,
   type WorkloadTraces,
@@ -106,6 +107,7 @@ class NamespaceEvidence {
   /** The workloads of which only a loss of evidence under their name is left. */
   readonly #vanished: readonly WorkloadTraces[];
   readonly #histories = new Map<WorkloadTraces, WorkloadHistory>();
+  #sidecars: readonly ContainerImage[] | undefined;
 
   constructor(facts: WorkloadFacts, question: ReadinessQuestion) {
     const { policy, witness, rulesSinceMs = 0, leastObservedMs = 0 } = question;
@@ -179,7 +181,7 @@ class NamespaceEvidence {
     const readiness = judgeReadiness(this.#change, {
       ...this.#historyOf(traces),
       naming: traces.naming,
-      images: containers,
+      images: pods.length > 0 || object === undefined ? containers : [...containers, ...this.#listSidecars()],
       relatives: this.#listRelatives(traces).map((each) => this.#historyOf(each)),
       statusProblem: this.#findStatusProblem(traces),
       records,
@@ -199,6 +201,12 @@ class NamespaceEvidence {
         : toWaitingScopes({ namespace, workload, naming: traces.naming, containers: affected, isWhole }),
       rulesSinceMs,
     };
+  }
+
+  /** Those of the namespace. The next pod of a workload that has none can get each of them. */
+  #listSidecars(): readonly ContainerImage[] {
+    this.#sidecars ??= this.#traces.flatMap(listInjected);
+    return this.#sidecars;
   }
 
   /** A loss by name shows no image, so that of a vanished run or revision counts for all others of its kind. */
@@ -241,11 +249,13 @@ class NamespaceEvidence {
 
 /** A workload without an object and without pods matters only for what it has left. */
 function isRelevant(judged: JudgedWorkload): boolean {
-  const { naming, object, pods, records, waiting, denied, observation } = judged;
-  if (object !== undefined || pods.length > 0 || denied.length > 0) return true;
+  const { naming, hasSpec, records, waiting, denied, observation, verdict } = judged;
+  if (hasSpec || denied.length > 0) return true;
   if (waiting.length > 0 && records.length === 0) return true;
   if (isDeleted(judged)) return false;
-  return naming === 'lasting' || (observation.gap !== undefined && observation.lastStartMs === undefined);
+  return (
+    naming === 'lasting' || (observation.gap !== undefined && (verdict !== 'ready' || waiting.length > 0))
+  );
 }
 
 /** The containers in which a probe, a hook or a neighbour's process has the same origin as a session. */

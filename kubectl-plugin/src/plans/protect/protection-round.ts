@@ -6,10 +6,9 @@ import { lastingExceptions } from '@runtime-enforcer/api/resources/temporary-exc
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { PluginError } from '../../base/plugin-error.ts';
 import type { Note } from '../../base/terminal.ts';
-import { containerNames } from '../../cluster/workloads.ts';
 import { counted } from '../../output/named.ts';
 import { adviseOnRoom, type ExceptionEdit } from '../../rules/policy-exceptions.ts';
-import { exceptionsOf } from '../../views/observed-workloads.ts';
+import { exceptionsOf, listInjected } from '../../views/observed-workloads.ts';
 import type { JudgedWorkload } from '../../views/workload-readiness.ts';
 import type { Write } from '../plan.ts';
 
@@ -56,11 +55,9 @@ export function planRound(judged: readonly JudgedWorkload[], switched: ReadonlyS
 /** The {@link scopeKey} of each container, with its image, that was injected into a ready workload. */
 function findReadySidecars(judged: readonly JudgedWorkload[]): ReadonlySet<string> {
   const keys = new Set<string>();
-  for (const { namespace, verdict, object, containers } of judged) {
-    if (verdict !== 'ready' || object === undefined) continue;
-    const written = containerNames(object.template);
-    for (const [container, image] of containers)
-      if (!written.includes(container)) keys.add(scopeKey({ namespace, image, container }));
+  for (const workload of judged.filter(({ verdict }) => verdict === 'ready')) {
+    for (const [container, image] of listInjected(workload))
+      keys.add(scopeKey({ namespace: workload.namespace, image, container }));
   }
   return keys;
 }

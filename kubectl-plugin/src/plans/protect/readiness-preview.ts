@@ -113,7 +113,7 @@ function listSteps(
     for (const each of own) {
       const exceptions = round?.waiting.get(each);
       if (round !== undefined && exceptions !== undefined) {
-        steps.set(each, describeStep(each, exceptions, { policy, grants, readyAfter: round.readyAfter }));
+        steps.set(each, describeStep(each, exceptions, { ...round, policy, grants }));
       } else if (asksGrant && needShells.has(each) && hasActiveCommand(each) && grants.isLeftOut(each)) {
         const text = 'Its shell commands need a decision of their own. To see them, with their options:';
         steps.set(each, {

@@ -16,7 +16,7 @@ import { findReplacement } from '../../views/binding-step.ts';
 import type { NamedReadiness } from '../../views/listed-readiness.ts';
 import { policyOperand } from '../../views/violation-remedies.ts';
 import type { JudgedWorkload } from '../../views/workload-readiness.ts';
-import type { ReadyAfter } from './protection-round.ts';
+import type { ReadyAfter, Waiting } from './protection-round.ts';
 import { type GrantCounts, type GrantFacts, WaitingGrants } from './waiting-grants.ts';
 
 /** The time of the manual. No object stores the one that the last round used. */
@@ -38,6 +38,7 @@ export interface StepContext {
   readonly policy: WorkloadPolicy;
   readonly grants: WaitingGrants;
   readonly readyAfter: ReadyAfter;
+  readonly waiting: Waiting;
 }
 
 /** @param exceptions those by which the workload waits */
@@ -90,7 +91,7 @@ export function describeStep(
     }
     case 'protect':
       return saying(
-        `${PROTECT_CAUSES[step.cause]} To protect it, which ${describeCost(judged)}:`,
+        `${PROTECT_CAUSES[step.cause]} To protect it, which ${describeCost(listDenied(judged, exceptions, context.waiting))}:`,
         exceptions.map((each) => toProtectCommand(policy, each)),
       );
   }
@@ -106,7 +107,12 @@ export function withSteps(
   const waiting = verdicts.filter(({ readiness }) => readiness.isWaiting && readiness.cause !== 'unreadable');
   for (const [policy, own] of Map.groupBy(waiting, (each) => each.policy)) {
     const grants = new WaitingGrants(facts, policy, { offersInitFiles: true, counts });
-    const context = { policy, grants, readyAfter: USUAL_READY_AFTER };
+    const context = {
+      policy,
+      grants,
+      readyAfter: USUAL_READY_AFTER,
+      waiting: new Map(own.map(({ judged }) => [judged, judged.waiting])),
+    };
     for (const each of own) steps.set(each, describeStep(each.judged, each.judged.waiting, context));
   }
   const holders = [...steps].filter(
@@ -142,7 +148,25 @@ function isAcknowledged({ records, denied, sessions }: JudgedWorkload, { status 
   return own.some((each) => !active.includes(each)) && !denied.some(({ exec }) => active.includes(exec));
 }
 
-function describeCost({ denied }: JudgedWorkload): string {
+/** The end of an exception for an image also protects the other workloads that wait only by that exception. */
+function listDenied(
+  judged: JudgedWorkload,
+  ended: readonly PolicyException[],
+  waiting: Waiting,
+): JudgedWorkload['denied'] {
+  if (ended.every(({ image }) => image === undefined)) return judged.denied;
+  const denied = [...judged.denied];
+  for (const [other, exceptions] of waiting) {
+    if (other === judged || other.namespace !== judged.namespace) continue;
+    const kept = exceptions.filter((each) => !ended.includes(each));
+    if (kept.length === exceptions.length) continue;
+    const keepsWaiting = (name: string): boolean => kept.some(({ container = name }) => container === name);
+    denied.push(...other.denied.filter(({ exec }) => !keepsWaiting(exec.containerName)));
+  }
+  return denied;
+}
+
+function describeCost(denied: JudgedWorkload['denied']): string {
   if (denied.length === 0) return 'may deny a task that monitor mode has not shown';
   const recorded = new Set(
     denied.flatMap(({ exec }) => (exec.arguments === undefined ? [] : exec.executablePath)),
