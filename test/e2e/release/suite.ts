@@ -12,6 +12,7 @@ import type { RunSuite } from '../../harness/runner/report.ts';
 import { runVitestSuite } from '../../harness/runner/vitest-suite.ts';
 import { SCOPE_VARIABLE } from '../../harness/runner/scope.ts';
 import {
+  isSelected,
   prepareWholeCluster,
   runClusterFile,
   runWholeCluster,
@@ -34,12 +35,11 @@ const UPGRADES: Readonly<Record<UntaggedRelease['version'], 'upgrade' | 'rollbac
 
 /** The README's installation, `npm run release`, upgrades, and the build of the images in a container. */
 export const run: RunSuite = async (report) => {
-  const only = process.env['RUNTIME_ENFORCER_SUITE']?.split(',');
-  const isSelected = (name: string): boolean => only?.includes(name) !== false;
   const files = ['builder', 'signing'].filter(isSelected);
   const publishes = isSelected('published');
   if (publishes || files.length > 0) await preparePublishing();
-  const isAnyRelease = only !== undefined || process.env['RUNTIME_ENFORCER_UPGRADES'] === 'all';
+  const isAnyRelease =
+    'RUNTIME_ENFORCER_SUITE' in process.env || process.env['RUNTIME_ENFORCER_UPGRADES'] === 'all';
   const upgraded = testedReleases(isAnyRelease ? 'whole' : 'part').filter(({ name }) =>
     isSelected(`from-${name}`),
   );

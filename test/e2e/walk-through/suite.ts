@@ -9,7 +9,7 @@ import { printProgress } from '../../../tools/host/progress.ts';
 import { foreignResources } from '../../harness/chart/foreign-resources.ts';
 import type { RunSuite } from '../../harness/runner/report.ts';
 import { alertmanagerBinary } from '../../harness/telemetry/prometheus.ts';
-import { runWholeCluster } from '../../harness/whole-cluster/cluster-run.ts';
+import { isSelected, runWholeCluster } from '../../harness/whole-cluster/cluster-run.ts';
 import { APPLICATIONS } from '../../node/applications/applications.ts';
 import { buildImage } from '../../node/applications/images.ts';
 
@@ -28,12 +28,12 @@ export const run: RunSuite = async (report, scope) => {
     await runWholeCluster('production', report, { applications: true });
     await runWholeCluster('credentials', report, { applications: true });
     await alertmanagerBinary(printProgress);
-    await runWholeCluster('team', report, { applications: true, withoutCollector: true });
+    await runWholeCluster('team', report, { applications: true });
     await runWholeCluster('pages', report, { applications: true });
     const npm = APPLICATIONS.filter(({ name }) => name === 'npm');
     await runWholeCluster('shells', report, {
       applications: true,
-      images: await Promise.all(npm.map(buildImage)),
+      images: isSelected('shells') ? await Promise.all(npm.map(buildImage)) : [],
     });
     await runWholeCluster('updates', report);
     await runWholeCluster('node-check', report);

@@ -87,10 +87,13 @@ export async function runWholeCluster(
   report: SuiteReport,
   needs: SuiteNeeds = {},
 ): Promise<SuiteResult> {
-  const only = process.env[ONLY_VARIABLE];
-  if (only !== undefined && !only.split(',').includes(name)) return report.result();
+  if (!isSelected(name)) return report.result();
   const environment = await prepareWholeCluster(needs);
   return await runClusterFile(name, report, { ...environment, [SCOPE_VARIABLE]: needs.scope ?? 'whole' });
+}
+
+export function isSelected(name: string): boolean {
+  return process.env[ONLY_VARIABLE]?.split(',').includes(name) ?? true;
 }
 
 /** Runs `NAME.e2e.test.ts` in a network namespace of its own, and reports its notes. */
