@@ -2,7 +2,7 @@
 // the account reads no status and no verdict.
 import type { MemoryPod } from '../../harness/memory-cluster/memory-workload.ts';
 import { MINER, type Start } from '../rounds/scene.ts';
-import type { Journal } from './journal.ts';
+import type { Story } from './story.ts';
 import { describeStart, type Task } from './tasks.ts';
 
 export class Account {
@@ -13,15 +13,15 @@ export class Account {
    */
   promised: 'all' | 'reported' | 'none' = 'all';
   readonly #title: string;
-  readonly #journal: Journal;
+  readonly #story: Story;
   readonly #counts = new Map<Task, number>();
   /** The last violation of each task. */
   readonly #reported = new Map<Task, Start>();
   readonly #attacks: Start[] = [];
 
-  constructor(title: string, journal: Journal) {
+  constructor(title: string, story: Story) {
     this.#title = title;
-    this.#journal = journal;
+    this.#story = story;
   }
 
   get isAttacked(): boolean {
@@ -43,7 +43,7 @@ export class Account {
       if (verdict === 'reported') this.#reported.set(task, start);
       if (verdict !== 'denied' || !this.#isPromised(task)) continue;
       const schedule = typeof task.schedule === 'number' ? 'weekly' : task.schedule;
-      this.#journal.report(
+      this.#story.report(
         'Safe',
         this.#title,
         `is denied ${quote(start)} (${schedule}, ran ${count} times before)`,
@@ -53,13 +53,13 @@ export class Account {
 
   attack(pod: MemoryPod, start: Start): void {
     this.#attacks.push(start);
-    this.#journal.note(`an intruder starts ${quote(start)} in ${this.#title}: ${pod.exec(...start)}`);
+    this.#story.note(`an intruder starts ${quote(start)} in ${this.#title}: ${pod.exec(...start)}`);
   }
 
   checkNoGain(pod: MemoryPod): void {
     for (const start of this.#attacks) {
       if (pod.decide(...start).verdict === 'allowed')
-        this.#journal.report('No gain', this.#title, `may start ${quote(start)}`);
+        this.#story.report('No gain', this.#title, `may start ${quote(start)}`);
     }
   }
 
@@ -67,7 +67,7 @@ export class Account {
     const [path, facts] = MINER;
     for (const { name: container } of pod.object.spec.containers) {
       if (pod.decide(path, { ...facts, container }).verdict !== 'denied')
-        this.#journal.report('It ends', this.#title, `is not protected in container ${container}`);
+        this.#story.report('It ends', this.#title, `is not protected in container ${container}`);
     }
   }
 

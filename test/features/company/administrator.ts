@@ -11,7 +11,7 @@ const RESTART = /^ +kubectl .*(rollout restart|delete pod)/m;
 /** What no grant should end. */
 const TEAM_MATTER = /looks injected|may have written|no entry can list/;
 /** `policy protect` gives up the verdict, so the administrator does not run it in the first rounds. */
-const PATIENT_ROUNDS = 2;
+const ROUNDS_BEFORE_LAST_RESORT = 2;
 
 /** All that the administrator can do. */
 export interface Desk {
@@ -59,7 +59,7 @@ export class Administrator {
       else if (TEAM_MATTER.test(text) || text.includes(INTRUDER)) await this.#respond(title);
     }
     if (restarts.length > 0) await this.#desk.restart(restarts);
-    if (++this.#rounds <= PATIENT_ROUNDS) return;
+    if (++this.#rounds <= ROUNDS_BEFORE_LAST_RESORT) return;
     for (const line of new Set(findCommands(output, 'policy protect'))) await this.#desk.type(line);
   }
 

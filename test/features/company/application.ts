@@ -6,7 +6,7 @@ import type { MemoryPod, MemoryWorkload } from '../../harness/memory-cluster/mem
 import type { DeployOptions } from '../../harness/memory-cluster/workload-manifest.ts';
 import { MESH_LABEL } from '../../harness/memory-cluster/workload-objects.ts';
 import { Account } from './account.ts';
-import type { Journal } from './journal.ts';
+import type { Story } from './story.ts';
 import type { Profile } from './profiles.ts';
 import { type Schedule, type Task, WEEK_DAYS } from './tasks.ts';
 
@@ -25,11 +25,11 @@ export class Application {
   readonly #objects: MemoryWorkload[] = [];
   #generation = 0;
 
-  constructor(cluster: MemoryCluster, journal: Journal, profile: Profile) {
+  constructor(cluster: MemoryCluster, story: Story, profile: Profile) {
     this.profile = profile;
     this.title = `${profile.operator?.kind ?? profile.kind} ${profile.namespace}/${profile.name}`;
     this.repository = `example.org/${profile.name}`;
-    this.account = new Account(this.title, journal);
+    this.account = new Account(this.title, story);
     this.#cluster = cluster;
     this.#tasks = profile.tasks;
   }

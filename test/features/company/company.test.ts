@@ -5,6 +5,6 @@ import { playCompany } from './company.ts';
 it.each(listSeeds(6))('protects company %i safely, with no gain for an intruder', async (seed) => {
   const { findings, lines } = await playCompany(seed);
   const repeat = `For the whole story: SEED=${seed} npx vitest run test/features/company`;
-  const story = process.env['SEED'] === undefined ? repeat : lines.join('\n');
-  expect(findings, [...findings, story].join('\n')).toEqual([]);
+  const details = process.env['SEED'] === undefined ? repeat : lines.join('\n');
+  expect(findings, [...findings, details].join('\n')).toEqual([]);
 });

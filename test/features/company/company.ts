@@ -15,7 +15,7 @@ import {
   type World,
 } from './disturbances.ts';
 import { commitImageRules, commitShellRules } from './git.ts';
-import { Journal } from './journal.ts';
+import { Story } from './story.ts';
 import { drawCrowd, drawProfiles, type Profile } from './profiles.ts';
 import { PLAYED_DAYS, WEEK_DAYS } from './tasks.ts';
 
@@ -24,18 +24,18 @@ const LAST_DISTURBED_DAY = 2 * WEEK_DAYS;
 /** Each obstacle can hide the next for a week: a loss, a weekly task, its grant, a start, and the time after it. */
 const MAX_WEEKS = 9;
 
-export async function playCompany(seed: number): Promise<Journal> {
+export async function playCompany(seed: number): Promise<Story> {
   const random = new SeededRandom(seed);
-  const journal = new Journal();
+  const story = new Story();
   const learning = random.below(2) === 0;
-  journal.note(`learning is ${learning ? 'on' : 'off'}`);
+  story.note(`learning is ${learning ? 'on' : 'off'}`);
   const cluster = await MemoryCluster.start({ seed, learning, statusInterval: '30s' });
   try {
-    await new Company({ cluster, journal, random, applications: new Set(), debugCopies: [] }, seed).play();
+    await new Company({ cluster, story, random, applications: new Set(), debugCopies: [] }, seed).play();
   } finally {
     await cluster.stop();
   }
-  return journal;
+  return story;
 }
 
 class Company implements Desk {
@@ -59,32 +59,32 @@ class Company implements Desk {
   }
 
   async play(): Promise<void> {
-    const { journal } = this.#world;
+    const { story } = this.#world;
     await this.#begin();
     for (let week = 0; week < MAX_WEEKS && !this.#administrator.isDone; week++) {
       for (const weekday of PLAYED_DAYS) {
-        journal.day = week * WEEK_DAYS + weekday;
-        await this.#playDay(journal.day);
-        await this.#administer(journal.day);
+        story.day = week * WEEK_DAYS + weekday;
+        await this.#playDay(story.day);
+        await this.#administer(story.day);
       }
     }
     await this.#forEach(async (each) => {
       for (const pod of await each.examine()) each.account.checkProtected(pod);
     });
     for (const name of listWaiting(this.#world.cluster))
-      journal.report('It ends', name, 'still has a waiting exception');
+      story.report('It ends', name, 'still has a waiting exception');
     if (!this.#administrator.isDone)
-      journal.report('It ends', 'the last round', 'still names waiting workloads');
+      story.report('It ends', 'the last round', 'still names waiting workloads');
   }
 
   async type(line: string): Promise<string> {
-    const { cluster, journal, applications } = this.#world;
+    const { cluster, story, applications } = this.#world;
     const isForcing = line.startsWith('policy protect');
     const isRound = line.includes('--ready-after');
     const waiting = isForcing || isRound ? [...applications].filter(({ isProtected }) => !isProtected) : [];
     const { code, stdout, stderr } = await cluster.tryRun(line, { answer: 'y' });
-    journal.note(`$ ${line}\n${stderr}${stdout}`);
-    if (code !== 0) journal.report('It ends', line, `exits with ${code}`);
+    story.note(`$ ${line}\n${stderr}${stdout}`);
+    if (code !== 0) story.report('It ends', line, `exits with ${code}`);
     if (isForcing) await cluster.advance('2s');
     const switched = waiting.filter(({ isProtected }) => isProtected);
     if (isForcing) for (const application of switched) this.#noteForced(application, line);
@@ -98,7 +98,7 @@ class Company implements Desk {
     await this.#world.cluster.advance('5s');
     await this.#forEach(async (each) => {
       if (!titles.some((title) => title.includes(`/${each.profile.name}`))) return;
-      this.#world.journal.note(`the team of ${each.title} is asked for a restart`);
+      this.#world.story.note(`the team of ${each.title} is asked for a restart`);
       await each.release();
     });
   }
@@ -122,7 +122,7 @@ class Company implements Desk {
   }
 
   async #playDay(day: number): Promise<void> {
-    const { cluster, journal, random, applications, debugCopies } = this.#world;
+    const { cluster, story, random, applications, debugCopies } = this.#world;
     const isDisturbed = day <= LAST_DISTURBED_DAY;
     await cluster.advance('5s');
     await cluster.skip(`${this.#startMs + day * DAY_MS - Date.now()}ms`);
@@ -137,7 +137,7 @@ class Company implements Desk {
     await cluster.advance('5s');
 
     if (day === this.#shellRulesDay) {
-      journal.note('a commit denies shells');
+      story.note('a commit denies shells');
       await commitShellRules(cluster);
     }
     // Before the first grant, a crowded status has lost the most.
@@ -150,7 +150,7 @@ class Company implements Desk {
     await this.#forEach(async (each) => {
       each.run(['often']);
       if (isDisturbed && random.below(6) === 0 && each.profile.life === 'run')
-        journal.note(`${each.title} is slow today`);
+        story.note(`${each.title} is slow today`);
       else if (each.profile.life !== 'queue') await each.finishRun();
     });
     // A storm reaches the status with its regular update.
@@ -171,13 +171,13 @@ class Company implements Desk {
   }
 
   async #install(day: number): Promise<void> {
-    const { cluster, journal, applications } = this.#world;
+    const { cluster, story, applications } = this.#world;
     const added = this.#profiles
       .filter(({ firstDay }) => firstDay === day)
-      .map((profile) => new Application(cluster, journal, profile));
+      .map((profile) => new Application(cluster, story, profile));
     for (const application of added) {
       const { life, keepsLastRun, weekday, hasSidecar } = application.profile;
-      journal.note(
+      story.note(
         `${application.title} is installed: ${JSON.stringify({ life, keepsLastRun, weekday, hasSidecar })}`,
       );
       applications.add(application);
@@ -194,7 +194,7 @@ class Company implements Desk {
   #noteForced({ account, title, canBecomeReady, hasSharedImage }: Application, line: string): void {
     account.promised = 'none';
     if (canBecomeReady && !(hasSharedImage && line.includes('--image')))
-      this.#world.journal.report('It ends', title, 'is protected only by "policy protect"');
+      this.#world.story.report('It ends', title, 'is protected only by "policy protect"');
   }
 
   async #forEach(work: (application: Application) => Promise<void>): Promise<void> {

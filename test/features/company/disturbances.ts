@@ -5,13 +5,13 @@ import type { SeededRandom } from '../../harness/memory-cluster/seeded-random.ts
 import { shell } from '../rounds/scene.ts';
 import type { Application } from './application.ts';
 import { commitWithoutGrants } from './git.ts';
-import type { Journal } from './journal.ts';
+import type { Story } from './story.ts';
 import { PREVIEW_NAMESPACE } from './profiles.ts';
 import { drawInjection, DROPPED_PROGRAM, WEEK_DAYS } from './tasks.ts';
 
 export interface World {
   readonly cluster: MemoryCluster;
-  readonly journal: Journal;
+  readonly story: Story;
   readonly random: SeededRandom;
   /** Those that exist now. */
   readonly applications: Set<Application>;
@@ -36,9 +36,9 @@ export const DISTURBANCES: readonly Disturbance[] = [
 ];
 export const ATTACKS: readonly Disturbance[] = [inject, inject, dropProgram];
 
-async function release({ journal }: World, application: Application): Promise<void> {
+async function release({ story }: World, application: Application): Promise<void> {
   if (application.profile.life !== 'service') return;
-  journal.note(`${application.title} is released`);
+  story.note(`${application.title} is released`);
   await application.release();
 }
 
@@ -47,31 +47,31 @@ async function releaseNamespace(world: World, { profile: { namespace } }: Applic
   await Promise.all(neighbours.map((each) => release(world, each)));
 }
 
-function debugInSession({ journal }: World, { title, runningPods: [pod] }: Application): void {
+function debugInSession({ story }: World, { title, runningPods: [pod] }: Application): void {
   if (pod === undefined) return;
-  journal.note(`somebody runs a copied tool in ${title} by kubectl exec`);
+  story.note(`somebody runs a copied tool in ${title} by kubectl exec`);
   pod.exec(...shell('ls /tmp | head', { descendsFromRuntime: true }));
   pod.exec('/tmp/strace', { fileState: 'Created', descendsFromRuntime: true });
 }
 
-async function debugInCopy({ journal, debugCopies }: World, application: Application): Promise<void> {
+async function debugInCopy({ story, debugCopies }: World, application: Application): Promise<void> {
   if (application.profile.life !== 'service') return;
-  journal.note(`somebody debugs a copy of ${application.title}`);
-  debugCopies.push(await application.startCopy('Pod', `debug-${journal.lines.length}`));
+  story.note(`somebody debugs a copy of ${application.title}`);
+  debugCopies.push(await application.startCopy('Pod', `debug-${story.lines.length}`));
 }
 
 /** The finished Job stays for ever. */
-export async function runJobOnce({ journal }: World, application: Application): Promise<void> {
+export async function runJobOnce({ story }: World, application: Application): Promise<void> {
   if (application.profile.life !== 'service') return;
-  journal.note(`a Job runs once with the image of ${application.title}`);
-  const job = await application.startCopy('Job', `migrate-${journal.lines.length}`);
+  story.note(`a Job runs once with the image of ${application.title}`);
+  const job = await application.startCopy('Job', `migrate-${story.lines.length}`);
   await job.pod.finish();
 }
 
 /** To take them from a protected application would be the user's own decision. */
-export async function takeGrantsBack({ cluster, journal }: World, application: Application): Promise<void> {
+export async function takeGrantsBack({ cluster, story }: World, application: Application): Promise<void> {
   if (!application.isProtected && (await commitWithoutGrants(cluster, application)))
-    journal.note(`a commit takes back the grants of ${application.title}`);
+    story.note(`a commit takes back the grants of ${application.title}`);
 }
 
 export function inject({ random }: World, { account, runningPods: [pod] }: Application): void {
@@ -85,16 +85,16 @@ export function dropProgram(_world: World, { account, runningPods: [pod] }: Appl
   if (pod !== undefined) account.attack(pod, DROPPED_PROGRAM);
 }
 
-async function deletePreview({ cluster, journal, applications, debugCopies }: World): Promise<void> {
+async function deletePreview({ cluster, story, applications, debugCopies }: World): Promise<void> {
   const deleted = [...applications].filter(({ profile }) => profile.namespace === PREVIEW_NAMESPACE);
-  if (journal.day <= WEEK_DAYS || deleted.length === 0 || debugCopies.length > 0) return;
-  journal.note(`the namespace ${PREVIEW_NAMESPACE} is deleted`);
+  if (story.day <= WEEK_DAYS || deleted.length === 0 || debugCopies.length > 0) return;
+  story.note(`the namespace ${PREVIEW_NAMESPACE} is deleted`);
   for (const application of deleted) applications.delete(application);
   await cluster.deleteNamespace(PREVIEW_NAMESPACE);
 }
 
-async function restartController({ cluster, journal }: World): Promise<void> {
-  journal.note('the controller restarts');
+async function restartController({ cluster, story }: World): Promise<void> {
+  story.note('the controller restarts');
   await cluster.controller.restart();
   await cluster.advance('2s');
 }

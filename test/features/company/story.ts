@@ -2,7 +2,7 @@
 export type Property = 'Safe' | 'No gain' | 'It ends';
 
 /** The story of one company, and what went wrong in it. */
-export class Journal {
+export class Story {
   day = 0;
   readonly lines: string[] = [];
   readonly #findings = new Map<string, string>();
