@@ -106,6 +106,9 @@ it.each([
 
 it.each([
   ['rake mail', 'rake x; id', 'addition'],
+  ['rake mail logs', 'rake x; id', 'addition'],
+  ['php artisan mail', 'php artisan x; id', 'addition'],
+  ["bash -l -c 'rake mail'", "bash -l -c 'rake x; id'", 'addition'],
   ['npm run build', 'npm run "$(id)"', 'addition'],
   ['python3 /app/mail.py', 'python3 /app/`id`.py', 'addition'],
   ['ping -c1 a', 'id; ping -c1 a', 'addition'],

@@ -68,10 +68,12 @@ export function addsToAny(
 
 /** An injection can replace a word of the structure, as `rake x; id` does in `rake mail`, or come first, as in `id; rake mail`. */
 function resemblesAddition(structure: CommandStructure, base: CommandStructure): boolean {
+  if (structure.inner && base.inner && resemblesAddition(structure.inner, base.inner)) return true;
   if (countCommands(structure) <= countCommands(base)) return false;
   const names = structure.named.map(({ name }) => name);
   const missing = base.named.filter(({ name }) => !names.includes(name));
-  return missing.length <= (names[0] === base.named[0]?.name ? 1 : 0);
+  if (names[0] !== base.named[0]?.name) return missing.length === 0;
+  return missing.length <= 1 || missing.every(({ kind }) => kind === 'subcommand');
 }
 
 /** It grows with each further command or substitution. */
