@@ -19,7 +19,6 @@ import {
   type WorkloadState,
 } from '../output/workload-row.ts';
 import { listWorkloadSteps } from '../plans/next-commands.ts';
-import type { GrantCounts } from '../plans/protect/waiting-grants.ts';
 import { withSteps } from '../plans/protect/waiting-steps.ts';
 import { describeAbsentWaiting, fetchClusterPolicies, listReadiness } from '../views/listed-readiness.ts';
 import { fetchWorkloadFacts } from '../views/protection-facts.ts';
@@ -61,12 +60,11 @@ export const workloads: RunCommand = async ({ terminal, connect, now }, _operand
   // The plain table has no notes. Its warnings stand in for them, unless a workload has a verdict.
   const showsNote = ({ readiness }: ListedWorkload): boolean =>
     format?.kind !== 'table' || format.wide || readiness === undefined;
-  const grantCounts: GrantCounts = new Map();
   const found = namespaces
     .flatMap((facts) => {
       const managed = facts.policies.filter((each) => managerOf(each) === policy);
       const names = [policy, ...managed.map(({ metadata }) => metadata.name)];
-      const verdicts = withSteps(facts, listReadiness(facts, { clusterPolicies, forbidden }), grantCounts);
+      const verdicts = withSteps(facts, listReadiness(facts, { clusterPolicies, forbidden }));
       const listed = listWorkloadSteps(facts, verdicts, selector);
       if (showsAllMonitored)
         for (const line of describeAbsentWaiting(verdicts, listed))

@@ -163,14 +163,24 @@ it.each(['cluster', 'namespace shop'])(
   },
 );
 
-it('gives a workload that a large bulk grant leaves out its own step once that grant has run', async () => {
+it('gives a workload that a large bulk grant leaves out its own step', async () => {
   const { cluster, web } = await startWeb(shell('sh /tmp/setup.sh'));
   cluster.createNamespace('lab');
   await cluster.untilQuiet();
   for (let index = 0; index < 8; index++)
     (await cluster.deploy(`app-${index}`, { namespace: 'lab' })).exec(...shell('date'));
   await pass(cluster, '7d');
-  expect(await cluster.run(ROUND)).toMatch(/shop\/web: .*\n.*left out:\n.*--from-violations -A/);
+  expect(await cluster.run(ROUND)).toMatch(/shop\/web: .*\n *No narrow rule/);
   await cluster.run(ALLOW);
   expect(await followSteps(cluster, web)).toEqual(matching(/^protect: No narrow rule/));
+});
+
+it.each([
+  ['notify %', /^grant: .*placeholder for the token/],
+  [`perl -e 'ping("%")'`, /^protect: No narrow rule/],
+])('writes no token if each printed command for %j is run', async (text, step) => {
+  const token = 'q7Zk2Xv9Lb4Rw8Tn3Jc6Hd1Mf5Gp0Ys2Ue7K';
+  const { cluster, web } = await startWeb(shell(text.replace('%', token)));
+  expect(await followSteps(cluster, web)).toEqual(matching(step));
+  expect(await cluster.run('export -A')).not.toContain(token);
 });

@@ -21,12 +21,10 @@ import type { JudgedWorkload } from '../../views/workload-readiness.ts';
 import { clusterScope } from './namespace-policy.ts';
 import type { PreviewTarget } from './protection-preview.ts';
 import type { ReadyAfter, Waiting } from './protection-round.ts';
-import { adviseOnBulkGrant, type GrantCounts, WaitingGrants } from './waiting-grants.ts';
+import { adviseOnBulkGrant, WaitingGrants } from './waiting-grants.ts';
 import { describeStep } from './waiting-steps.ts';
 import { findFirstCommand, type TaskContext } from './workload-tasks.ts';
 
-/** Asking the bulk grant takes as long as running it. For more workloads that do not wait, it names what it leaves out itself. */
-const MAX_ASKED_GRANTS = 25;
 /** Each is followed by the number of its workloads. */
 const HEADINGS: Readonly<Record<ReadinessCause, string>> = {
   intrusion: 'a dropped program or an injected shell command may have run in',
@@ -102,19 +100,21 @@ function listSteps(
   context: TaskContext,
 ): Map<PreviewedWorkload, ListedStep> {
   const steps = new Map<PreviewedWorkload, ListedStep>();
-  const counts: GrantCounts = new Map();
-  const needShells = new Set(unready.filter(({ obstacle }) => obstacle?.cause === 'shell'));
-  const asksGrant = !context.offersShells && needShells.size <= MAX_ASKED_GRANTS;
   for (const [target, own] of Map.groupBy(unready, (each) => each.target)) {
     const { name, namespace } = target.policy.metadata;
     const policy = target.policies.find(({ metadata }) => metadata.name === name) ?? target.policy;
     const facts = { ...target, name: namespace, proposals: context.proposals?.get(namespace) ?? [] };
-    const grants = new WaitingGrants(facts, policy, { ...context, counts });
+    const grants = new WaitingGrants(facts, policy, context);
     for (const each of own) {
       const exceptions = round?.waiting.get(each);
       if (round !== undefined && exceptions !== undefined) {
         steps.set(each, describeStep(each, exceptions, { ...round, policy, grants }));
-      } else if (asksGrant && needShells.has(each) && hasActiveCommand(each) && grants.isLeftOut(each)) {
+      } else if (
+        !context.offersShells &&
+        each.obstacle?.cause === 'shell' &&
+        hasActiveCommand(each) &&
+        grants.isLeftOut(each)
+      ) {
         const text = 'Its shell commands need a decision of their own. To see them, with their options:';
         steps.set(each, {
           kind: 'grant',
@@ -222,7 +222,11 @@ function adviseOnShell(workload: PreviewedWorkload): Paragraph {
       text: 'To see how to allow their commands:',
       commands: [`${pluginPrefix()} violations -n ${namespace}`],
     };
-  if (hasActiveCommand(workload)) return adviseOnBulkGrant(manager);
+  if (hasActiveCommand(workload))
+    return {
+      ...adviseOnBulkGrant(manager),
+      text: 'To allow the plain commands, and to see which others are left out:',
+    };
   if (denied.some(({ exec }) => exec.arguments !== undefined))
     return { text: 'Read a shell command before you allow it.' };
   if (denied.every(({ exec }) => isEnabled(rulesFor(policy, exec).executables, 'violationArguments')))

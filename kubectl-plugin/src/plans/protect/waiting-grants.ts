@@ -18,44 +18,26 @@ import { findGrantCommand, SHOWN_FILES, type TaskContext } from './workload-task
 type ShellsByRecord = ReadonlyMap<object | undefined, { grant: BulkGrant; step: Advice }>;
 export type GrantFacts = Parameters<typeof listBulkGrants>[0];
 
-/**
- * Asking the bulk grant takes as long as running it. Once it is known to write this many exceptions, it is due anyway, and
- * further namespaces are not asked. After it has run, it has nothing left to write, so every answer is exact again.
- */
-const DUE_FROM_GRANTS = 8;
-
-/** By cluster policy, the exceptions that its bulk grant is known to write. The namespaces of one command share it. */
-export type GrantCounts = Map<string | undefined, number>;
-type GrantContext = Pick<TaskContext, 'offersInitFiles'> & { readonly counts: GrantCounts };
-
 /** For one policy of one namespace. */
 export class WaitingGrants {
   readonly #facts: GrantFacts;
   readonly #policy: WorkloadPolicy;
-  readonly #context: GrantContext;
+  readonly #context: Pick<TaskContext, 'offersInitFiles'>;
   /** What the bulk grant does with each active violation. Computed on demand, because it takes as long as that command. */
   #shells: ShellsByRecord | undefined;
 
   /** @param policy as it is stored */
-  constructor(facts: GrantFacts, policy: WorkloadPolicy, context: GrantContext) {
+  constructor(facts: GrantFacts, policy: WorkloadPolicy, context: Pick<TaskContext, 'offersInitFiles'>) {
     this.#facts = facts;
     this.#policy = policy;
     this.#context = context;
   }
 
   /** Empty if no narrow rule helps. */
-  of({ denied, observation, obstacle, scopes }: JudgedWorkload): Paragraph[] {
+  of({ denied, observation, scopes }: JudgedWorkload): Paragraph[] {
     if (scopes.length === 0) return [];
     const unknown = observation.gap?.record;
     if (denied.length === 0 && unknown !== undefined) return this.#adviseOnRecording([unknown]);
-
-    const manager = managerOf(this.#policy);
-    const isDue = this.#shells === undefined && (this.#context.counts.get(manager) ?? 0) >= DUE_FROM_GRANTS;
-    const hasCommand = denied.some(
-      ({ source, exec }) => source === 'violation' && exec.arguments !== undefined,
-    );
-    if (manager !== undefined && isDue && obstacle?.cause === 'shell' && hasCommand)
-      return [adviseOnBulkGrant(manager)];
 
     const shells = this.#listShells();
     const active = denied.flatMap(({ exec }) => (isUnrecorded(exec) ? [] : (shells.get(exec) ?? [])));
@@ -92,12 +74,6 @@ export class WaitingGrants {
     if (this.#shells !== undefined) return this.#shells;
     const records = new Map(this.#policy.status?.violations.map((each) => [each.id, each]));
     const grants = listBulkGrants(this.#facts, this.#policy);
-    const { counts } = this.#context;
-    const manager = managerOf(this.#policy);
-    counts.set(
-      manager,
-      (counts.get(manager) ?? 0) + grants.filter(({ entries }) => entries.length > 0).length,
-    );
     this.#shells = new Map(
       grants.flatMap((grant) =>
         grant.steps.map((step) => [records.get(step.exec.id ?? NaN), { grant, step }] as const),
@@ -109,7 +85,7 @@ export class WaitingGrants {
 
 export function adviseOnBulkGrant(manager: string): Paragraph {
   const commands = [`${pluginPrefix()} policy allow ${manager} --from-violations -A`];
-  return { text: 'To review and allow the plain commands, and to see any that are left out:', commands };
+  return { text: 'To review the recorded commands, and allow them:', commands };
 }
 
 function isUnrecorded(exec: AdvisedExec): boolean {
@@ -132,6 +108,9 @@ function adviseOnShell(grant: BulkGrant, step: Advice): Paragraph[] {
     const commands = [grantCommand(policy, container, settings, scope)];
     return [{ text: 'To allow these shell commands, if intended:', commands }];
   }
-  const separate = grant.separate.filter(({ entry }) => entry === step.entry);
-  return adviseOnSeparate({ ...grant, separate });
+  // Only the bulk grant prints the command that writes a token. The one with a placeholder comes first.
+  const separate = grant.separate.filter(
+    ({ entry, token }) => entry === step.entry && (token === undefined || token.alternative !== undefined),
+  );
+  return adviseOnSeparate({ ...grant, separate }).slice(0, 1);
 }

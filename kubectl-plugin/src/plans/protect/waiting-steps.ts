@@ -17,7 +17,7 @@ import type { NamedReadiness } from '../../views/listed-readiness.ts';
 import { policyOperand } from '../../views/violation-remedies.ts';
 import type { JudgedWorkload } from '../../views/workload-readiness.ts';
 import type { ReadyAfter, Waiting } from './protection-round.ts';
-import { type GrantCounts, type GrantFacts, WaitingGrants } from './waiting-grants.ts';
+import { type GrantFacts, WaitingGrants } from './waiting-grants.ts';
 
 /** The time of the manual. No object stores the one that the last round used. */
 const USUAL_READY_AFTER: ReadyAfter = { text: '7d', ms: 7 * 86_400_000 };
@@ -98,15 +98,11 @@ export function describeStep(
 }
 
 /** Gives each waiting workload its step. A ready one that shares an exception has the step of the workload that needs it. */
-export function withSteps(
-  facts: GrantFacts,
-  verdicts: readonly NamedReadiness[],
-  counts: GrantCounts = new Map(),
-): NamedReadiness[] {
+export function withSteps(facts: GrantFacts, verdicts: readonly NamedReadiness[]): NamedReadiness[] {
   const steps = new Map<NamedReadiness, ListedStep>();
   const waiting = verdicts.filter(({ readiness }) => readiness.isWaiting && readiness.cause !== 'unreadable');
   for (const [policy, own] of Map.groupBy(waiting, (each) => each.policy)) {
-    const grants = new WaitingGrants(facts, policy, { offersInitFiles: true, counts });
+    const grants = new WaitingGrants(facts, policy, { offersInitFiles: true });
     const context = {
       policy,
       grants,
