@@ -14,6 +14,8 @@ export interface ClusterOptions {
   readonly helm: readonly string[];
 }
 
+const PLUGIN_NAME = 'kubectl runtime-enforcer';
+
 let options: ClusterOptions = { kubectl: [], config: [], helm: [] };
 
 export function setClusterOptions(chosen: ClusterOptions): void {
@@ -22,7 +24,12 @@ export function setClusterOptions(chosen: ClusterOptions): void {
 
 export const currentClusterOptions = (): ClusterOptions => options;
 /** kubectl accepts no option before the name of a plugin. */
-export const pluginPrefix = (): string => ['kubectl runtime-enforcer', ...options.kubectl].join(' ');
+export const pluginPrefix = (): string => [PLUGIN_NAME, ...options.kubectl].join(' ');
 export const kubectlPrefix = (): string => ['kubectl', ...options.kubectl].join(' ');
 export const kubectlConfigPrefix = (): string => ['kubectl', ...options.config, 'config'].join(' ');
 export const helmPrefix = (): string => ['helm', ...options.helm].join(' ');
+
+/** The arguments of a command of the plugin. Any other command stays whole. */
+export function withoutPluginName(command: string): string {
+  return command.startsWith(`${PLUGIN_NAME} `) ? command.slice(PLUGIN_NAME.length + 1) : command;
+}

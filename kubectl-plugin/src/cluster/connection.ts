@@ -20,7 +20,7 @@ import type { KubeFlags } from './kube-flags.ts';
 import { type Impersonation, readKubeconfig } from './kubeconfig.ts';
 import { proxyFromEnvironment } from '@runtime-enforcer/api/platform/proxy-environment';
 import { type Target, resolveTarget } from './target.ts';
-import { observeServerTime } from '../base/cluster-clock.ts';
+import { clusterNowMs, observeServerTime } from '../base/cluster-clock.ts';
 import { PLUGIN_MANAGER } from '@runtime-enforcer/api/resources/api-names';
 
 const REQUEST_TIMEOUT_MS = 30_000;
@@ -98,7 +98,7 @@ function checkOidcToken({ user }: Target): void {
   if (provider?.name !== 'oidc' || provider.config?.['refresh-token'] === undefined) return;
   const [, payload = ''] = String(provider.config['id-token']).split('.');
   const expirySeconds = Number(/"exp"\s*:\s*(\d+)/.exec(Buffer.from(payload, 'base64url').toString())?.[1]);
-  if (expirySeconds * 1_000 < Date.now()) {
+  if (expirySeconds * 1_000 < clusterNowMs()) {
     throw new PluginError(
       'the token of auth-provider oidc has expired, and only kubectl can refresh it',
       `run \`${kubectlPrefix()} version\`, and then this command again`,

@@ -96,7 +96,6 @@ function readProtection({ terminal }: CommandContext, options: CommandOptions): 
     converts: options.flag('convert'),
     allowsLearned,
     readyAfter: readReadyAfter(terminal, options),
-    isPreview: (options.text('dry-run') ?? 'none') !== 'none',
     additions: Object.keys(additions).length > 0 ? additions : undefined,
   };
   if (format.kind === 'table') return protection;

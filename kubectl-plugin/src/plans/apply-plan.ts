@@ -79,6 +79,8 @@ function withDryRun(client: ApiClient): ApiClient {
  */
 export async function applyPlan(terminal: Terminal, plan: Plan, options: ApplyOptions): Promise<ExitCode> {
   const isReal = options.dryRun === 'none';
+  if (isReal && plan.refusal)
+    return await applyPlan(terminal, { ...plan.refusal, notes: plan.notes ?? [] }, options);
   const asks = isReal ? options.asks : 'never';
   const mayAsk = asks !== 'never' && terminal.interactive;
   if (typeof plan.summary === 'string') terminal.write(plan.summary);

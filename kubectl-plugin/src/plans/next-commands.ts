@@ -4,6 +4,7 @@ import { managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import type { PolicyMode } from '@runtime-enforcer/api/resources/container-rules';
 import type { LabelSelector } from '@runtime-enforcer/kube/label-selector';
 import { statusErrorOf } from '../cluster/objects.ts';
+import { withoutPluginName } from '../base/programs.ts';
 import { formatClusterCommand } from '../output/shell-word.ts';
 import type { ListedWorkload } from '../output/workload-row.ts';
 import { describeCommit, findReplacement } from '../views/binding-step.ts';
@@ -91,7 +92,7 @@ function findNextCommand(
 function findStepCommand(verdict: NamedReadiness | undefined): string | undefined {
   if (verdict?.readiness.step === undefined) return undefined;
   const [command] = verdict.readiness.step.advice.flatMap(({ commands = [] }) => commands);
-  return command?.replace(/^kubectl runtime-enforcer /, '') ?? formatClusterCommand(toPreviewWords(verdict));
+  return command === undefined ? formatClusterCommand(toPreviewWords(verdict)) : withoutPluginName(command);
 }
 
 function toPreviewWords({ policy }: NamedReadiness): string[] {

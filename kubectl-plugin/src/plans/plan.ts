@@ -13,6 +13,8 @@ export interface Plan {
   readonly notes?: readonly Note[];
   /** For a plan that depends on an answer: returns the plan that continues this one. */
   readonly decide?: (terminal: Terminal, mayAsk: boolean) => Promise<Plan>;
+  /** Replaces all of this plan but its notes. A dry run ignores it. */
+  readonly refusal?: Plan | undefined;
   /** Set if the change deserves a confirmation. The lines before the question are shown only with it. */
   readonly question?: readonly [...string[], string] | undefined;
   readonly steps?: readonly PlanStep[];

@@ -87,19 +87,16 @@ async function planWrites(
   client: ApiClient,
   draft: ProtectionDraft,
   survey: Survey,
-  { show, readyAfter, isPreview = false }: Protection,
+  { show, readyAfter }: Protection,
 ): Promise<Plan> {
   const { judged, waiting } = survey;
   const writes = readyAfter === undefined ? survey.writes : survey.writes.map(withUnchangedSpec);
-  const preview = await previewSurvey(client, survey, draft);
-  // The preview of a round is the way to its file, so it succeeds under Helm 3 too.
-  if (readyAfter === undefined || !isPreview) {
-    for (const { handle, current, change } of writes) {
-      const refusal = await planRefusalForHelm(handle, current, change(current));
-      if (refusal !== undefined)
-        return readyAfter === undefined ? refusal : { ...refusal, notes: preview.notes ?? [] };
-    }
-  }
+  let refusal: Plan | undefined;
+  for (const { handle, current, change } of writes)
+    refusal ??= await planRefusalForHelm(handle, current, change(current));
+  // The dry run of a round is the way to its file, so it succeeds under Helm 3 too.
+  if (refusal !== undefined && readyAfter === undefined) return refusal;
+  const preview = { ...(await previewSurvey(client, survey, draft)), refusal };
   const report = waiting === undefined ? {} : reportRound(judged, waiting);
   if (show) {
     const changed = writes.map(({ change, current }) => change(current));

@@ -32,8 +32,6 @@ export interface Protection extends ClusterRequest {
   readonly converts: boolean;
   /** Protects only the workloads that are ready after this time of observation. */
   readonly readyAfter?: ReadyAfter | undefined;
-  /** `--dry-run` */
-  readonly isPreview?: boolean;
   /** Prints the policies in place of all reports. Nothing is awaited then. */
   readonly show?: ((objects: readonly KubeObject[]) => void) | undefined;
 }
