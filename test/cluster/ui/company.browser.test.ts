@@ -210,7 +210,7 @@ describe('the violations of 120 workloads', () => {
     for (const [words, found] of [
       ['alice', ['/bin/sh']],
       ['/app/api caller', ['/usr/bin/dash']],
-      ['exec node-3', ['/usr/bin/pg_isready', '/usr/bin/redis-cli']],
+      ['exec node-3', ['/usr/bin/pg_dump', '/usr/bin/pg_isready', '/usr/bin/redis-cli']],
       ['2,400', ['/usr/bin/curl']],
       ['--reset', ['/app/migrate']],
       ['mallory', []],
