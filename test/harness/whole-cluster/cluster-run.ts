@@ -15,7 +15,6 @@ import {
 import { buildApplicationImages } from '../images/applications.ts';
 import { buildTestImages } from '../images/build.ts';
 import { createShopImages } from '../images/shop.ts';
-import { kubectlDirectory } from '../plugin/kubectl-binary.ts';
 import { setup as packagePlugin } from '../plugin/package-plugin.ts';
 import { buildRelease } from '../released/released-images.ts';
 import type { SuiteReport, SuiteResult, SuiteScope } from '../runner/report.ts';
@@ -42,6 +41,7 @@ const PROGRAMS: readonly KubernetesProgram[] = [
   'kube-apiserver',
   'kube-controller-manager',
   'kube-scheduler',
+  'kubectl',
   'kubelet',
 ];
 /** A comma-separated list of the suites to run. */
@@ -143,7 +143,6 @@ export async function prepareWholeCluster(needs: SuiteNeeds = {}): Promise<Reado
 export async function preparePrograms(kubernetes = testedKubernetesVersion()): Promise<void> {
   await etcdBinaries(printProgress);
   for (const program of PROGRAMS) await kubernetesBinary(program, printProgress, kubernetes);
-  await kubectlDirectory(printProgress);
   await helmBinary(printProgress);
   await qemuAsset(printProgress);
   await kernelAsset('6.12', printProgress);
