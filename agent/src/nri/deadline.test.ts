@@ -1,6 +1,12 @@
 import { once } from 'node:events';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
-import { acceptRequestTimeout, answerBudget, DeadlineExceededError, withDeadline } from './deadline.ts';
+import {
+  acceptRequestTimeout,
+  answerBudget,
+  DeadlineExceededError,
+  synchronizeBudget,
+  withDeadline,
+} from './deadline.ts';
 
 describe('answerBudget', () => {
   it.each([
@@ -10,6 +16,17 @@ describe('answerBudget', () => {
     [2_000, 0.5, 1],
   ])('of a request timeout of %d ms and a call timeout of %s ms is %d ms', (request, call, budget) => {
     expect(answerBudget(request, call)).toBe(budget);
+  });
+});
+
+describe('synchronizeBudget', () => {
+  it.each([
+    [0, undefined, 800],
+    [300, 1_600, 500],
+    [300, 400, 300],
+    [900, 1_000, 1],
+  ])('after %d ms and with a call timeout of %s ms is %d ms', (elapsedMs, call, budget) => {
+    expect(synchronizeBudget(2_000, call, elapsedMs)).toBe(budget);
   });
 });
 

@@ -1,6 +1,12 @@
 /** Share of the request timeout available for a reply. A runtime may drop a late plugin and start the container. */
 const BUDGET_SHARE = 0.75;
 
+/**
+ * Share of the request timeout for all parts of Synchronize. The runtime needs some of the rest to encode them. A late reply
+ * leaves every new container unchecked, and an early one only makes container events wait.
+ */
+const SYNCHRONIZE_SHARE = 0.4;
+
 /** Share of the budget reserved for cleanup after an abort. */
 const CLEAN_UP_SHARE = 0.15;
 
@@ -19,6 +25,16 @@ export function answerBudget(requestTimeoutMs: number, callTimeoutMs: number | u
     1,
     Math.floor(BUDGET_SHARE * Math.min(requestTimeoutMs, callTimeoutMs ?? requestTimeoutMs)),
   );
+}
+
+/** Milliseconds available for the reply to the last part of Synchronize, `elapsedMs` after its first part. */
+export function synchronizeBudget(
+  requestTimeoutMs: number,
+  callTimeoutMs: number | undefined,
+  elapsedMs: number,
+): number {
+  const leftMs = Math.floor(SYNCHRONIZE_SHARE * requestTimeoutMs - elapsedMs);
+  return Math.min(Math.max(1, leftMs), answerBudget(requestTimeoutMs, callTimeoutMs));
 }
 
 export function cleanUpTime(budgetMs: number): number {

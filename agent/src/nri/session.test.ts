@@ -4,6 +4,7 @@ import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { nextTurn } from '../base/event-loop.ts';
 import type { EventCarrier } from '../testing/fake-runtime.ts';
 import { ContainerRefusedError } from './handlers.ts';
+import { nriCodecs } from './messages.ts';
 import {
   sampleContainer as container,
   samplePod as pod,
@@ -30,6 +31,32 @@ it('pauses background work until Synchronize has arrived', async () => {
   await vi.advanceTimersByTimeAsync(100);
   await Promise.all([started, resumed]);
   vi.useRealTimers();
+});
+
+it('replies within half of the timeout that all parts of Synchronize share', async () => {
+  const runtime = await startRuntime({ requestTimeoutMs: 2_000 });
+  const [called, released] = [Promise.withResolvers<undefined>(), Promise.withResolvers<undefined>()];
+  const { plugin, counts } = createPlugin({
+    async synchronize() {
+      called.resolve(undefined);
+      await released.promise;
+    },
+  });
+  const started = plugin.start();
+  const seen = await runtime.accept();
+  await seen.configure();
+  vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'performance'], shouldClearNativeTimers: true });
+  onTestFinished(() => void vi.useRealTimers());
+  await seen.call('Synchronize', nriCodecs().synchronize.encode({ pods: [], containers: [], more: true }));
+  await vi.advanceTimersByTimeAsync(500);
+  const replied = seen.synchronize([], []);
+  await called.promise;
+  await vi.advanceTimersByTimeAsync(500);
+  expect(counts.get('deadline_exceeded Synchronize')).toBe(1);
+  await replied;
+  vi.useRealTimers();
+  released.resolve(undefined);
+  await started;
 });
 
 describe.each(CARRIERS)('container events by %s', (carrier) => {

@@ -13,6 +13,7 @@ import {
   cleanUpTime,
   DEFAULT_REQUEST_TIMEOUT_MS,
   DeadlineExceededError,
+  synchronizeBudget,
   withDeadline,
 } from './deadline.ts';
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
@@ -76,6 +77,7 @@ export class NriSession {
   #runtime: NriRuntime = { name: '', version: '', requestTimeoutMs: DEFAULT_REQUEST_TIMEOUT_MS };
   /** The work of Synchronize. Events wait for it, so that its older state does not overwrite their effect. */
   #synchronized: Promise<void> | undefined;
+  #firstPartAtMs: number | undefined;
   #pendingCalls = 0;
   readonly #idleWaiters: (() => void)[] = [];
 
@@ -146,15 +148,18 @@ export class NriSession {
   }
 
   async #synchronize(call: TtrpcCall): Promise<Uint8Array> {
+    this.#firstPartAtMs ??= performance.now();
     const state = this.#collect(call.payload);
     if (state === undefined) return nriCodecs().synchronizeResponse.encode({ more: true });
     clearTimeout(this.#handshakeTimer);
     this.#stateReceived.resolve(undefined);
-    const work = this.#applyState(state);
+    const work = urgently(() => this.#applyState(state));
     this.#synchronized = work;
+    const elapsedMs = performance.now() - this.#firstPartAtMs;
+    const budgetMs = synchronizeBudget(this.#runtime.requestTimeoutMs, call.timeoutMs, elapsedMs);
     try {
       await withDeadline(
-        this.#budgetOf(call),
+        budgetMs,
         'NRI Synchronize exceeded its deadline; container events wait until it completes',
         () => work,
       );
@@ -162,7 +167,7 @@ export class NriSession {
       if (!(error instanceof DeadlineExceededError)) throw error;
       // A late reply would cause a reconnect and the same timeout again. Reply now; events wait for the work.
       this.#counters.increment('deadline_exceeded', 'Synchronize');
-      this.#log.warn({ containers: state.containers.length, budgetMs: this.#budgetOf(call) }, error.message);
+      this.#log.warn({ containers: state.containers.length, budgetMs }, error.message);
     }
     return EMPTY;
   }

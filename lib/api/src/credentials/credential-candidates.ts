@@ -7,6 +7,8 @@ import { ContainerCredentials, MAX_VARIABLE_BYTES, MIN_VALUE_BYTES } from './con
 const MAX_VARIABLES = 4096;
 /** Bounds the memory of a container, and the work of its search. */
 export const MAX_CANDIDATE_BYTES = 128 * 1024;
+/** In a message, a tag and a length stand between two variables. */
+const MAX_GAP_BYTES = 3;
 
 const EQUALS = '='.charCodeAt(0);
 const SEARCH_PATH = Buffer.from('PATH=');
@@ -19,28 +21,34 @@ const IS_ADDRESS_BYTE = Uint8Array.from({ length: 256 }, (_, byte) =>
   Number('0123456789abcdef.:[]'.includes(String.fromCharCode(byte))),
 );
 
+/** A part of a message. */
+interface Range {
+  readonly bytes: Uint8Array;
+  readonly start: number;
+  end: number;
+}
+
 export class CredentialCandidates {
-  /** The candidates, one after the other. It grows as needed. */
-  #kept = new Uint8Array();
+  /** Neighbouring candidates share a range, because one copy is much faster than thousands. */
+  readonly #ranges: Range[] = [];
+  /** For each candidate: the gap before it within its range, and its length. */
+  readonly #sizes: number[] = [];
   #keptBytes = 0;
-  readonly #lengths: number[] = [];
   #variableCount = 0;
 
-  /** The variable is `NAME=VALUE`, from `start` up to `end`. */
+  /** The variable is `NAME=VALUE`, from `start` up to `end`. It is copied only by `toCredentials`. */
   add(bytes: Uint8Array, start: number, end: number): void {
     this.#variableCount++;
     if (this.#variableCount > MAX_VARIABLES || this.#keptBytes > MAX_CANDIDATE_BYTES) return;
     const length = Math.min(end - start, MAX_VARIABLE_BYTES);
     if (!isCandidate(bytes, start, start + length)) return;
-    const offset = this.#keptBytes;
-    if (offset + length > this.#kept.length) {
-      const larger = new Uint8Array(2 * (offset + length));
-      larger.set(this.#kept);
-      this.#kept = larger;
+    let range = this.#ranges.at(-1);
+    if (range?.bytes !== bytes || start < range.end || start > range.end + MAX_GAP_BYTES) {
+      range = { bytes, start, end: start };
+      this.#ranges.push(range);
     }
-    const kept = this.#kept;
-    for (let at = 0; at < length; at++) kept[offset + at] = bytes[start + at] ?? 0;
-    this.#lengths.push(length);
+    this.#sizes.push(start - range.end, length);
+    range.end = start + length;
     this.#keptBytes += length;
   }
 
@@ -52,7 +60,7 @@ export class CredentialCandidates {
     if (this.#keptBytes > MAX_CANDIDATE_BYTES) return 'unknown';
     const isComplete = this.#variableCount <= MAX_VARIABLES;
     if (this.#keptBytes === 0 && isComplete) return undefined;
-    const variables = split(this.#kept.slice(0, this.#keptBytes), new Uint16Array(this.#lengths));
+    const variables = split(copyAll(this.#ranges), new Uint16Array(this.#sizes));
     return new ContainerCredentials(variables, { isComplete });
   }
 }
@@ -99,10 +107,22 @@ function hasPrefix(bytes: Uint8Array, start: number, end: number, prefix: Uint8A
   return start + prefix.length <= end;
 }
 
-function* split(bytes: Uint8Array, lengths: Uint16Array): Generator<Uint8Array> {
-  let start = 0;
-  for (const length of lengths) {
-    yield bytes.subarray(start, start + length);
-    start += length;
+/** `Buffer.concat` would take a small result from a pool, and keep all of that pool in memory. */
+function copyAll(ranges: readonly Range[]): Uint8Array {
+  const copy = new Uint8Array(ranges.reduce((sum, { start, end }) => sum + end - start, 0));
+  let offset = 0;
+  for (const { bytes, start, end } of ranges) {
+    copy.set(bytes.subarray(start, end), offset);
+    offset += end - start;
+  }
+  return copy;
+}
+
+function* split(bytes: Uint8Array, sizes: Uint16Array): Generator<Uint8Array> {
+  let end = 0;
+  for (let index = 0; index < sizes.length; index += 2) {
+    const start = end + (sizes[index] ?? 0);
+    end = start + (sizes[index + 1] ?? 0);
+    yield bytes.subarray(start, end);
   }
 }
