@@ -57,7 +57,9 @@ export function withLazyImports(): Plugin {
       replace(
         RARELY_USED,
         (name) => `
-          const onDemand = new Proxy({}, { get: (_, key) => require('${name}')[key] });
+          // Each require of an ES module would copy all of its exports.
+          let loaded;
+          const onDemand = new Proxy({}, { get: (_, key) => (loaded ??= require('${name}'))[key] });
           module.exports = Object.create(onDemand, { __esModule: { value: true } });
         `,
       );
