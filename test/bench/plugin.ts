@@ -30,7 +30,13 @@ const PLUGIN = join(PLUGIN_DIRECTORY, 'kubectl-runtime_enforcer');
 const COMPARED_RELEASE = '0.7.0';
 const COMPARISONS: readonly Comparison[] = [
   // 640 grants. A cluster policy has no room for the 1,520 of the other cluster.
-  { withShells: 8, commands: { grant: 'policy allow only-images --from-violations -A --dry-run' } },
+  {
+    withShells: 8,
+    commands: {
+      grant: 'policy allow only-images --from-violations -A --dry-run',
+      round: 'protect cluster --mode protect --ready-after 1s --dry-run',
+    },
+  },
   {
     withShells: 19,
     commands: {

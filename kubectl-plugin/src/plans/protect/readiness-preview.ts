@@ -22,7 +22,7 @@ import { clusterScope } from './namespace-policy.ts';
 import type { PreviewTarget } from './protection-preview.ts';
 import type { ReadyAfter, Waiting } from './protection-round.ts';
 import { adviseOnBulkGrant, WaitingGrants } from './waiting-grants.ts';
-import { describeStep } from './waiting-steps.ts';
+import { describeStep, type StepContext } from './waiting-steps.ts';
 import { findFirstCommand, type TaskContext } from './workload-tasks.ts';
 
 /** Each is followed by the number of its workloads. */
@@ -81,7 +81,11 @@ export function previewReadiness(
     // The advice on these two causes shows evidence, which no step does.
     const advised =
       cause === 'intrusion' || cause === 'file' ? group : group.filter((each) => !steps.has(each));
-    const advice = joinEqualParagraphs(advised.flatMap((each) => adviseOnCause(cause, each, context)));
+    const advice = joinEqualParagraphs(
+      cause === 'shell'
+        ? adviseOnShells(advised, context)
+        : advised.flatMap((each) => adviseOnCause(cause, each)),
+    );
     notes.push({
       warning: `${HEADINGS[cause]} ${counted(group.length, 'workload')}:`,
       details: [...lines, ...formatParagraphs(advice)].map(indentLine),
@@ -93,37 +97,30 @@ export function previewReadiness(
   return [...notes, ...describeObservation(ready), ...describePastGaps(ready), ...describeSessions(judged)];
 }
 
-/** For the workloads that wait, and for those that the bulk grant of their group would leave out. */
+/** For the workloads that wait. */
 function listSteps(
   unready: readonly PreviewedWorkload[],
   round: PreviewedRound | undefined,
   context: TaskContext,
 ): Map<PreviewedWorkload, ListedStep> {
   const steps = new Map<PreviewedWorkload, ListedStep>();
+  if (round === undefined) return steps;
   for (const [target, own] of Map.groupBy(unready, (each) => each.target)) {
-    const { name, namespace } = target.policy.metadata;
-    const policy = target.policies.find(({ metadata }) => metadata.name === name) ?? target.policy;
-    const facts = { ...target, name: namespace, proposals: context.proposals?.get(namespace) ?? [] };
-    const grants = new WaitingGrants(facts, policy, context);
+    const granting = createGrants(target, context);
     for (const each of own) {
-      const exceptions = round?.waiting.get(each);
-      if (round !== undefined && exceptions !== undefined) {
-        steps.set(each, describeStep(each, exceptions, { ...round, policy, grants }));
-      } else if (
-        !context.offersShells &&
-        each.obstacle?.cause === 'shell' &&
-        hasActiveCommand(each) &&
-        grants.isLeftOut(each)
-      ) {
-        const text = 'Its shell commands need a decision of their own. To see them, with their options:';
-        steps.set(each, {
-          kind: 'grant',
-          advice: [{ text, commands: [`${pluginPrefix()} violations -n ${namespace}`] }],
-        });
-      }
+      const exceptions = round.waiting.get(each);
+      if (exceptions !== undefined)
+        steps.set(each, describeStep(each, exceptions, { ...round, ...granting }));
     }
   }
   return steps;
+}
+
+function createGrants(target: PreviewTarget, context: TaskContext): Pick<StepContext, 'policy' | 'grants'> {
+  const { name, namespace } = target.policy.metadata;
+  const policy = target.policies.find(({ metadata }) => metadata.name === name) ?? target.policy;
+  const facts = { ...target, name: namespace, proposals: context.proposals?.get(namespace) ?? [] };
+  return { policy, grants: new WaitingGrants(facts, policy, context) };
 }
 
 function describeWorkload(
@@ -162,11 +159,7 @@ function hasActiveCommand({ target, denied }: PreviewedWorkload): boolean {
   return denied.some(({ exec }) => exec.arguments !== undefined && active.includes(exec));
 }
 
-function adviseOnCause(
-  cause: ReadinessCause,
-  workload: PreviewedWorkload,
-  context: TaskContext,
-): Paragraph[] {
+function adviseOnCause(cause: Exclude<ReadinessCause, 'shell'>, workload: PreviewedWorkload): Paragraph[] {
   const { policy } = workload.target;
   switch (cause) {
     case 'intrusion': {
@@ -185,8 +178,6 @@ function adviseOnCause(
         'Check each file before you allow it. To see all files, with their causes and the cost of each command:';
       return [{ text, commands: [`${pluginPrefix()} protect ${scopeOf(policy)} --dry-run`] }];
     }
-    case 'shell':
-      return context.offersShells ? [] : [adviseOnShell(workload)];
     case 'unconfirmed':
       return [
         {
@@ -213,11 +204,25 @@ function adviseOnCause(
   }
 }
 
-function adviseOnShell(workload: PreviewedWorkload): Paragraph {
+/** The bulk grant is printed once for the group, and only if it writes something. It names what it leaves out. */
+function adviseOnShells(group: readonly PreviewedWorkload[], context: TaskContext): Paragraph[] {
+  if (context.offersShells) return [];
+  const byTarget = Map.groupBy(group.filter(hasActiveCommand), ({ target }) => target);
+  const hasBulkGrant = byTarget.entries().some(([target, own]) => {
+    const { grants } = createGrants(target, context);
+    return own.some((each) => grants.isServedInBulk(each));
+  });
+  return group.map((each) => adviseOnShell(each, { hasBulkGrant }));
+}
+
+function adviseOnShell(
+  workload: PreviewedWorkload,
+  { hasBulkGrant }: { readonly hasBulkGrant: boolean },
+): Paragraph {
   const { target, denied, namespace } = workload;
   const { policy } = target;
   const manager = managerOf(policy);
-  if (manager === undefined)
+  if (manager === undefined || (hasActiveCommand(workload) && !hasBulkGrant))
     return {
       text: 'To see how to allow their commands:',
       commands: [`${pluginPrefix()} violations -n ${namespace}`],

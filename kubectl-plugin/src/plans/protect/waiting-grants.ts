@@ -56,10 +56,10 @@ export class WaitingGrants {
       : this.#adviseOnRecording(denied.map(({ exec }) => exec).filter(isUnrecorded));
   }
 
-  /** Whether the bulk grant considers shell commands of the workload, and writes none of them. */
-  isLeftOut({ denied }: JudgedWorkload): boolean {
+  /** Whether the bulk grant writes an entry for the workload. */
+  isServedInBulk({ denied }: JudgedWorkload): boolean {
     const own = denied.flatMap(({ exec }) => this.#listShells().get(exec) ?? []);
-    return own.length > 0 && !own.some(({ grant, step }) => isWritten(grant, step));
+    return own.some(({ grant, step }) => isWritten(grant, step));
   }
 
   /** The workload is still monitored, so the recording must last long enough for its weekly tasks. */

@@ -98,7 +98,7 @@ export function findAdditionsAmong(
     if (command !== undefined) commands.set(JSON.stringify(command), { ...command, count: 1 });
   }
   // Comparing the texts takes quadratic time, and each violation of the caller asks for the same result.
-  const key = JSON.stringify([[...commands.keys()].sort(), listedTexts(rules)]);
+  const key = [...commands.keys()].sort().join() + JSON.stringify(listedTexts(rules));
   const injected = comparisons.get(key) ?? compareTexts([...commands.values()], rules);
   setNewest(comparisons, key, injected, CACHED_COMPARISONS);
   return injected;

@@ -134,35 +134,20 @@ function severity(decision: Decision): number {
 }
 
 /** The exec of a path. A dated directory in it is assumed to be a kubelet volume. */
-export function toAttempt(
-  path: ExecutablePath | undefined,
-  {
-    mountNamespace = 'own',
-    foreignRoot = false,
-    kind = 'file',
-    caller,
-    callerChanged,
-    isCallerTool,
-    descendsFromRuntime,
-    isStartedAsShell,
-    command,
-    ...facts
-  }: AttemptFacts = {},
-): ExecAttempt {
-  const bytes = path === undefined ? new Uint8Array() : executablePathBytes(lookedUpInVolume(path).path);
+export function toAttempt(path: ExecutablePath | undefined, facts: AttemptFacts = {}): ExecAttempt {
   return {
-    path: bytes,
+    path: path === undefined ? new Uint8Array() : executablePathBytes(lookedUpInVolume(path).path),
     shortened: true,
-    kind,
+    kind: facts.kind ?? 'file',
+    mountNamespace: facts.mountNamespace ?? 'own',
+    foreignRoot: facts.foreignRoot ?? false,
+    caller: facts.caller,
+    callerChanged: facts.callerChanged,
+    isCallerTool: facts.isCallerTool,
+    descendsFromRuntime: facts.descendsFromRuntime,
+    isStartedAsShell: facts.isStartedAsShell,
+    command: facts.command,
     ...toFileFacts(facts),
-    mountNamespace,
-    foreignRoot,
-    caller,
-    callerChanged,
-    isCallerTool,
-    descendsFromRuntime,
-    isStartedAsShell,
-    command,
   };
 }
 

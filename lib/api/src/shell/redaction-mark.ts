@@ -108,7 +108,7 @@ function mayBe(redacted: string, argument: string): boolean {
 
 /** Spells the marks of a command as a record has them. Only for display. */
 export function showMarks(text: string): string {
-  return text.replaceAll(MARK, String.raw`\$1`);
+  return hasMark(text) ? text.replaceAll(MARK, String.raw`\$1`) : text;
 }
 
 /** An argument of a command as a record has it. */

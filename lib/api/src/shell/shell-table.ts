@@ -50,7 +50,7 @@ export function toRow(nextByByte: Uint16Array): Transition[] {
   let first = 0;
   for (let last = 0; last < BYTE_VALUES; last++) {
     const next = nextByByte[last] ?? REJECTED;
-    if (nextByByte[last + 1] === next) continue;
+    if (last + 1 < BYTE_VALUES && nextByByte[last + 1] === next) continue;
     if (next !== REJECTED) row.push({ first, last, next });
     first = last + 1;
   }
