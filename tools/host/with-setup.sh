@@ -59,6 +59,7 @@ END
   [ "$purpose" != release ] || return 0
   cat << 'END'
 /usr/bin/clang-format clang-format
+/usr/bin/git git
 /usr/bin/busybox busybox-static
 /usr/bin/mmdebstrap mmdebstrap
 /usr/sbin/mke2fs e2fsprogs

@@ -10,7 +10,7 @@ import { createRunDirectory } from '../../harness/vm/run-directory.ts';
 /** Add a name only if it is a real package of Ubuntu 24.04. */
 const PACKAGES =
   `binutils busybox-static ca-certificates clang clang-format debian-archive-keyring e2fsprogs g++
-  g++-aarch64-linux-gnu g++-x86-64-linux-gnu gcc iproute2 kmod libbpf-dev libelf-dev llvm make mmdebstrap php-cli python3 ruby
+  g++-aarch64-linux-gnu g++-x86-64-linux-gnu gcc git iproute2 kmod libbpf-dev libelf-dev llvm make mmdebstrap php-cli python3 ruby
   skopeo unzip util-linux xfsprogs xz-utils zip zlib1g-dev zstd`.split(/\s+/);
 const PROVIDERS_OF_BPFTOOL = ['linux-tools-common', 'linux-lowlatency-tools-common'];
 
