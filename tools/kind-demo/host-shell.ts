@@ -13,6 +13,13 @@ const TOOLS = {
   kubectl: 'https://kubernetes.io/docs/tasks/tools/',
   helm: 'https://helm.sh/docs/intro/install/',
 };
+/** The nodes of earlier versions have containerd 1.7, whose NRI is off. */
+const OLDEST_KIND_MINOR = 27;
+/** The line in `docker info`, and that in `podman info`. */
+const ROOTLESS = /^ *rootless(: true)?$/m;
+const ROOTFUL_ENGINE = `Docker or Podman that runs as root, because a rootless node cannot load BPF programs.
+    On Linux, run the demo as root. With a Podman machine, as on macOS:
+    podman machine stop && podman machine set --rootful && podman machine start`;
 const PROVIDER_VARIABLE = 'KIND_EXPERIMENTAL_PROVIDER';
 /** These choose a cluster or a user in place of the kubeconfig. */
 const OVERRIDES = /^(HELM_KUBE|KUBERNETES_(MASTER|SERVICE_))/;
@@ -22,17 +29,21 @@ export class HostShell implements DemoShell {
   readonly directory = join(cacheDirectory(), 'kind-demo');
   readonly #variables: Record<string, string> = { KUBECONFIG: join(this.directory, 'kubeconfig') };
 
-  /** @throws Error that names every missing tool, before anything is written */
+  /** @throws Error that names every missing or unsuitable tool, before anything is written */
   async prepare(): Promise<void> {
     const missing: string[] = [];
     for (const [name, page] of Object.entries(TOOLS))
-      if (!(await this.#succeeds(`command -v ${name}`))) missing.push(`${name}: ${page}`);
+      if ((await this.run(`command -v ${name}`, 'hidden')).code !== 0) missing.push(`${name}: ${page}`);
+    const kindVersion = /^kind v0\.(\d+)/.exec((await this.run('kind version', 'hidden')).stdout);
+    if (kindVersion !== null && Number(kindVersion[1]) < OLDEST_KIND_MINOR)
+      missing.push(`kind 0.${OLDEST_KIND_MINOR} or later: ${TOOLS.kind}`);
     const engine = await this.#findEngine();
     if (engine === undefined)
       missing.push('Docker or Podman, running: `docker info` or `podman info` must succeed');
+    else if (engine.isRootless) missing.push(ROOTFUL_ENGINE);
     if (missing.length > 0) throw new Error(`these tools are missing:\n  ${missing.join('\n  ')}`);
     // kind would prefer a Docker that is installed and not running.
-    if (engine === 'podman') this.#variables[PROVIDER_VARIABLE] = engine;
+    if (engine?.name === 'podman') this.#variables[PROVIDER_VARIABLE] = engine.name;
 
     await mkdir(this.directory, { recursive: true });
     const plugin = [process.execPath, join(REPOSITORY, 'kubectl-plugin/src/main.ts')]
@@ -78,13 +89,12 @@ export class HostShell implements DemoShell {
     console.log(line);
   }
 
-  async #findEngine(): Promise<string | undefined> {
+  async #findEngine(): Promise<{ name: string; isRootless: boolean } | undefined> {
     const engines = process.env[PROVIDER_VARIABLE] === 'podman' ? ['podman'] : ['docker', 'podman'];
-    for (const engine of engines) if (await this.#succeeds(`${engine} info`)) return engine;
+    for (const name of engines) {
+      const { code, stdout } = await this.run(`${name} info`, 'hidden');
+      if (code === 0) return { name, isRootless: ROOTLESS.test(stdout) };
+    }
     return undefined;
-  }
-
-  async #succeeds(line: string): Promise<boolean> {
-    return (await this.run(line, 'hidden')).code === 0;
   }
 }

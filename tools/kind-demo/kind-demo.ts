@@ -11,6 +11,8 @@ const PROGRAMS = ['agent', 'controller'] as const;
 /** Includes the pull of public images on a slow line. */
 const TIMEOUT = '--timeout=10m';
 const DOCTOR_HAS_FINDINGS = 3;
+/** The last line of an error is often its remedy, and the cause comes before it. */
+const ERROR_LINES = 5;
 const DROP_AND_START = 'cp /bin/busybox /tmp/miner && /tmp/miner';
 
 export interface CommandResult {
@@ -39,8 +41,14 @@ export class KindDemo {
 
   async createOrReuseCluster(): Promise<void> {
     const clusters = (await this.#run('kind get clusters', 'hidden')).split('\n');
-    const action = clusters.includes(this.#clusterName) ? 'export kubeconfig' : 'create cluster';
-    await this.#run(`kind ${action} --name ${this.#clusterName}`);
+    if (!clusters.includes(this.#clusterName)) {
+      await this.#run(`kind create cluster --name ${this.#clusterName}`);
+      return;
+    }
+    // kind also lists a cluster that has stopped, or whose creation was interrupted.
+    const { code } = await this.#shell.run(`kind export kubeconfig --name ${this.#clusterName}`, 'shown');
+    if (code !== 0)
+      throw new Error('the existing cluster cannot be used, and may have stopped; remove it first');
   }
 
   async buildImages(): Promise<void> {
@@ -65,11 +73,11 @@ export class KindDemo {
     for (const { severity, subject, message } of findings)
       this.#shell.print(`${severity}: ${subject}: ${message}`);
     if (findings.some(({ severity }) => severity === 'error'))
-      throw new Error(
-        'a node cannot run the agent; see the errors above. Rootless Docker and Podman cannot load BPF programs',
-      );
+      throw new Error('a node cannot run the agent; see the errors above');
     if (findings.some(({ check }) => check === 'node-hook'))
-      this.#shell.print('note: The node will be Degraded. It still denies, which is enough for this demo.');
+      this.#shell.print(
+        'note: The node will be Degraded. The demo continues, and its last step tests a denial.',
+      );
   }
 
   async install(): Promise<void> {
@@ -117,5 +125,6 @@ export class KindDemo {
 }
 
 function toFailure(line: string, { stderr }: CommandResult): Error {
-  return new Error(`\`${line}\` failed: ${stderr.trim().split('\n').at(-1) ?? ''}`);
+  const lastLines = stderr.trim().split('\n').slice(-ERROR_LINES);
+  return new Error(`\`${line}\` failed: ${lastLines.join('\n')}`);
 }

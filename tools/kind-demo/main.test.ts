@@ -9,9 +9,9 @@ import { expect, it, onTestFinished } from 'vitest';
 
 const TOOLS = {
   docker: 'exit 1',
-  podman: '',
+  podman: 'echo "    rootless: false"',
   helm: '',
-  kind: 'echo "$CLUSTERS"',
+  kind: '[ "$1" = version ] && echo kind v0.27.0 || echo "$CLUSTERS"',
   npm: `/bin/mkdir -p "$7"; for name in "$8" "$9"; do : > "$7/$name"_${PRODUCT_VERSION}_linux-$5.oci.tar; done`,
   kubectl: `case "$*" in
     'get nodes'*) printf arm64 ;;
@@ -41,6 +41,27 @@ it('names all missing tools before it begins', () => {
   expect(stderr).toMatch(/missing:\n {2}kind: .*\n {2}helm: .*\n {2}Docker or Podman/);
   expect(status).toBe(1);
   expect(existsSync(join(home, '.cache'))).toBe(false);
+});
+
+it.each([
+  ['podman', 'host:\n  security:\n    rootless: true', 'podman machine set --rootful'],
+  ['docker', ' Security Options:\n  rootless\n  cgroupns', 'that runs as root'],
+  ['kind', 'kind v0.26.0 go1.23.4 linux/amd64', 'kind 0.27 or later'],
+])('rejects an unsuitable %s before it begins', (tool, output, remedy) => {
+  const { status, stderr, home } = runDemo({}, { ...TOOLS, [tool]: `echo '${output}'` });
+  expect(stderr).toContain(remedy);
+  expect(status).toBe(1);
+  expect(existsSync(join(home, '.cache'))).toBe(false);
+});
+
+it('advises to remove a cluster that has stopped', () => {
+  const kind = '[ "$1" != export ] && echo runtime-enforcer-demo';
+  expect(runDemo({}, { ...TOOLS, kind }).stderr).toMatch(/remove it first.*kind delete cluster/s);
+});
+
+it('shows the cause and the remedy of a command whose output is hidden', () => {
+  const kubectl = 'echo cause >&2; echo remedy >&2; exit 1';
+  expect(runDemo({}, { ...TOOLS, kubectl }).stderr).toContain('failed: cause\nremedy');
 });
 
 it("gives no tool the user's cluster, also in the printed commands", () => {

@@ -53,16 +53,20 @@ async function runDropper(name: string, nodeName: string): Promise<string> {
   return await tenant().kubectl(`logs ${name}`);
 }
 
-it('the demo reuses the cluster, builds and loads the images, and passes both nodes', async () => {
-  const printed: string[] = [];
-  const demo = createDemo(cluster, (line) => void printed.push(line));
-  await demo.createOrReuseCluster();
-  await demo.buildImages();
-  await demo.loadImages();
-  await demo.checkNodes();
-  expect(printed.join('\n')).toMatch(/^note: 2 nodes .* bpffs: .* helm install mounts it/m);
-  expect(printed.filter((line) => !line.startsWith('note: 2 nodes'))).toEqual([]);
-});
+it(
+  'the demo reuses the cluster, builds and loads the images, and passes both nodes',
+  { timeout: CREATION_MS },
+  async () => {
+    const printed: string[] = [];
+    const demo = createDemo(cluster, (line) => void printed.push(line));
+    await demo.createOrReuseCluster();
+    await demo.buildImages();
+    await demo.loadImages();
+    await demo.checkNodes();
+    expect(printed.join('\n')).toMatch(/^note: 2 nodes .* bpffs: .* helm install mounts it/m);
+    expect(printed.filter((line) => !line.startsWith('note: 2 nodes'))).toEqual([]);
+  },
+);
 
 it('loads all images with the command that npm run images prints', async () => {
   await cluster.shell(given(LOAD_VARIABLE));
