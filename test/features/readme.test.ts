@@ -74,6 +74,18 @@ it('prints the lines that both pages show and no others, and writes the policy',
   expect(parse(await cluster.run('export only-images'))).toEqual(parse(policy));
 });
 
+it('begins with the same lines on the cluster that the demo on kind has protected', async () => {
+  const cluster = await startCluster({ learning: true });
+  const tools = await cluster.deploy('tools');
+  const { command = '', expected = [] } = SESSION[0] ?? {};
+  await cluster.run(command.slice(PLUGIN.length));
+  tools.exec('/tmp/miner', { fileState: 'Created' });
+  await cluster.untilQuiet();
+  const { code, stdout, stderr } = await cluster.tryRun(command.slice(PLUGIN.length));
+  expect(missingLine(expected, stdout, stderr), stdout + stderr).toBeUndefined();
+  expect(code).toBe(0);
+});
+
 it('continues with the next steps that the review and the promotion print', () => {
   for (const index of [2, 3]) {
     const step = OUTPUTS[index]?.at(-1)?.replace(/.*: (?=kubectl )/, '');

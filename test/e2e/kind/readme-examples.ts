@@ -5,11 +5,9 @@ import { pageSections, runUntilAsDocumented } from '../../harness/whole-cluster/
 
 /** It needs kube-prometheus-stack. */
 const OMITTED_SECTION = 'Get the alert';
-/** The examples begin with a cluster that has no policy. */
-const RESET = { command: 'kubectl delete clusterworkloadpolicies --all --cascade=foreground', expected: [] };
 
 const shell = new HostShell();
 const sections = (await pageSections('../README.md')).filter(({ title }) => title !== OMITTED_SECTION);
-for (const part of [RESET, ...sections.flatMap(({ parts }) => parts)]) {
+for (const part of sections.flatMap(({ parts }) => parts)) {
   if (typeof part !== 'string') await runUntilAsDocumented(part, () => shell.run(part.command, 'shown'));
 }
