@@ -33,7 +33,7 @@ it('pauses background work until Synchronize has arrived', async () => {
   vi.useRealTimers();
 });
 
-it('replies within half of the timeout that all parts of Synchronize share', async () => {
+it('replies within half of the timeout that all parts of Synchronize share, and counts only overdue work', async () => {
   const runtime = await startRuntime({ requestTimeoutMs: 2_000 });
   const [called, released] = [Promise.withResolvers<undefined>(), Promise.withResolvers<undefined>()];
   const { plugin, counts } = createPlugin({
@@ -52,8 +52,10 @@ it('replies within half of the timeout that all parts of Synchronize share', asy
   const replied = seen.synchronize([], []);
   await called.promise;
   await vi.advanceTimersByTimeAsync(500);
-  expect(counts.get('deadline_exceeded Synchronize')).toBe(1);
   await replied;
+  expect(counts.get('deadline_exceeded Synchronize')).toBeUndefined();
+  await vi.advanceTimersByTimeAsync(1_000);
+  expect(counts.get('deadline_exceeded Synchronize')).toBe(1);
   vi.useRealTimers();
   released.resolve(undefined);
   await started;

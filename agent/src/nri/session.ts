@@ -4,7 +4,7 @@
 
 import { once } from 'node:events';
 import type { Socket } from 'node:net';
-import { pauseBackground, urgently } from '../base/event-loop.ts';
+import { endsWithin, pauseBackground, urgently } from '../base/event-loop.ts';
 import { createNriConnection } from './connection.ts';
 import { nriMethodLabel, type NriCounters } from '../base/nri-counters.ts';
 import {
@@ -157,6 +157,14 @@ export class NriSession {
     this.#synchronized = work;
     const elapsedMs = performance.now() - this.#firstPartAtMs;
     const budgetMs = synchronizeBudget(this.#runtime.requestTimeoutMs, call.timeoutMs, elapsedMs);
+    const watched = this.#reportIfOverdue(work, state, this.#budgetOf(call));
+    // A late reply would cause a reconnect and the same timeout again. After an early one, events wait for the work.
+    if (await endsWithin(budgetMs, Promise.allSettled([watched]))) await watched;
+    return EMPTY;
+  }
+
+  /** An early reply is usual on a full node, so only work that outlasts the budget of a whole call is reported. */
+  async #reportIfOverdue(work: Promise<void>, state: RuntimeState, budgetMs: number): Promise<void> {
     try {
       await withDeadline(
         budgetMs,
@@ -165,11 +173,9 @@ export class NriSession {
       );
     } catch (error) {
       if (!(error instanceof DeadlineExceededError)) throw error;
-      // A late reply would cause a reconnect and the same timeout again. Reply now; events wait for the work.
       this.#counters.increment('deadline_exceeded', 'Synchronize');
       this.#log.warn({ containers: state.containers.length, budgetMs }, error.message);
     }
-    return EMPTY;
   }
 
   async #applyState({ pods, containers }: RuntimeState): Promise<void> {
