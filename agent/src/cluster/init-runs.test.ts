@@ -7,6 +7,7 @@ import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { describeContainer } from '../containers/container-locator.ts';
 import { PodCache } from '../pods/pod-cache.ts';
 import { parseMount, readMounts } from '../kernel/mount-info.ts';
+import { readInitRunFile, writeInitRunFile } from './init-run-file.ts';
 import { InitRuns } from './init-runs.ts';
 import type { NriContainer, NriPodSandbox } from '../nri/messages.ts';
 
@@ -92,6 +93,23 @@ beforeEach(async () => {
 afterEach(async () => {
   for (const stop of stops) await stop();
   await rm(directory, { recursive: true });
+});
+
+it('keeps the run of a running pod on a busy node if a sandbox starts before that pod is bound', async () => {
+  const first = await startAgent();
+  await watchPod(first.runs, sandbox('a'));
+  await first.stop();
+  const stored = (await readInitRunFile(directory))[0] ?? expect.fail();
+  await writeInitRunFile(
+    directory,
+    Array.from({ length: 600 }, (_, index) => ({ ...stored, podUid: `uid-${index}` })),
+  );
+
+  const next = await startAgent();
+  const running = sandbox('a', 'uid-599');
+  next.runs.onConnected([running], [container('app', 'a')]);
+  next.runs.onSandbox(sandbox('b', 'new'));
+  expect(next.timesOf(running)).toMatchObject({ isCurrent: true });
 });
 
 it('reads a watched pod once, and the next agent knows its run without the API server', async () => {

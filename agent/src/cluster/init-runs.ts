@@ -201,13 +201,17 @@ export class InitRuns implements InitRunSource {
   #forgetUnused(): void {
     const nowMs = performance.now();
     const used = new Set(Array.from(this.#parts.containers(), ({ podUid }) => podUid));
-    const unused: [podUid: string, sinceMs: number][] = [];
+    const unused: { podUid: string; sinceMs: number; isReported: boolean }[] = [];
     for (const [podUid, pod] of this.#pods) {
       pod.unusedSinceMs = used.has(podUid) ? undefined : (pod.unusedSinceMs ?? nowMs);
-      if (pod.unusedSinceMs !== undefined) unused.push([podUid, pod.unusedSinceMs]);
+      if (pod.unusedSinceMs !== undefined)
+        unused.push({ podUid, sinceMs: pod.unusedSinceMs, isReported: pod.names !== undefined });
     }
-    unused.sort(([, one], [, other]) => other - one);
-    for (const [index, [podUid, sinceMs]] of unused.entries())
+    // A sandbox can start before a new agent has bound the running containers. Their pods then look unused too.
+    unused.sort(
+      (one, other) => other.sinceMs - one.sinceMs || Number(other.isReported) - Number(one.isReported),
+    );
+    for (const [index, { podUid, sinceMs }] of unused.entries())
       if (index >= MAX_UNUSED_PODS || nowMs - sinceMs > UNUSED_MS) this.#pods.delete(podUid);
   }
 
