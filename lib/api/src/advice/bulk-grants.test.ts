@@ -24,12 +24,20 @@ const START = {
 } as const;
 const DROPPED = { ...PLACE, executablePath: '/tmp/tool', fileState: 'Created', reason: 'Changed' } as const;
 const ON_VOLUME = { ...PLACE, fileState: 'Volume' } as const;
+const ENDED_GRANT = {
+  container: 'app',
+  until: '2026-12-31T00:00:00Z',
+  reason: 'test',
+  executables: { shellCallers: [START.caller] },
+};
 
 interface Scene {
   readonly text?: string;
   readonly records?: readonly object[];
   readonly entries?: readonly string[];
   readonly loss?: object;
+  readonly place?: Partial<typeof PLACE>;
+  readonly exceptions?: readonly object[];
   readonly learned?: AdvisedExec;
   readonly hasProbe?: boolean;
   readonly imageReason?: 'revision';
@@ -45,6 +53,8 @@ function judge({
   records = [],
   entries,
   loss,
+  place,
+  exceptions,
   learned,
   hasProbe = false,
   imageReason,
@@ -63,12 +73,13 @@ function judge({
     spec: {
       mode: 'monitor',
       binding: { allPods: true },
+      exceptions,
       defaultRules: {
         executables: { imageFiles: 'All', drift: 'Deny', shells: 'Deny', allowedShellCommands: entries },
       },
     },
     status: {
-      violations: [shell(text), ...records].map((record, id) => ({ ...common, ...record, id })),
+      violations: [shell(text), ...records].map((record, id) => ({ ...common, ...record, ...place, id })),
       lostEvidence: loss && [{ ...loss, lostAt: TIME }],
     },
   });
@@ -131,6 +142,44 @@ it.each<[string, string, Scene]>([
   ],
   ['a loss of its image', 'afterLoss', { loss: { image: IMAGE, container: 'app' } }],
   ['a loss of another image', 'served', { loss: { image: 'example.org/db', container: 'app' } }],
+  [
+    'a loss of an image, if its own has no name',
+    'afterLoss',
+    { loss: { image: IMAGE }, place: { image: 'a'.repeat(64) } },
+  ],
+  [
+    'a loss of another image and a learned file without one',
+    'served',
+    {
+      loss: { image: 'example.org/db' },
+      learned: { ...ON_VOLUME, image: '', executablePath: '/plugins/export' },
+    },
+  ],
+  [
+    'narrowed rules of its custom kind',
+    'afterLoss',
+    { loss: { workload: { kind: 'Pod', name: 'Workflow/web' } }, place: { workloadKind: 'Workflow' } },
+  ],
+  [
+    'a loss of a run of another kind',
+    'afterLoss',
+    { loss: { workload: { kind: 'Export', name: 'old' } }, place: { workloadKind: 'Job' } },
+  ],
+  [
+    "a loss of a Job's neighbour",
+    'served',
+    { loss: { workload: { kind: 'StatefulSet', name: 'db' } }, place: { workloadKind: 'Job' } },
+  ],
+  [
+    'a grant that has ended',
+    'afterLoss',
+    { exceptions: [{ ...ENDED_GRANT, workload: { kind: 'StatefulSet', name: 'web' } }] },
+  ],
+  [
+    "a neighbour's grant that has ended",
+    'served',
+    { exceptions: [{ ...ENDED_GRANT, workload: { kind: 'StatefulSet', name: 'db' } }] },
+  ],
   ['violations without a path', 'afterLoss', { records: [{ ...PLACE, executablePath: '' }] }],
   ['commands that the node did not keep', 'afterLoss', { records: [{ ...START, argumentsTruncated: true }] }],
   ['a denial from before the recording', 'served', { records: [{ ...START, action: 'protect' }] }],
