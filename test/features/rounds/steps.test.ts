@@ -5,6 +5,7 @@ import { type MemoryCluster, startCluster } from '../../harness/memory-cluster/c
 import type { MemoryWorkload } from '../../harness/memory-cluster/memory-workload.ts';
 import {
   ALLOW,
+  findCommands,
   listWaiting,
   MINER,
   monitor,
@@ -146,6 +147,33 @@ it.each(['sh /tmp/setup.sh', 'cat /etc/x | sh'])(
     expect(await followSteps(cluster, web)).toEqual(matching(/^protect: No narrow rule/));
   },
 );
+
+it('leads from a plain switch to a grant for each workload, if the bulk grant serves only one', async () => {
+  const [plain, costly] = [shell('date'), shell('sh /tmp/setup.sh')];
+  const { cluster, web } = await startWeb(plain);
+  const setup = await cluster.deploy('setup', { namespace: 'bank' });
+  setup.exec(...costly);
+  await cluster.untilQuiet();
+  const preview = 'protect cluster --mode protect --dry-run';
+  const bulk = findCommands(await cluster.run(preview), 'policy allow');
+  expect(bulk).toHaveLength(1);
+  const granted = await cluster.run(bulk.join(), { answer: 'y' });
+  expect(granted).toMatch(/Left out.*\n.*Deployment setup in namespace bank\n.*violations -A/);
+  await cluster.untilQuiet();
+  const next = await cluster.run(preview);
+  expect(next).not.toContain('--from-violations');
+  expect(findCommands(next, 'violations')).toEqual(['violations -n bank']);
+
+  for (const command of findCommands(await cluster.run('violations -A'), 'policy set cwp/'))
+    await cluster.run(command, { answer: 'y' });
+  await cluster.run('protect cluster --mode protect', { answer: 'y' });
+  await cluster.untilQuiet();
+  expect([web.exec(...plain), setup.exec(...costly), web.exec(...costly)]).toEqual([
+    'allowed',
+    'allowed',
+    'denied',
+  ]);
+});
 
 it.each(['cluster', 'namespace shop'])(
   'leads from an unrecorded shell to protect mode in the %s',
