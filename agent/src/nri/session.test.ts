@@ -155,7 +155,27 @@ describe.each(CARRIERS)('container events by %s', (carrier) => {
 });
 
 describe('CreateContainer', () => {
-  it('is answered immediately, even during synchronization', async () => {
+  it('waits for a running synchronization, which leaves the start its whole deadline', async () => {
+    const order: string[] = [];
+    const [created, released] = [Promise.withResolvers<undefined>(), Promise.withResolvers<undefined>()];
+    const runtime = await startRuntime();
+    const started = createPlugin({
+      createContainer: () => created.resolve(undefined),
+      synchronize: () => released.promise,
+    }).plugin.start();
+    const seen = await runtime.accept();
+    await seen.configure();
+    const synchronized = seen.synchronize([], []);
+    const answered = seen.createContainer(pod, container).then(() => order.push('answered'));
+    await created.promise;
+    await seen.stopContainer(pod, container);
+    order.push('synchronized');
+    released.resolve(undefined);
+    await Promise.all([started, synchronized, answered]);
+    expect(order).toEqual(['synchronized', 'answered']);
+  });
+
+  it('is answered in time, even during a long synchronization', async () => {
     const created: unknown[] = [];
     const takenOver = Promise.withResolvers<undefined>();
     const runtime = await startRuntime({ requestTimeoutMs: 1_000 });

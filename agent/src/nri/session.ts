@@ -77,6 +77,8 @@ export class NriSession {
   #runtime: NriRuntime = { name: '', version: '', requestTimeoutMs: DEFAULT_REQUEST_TIMEOUT_MS };
   /** The work of Synchronize. Events wait for it, so that its older state does not overwrite their effect. */
   #synchronized: Promise<void> | undefined;
+  /** The same while it runs. It never rejects. */
+  #synchronizing: Promise<unknown> | undefined;
   #firstPartAtMs: number | undefined;
   #pendingCalls = 0;
   readonly #idleWaiters: (() => void)[] = [];
@@ -155,6 +157,7 @@ export class NriSession {
     this.#stateReceived.resolve(undefined);
     const work = urgently(() => this.#applyState(state));
     this.#synchronized = work;
+    this.#synchronizing = Promise.allSettled([work]).then(() => (this.#synchronizing = undefined));
     const elapsedMs = performance.now() - this.#firstPartAtMs;
     const budgetMs = synchronizeBudget(this.#runtime.requestTimeoutMs, call.timeoutMs, elapsedMs);
     const watched = this.#reportIfOverdue(work, state, this.#budgetOf(call));
@@ -193,7 +196,11 @@ export class NriSession {
 
   async #createContainer(call: TtrpcCall): Promise<Uint8Array> {
     const { pod, container } = parseEvent(nriCodecs().createContainer.decode(call.payload), call.method);
-    await this.#handlers.createContainer(pod, container, this.#budgetOf(call));
+    const budgetMs = this.#budgetOf(call);
+    // The start is refused if Synchronize outlasts its deadline, so the creation takes a part of that wait.
+    const waited = this.#synchronizing && endsWithin(budgetMs / 2, this.#synchronizing);
+    await this.#handlers.createContainer(pod, container, budgetMs);
+    await waited;
     return EMPTY;
   }
 
