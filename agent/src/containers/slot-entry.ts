@@ -92,7 +92,8 @@ export function slotsOf<P extends WantedPolicySlot = PolicySlot>(
 
 /** The map entries of each policy of a container. */
 export function encodeSlot(slot: Slot): readonly [EncodedSlot, ...EncodedSlot[]] {
-  const { further = [], canary: _canary, role: _role, writableMounts: _mounts, ...shared } = slot;
+  if (slot.further === undefined || slot.further.length === 0) return [encodeOne(slot, undefined)];
+  const { further, canary: _canary, role: _role, writableMounts: _mounts, ...shared } = slot;
   const copy = { ...shared, cgroupId: 0n, learn: false, learnCommands: false };
   return [
     encodeOne(slot, further[0]),

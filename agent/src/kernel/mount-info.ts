@@ -5,6 +5,7 @@ export const HOST_PID = 1;
 
 /** About 1,000 mounts. A tenant can create any number. */
 const BYTES_MAX = 262_144;
+const FIXED_FIELDS = 6;
 /** A new buffer for each container of a node would cause full garbage collections while the runtime waits. */
 let sharedBuffer: Buffer | undefined;
 
@@ -45,17 +46,18 @@ export function readMounts(pid: number, bytesMax = BYTES_MAX): readonly Mount[] 
 }
 
 export function parseMount(line: string): Mount {
-  const [id, , device = '', root = '', mountPoint = '', options = '', ...rest] = line.split(' ');
-  const [type = '', source = '', superOptions = ''] = rest.slice(rest.indexOf('-') + 1);
+  const fields = line.split(' ');
+  // A dash ends the optional fields.
+  const typeAt = fields.indexOf('-', FIXED_FIELDS) + 1 || FIXED_FIELDS;
   return {
-    id: Number(id),
-    device,
-    root: unescape(root),
-    mountPoint: unescape(mountPoint),
-    options: options.split(','),
-    type,
-    source: unescape(source),
-    superOptions,
+    id: Number(fields[0]),
+    device: fields[2] ?? '',
+    root: unescape(fields[3] ?? ''),
+    mountPoint: unescape(fields[4] ?? ''),
+    options: (fields[5] ?? '').split(','),
+    type: fields[typeAt] ?? '',
+    source: unescape(fields[typeAt + 1] ?? ''),
+    superOptions: fields[typeAt + 2] ?? '',
   };
 }
 
@@ -67,6 +69,7 @@ export function readOption({ superOptions }: Mount, name: string): string | unde
 
 /** The kernel writes the separators within a field as octal numbers. */
 function unescape(text: string): string {
+  if (!text.includes('\\')) return text;
   return text.replace(/\\([0-7]{3})/g, (_, digits: string) =>
     String.fromCharCode(Number.parseInt(digits, 8)),
   );

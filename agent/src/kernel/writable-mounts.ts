@@ -168,7 +168,7 @@ function isOverlapping(one: Place, other: Place): boolean {
 }
 
 function isWithin(path: string, directory: string): boolean {
-  return `${path}/`.startsWith(directory.replace(/\/?$/, '/'));
+  return `${path}/`.startsWith(directory.endsWith('/') ? directory : `${directory}/`);
 }
 
 /** Compares names only, for a runtime that has a mount namespace of its own or passes relative paths. */

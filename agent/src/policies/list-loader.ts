@@ -40,16 +40,16 @@ export function createListLoader(
     if (entry.isManaged) return undefined;
     const used = Array.from(entries.inUse);
     const others = used.filter((each) => each !== entry);
-    const before = used.flatMap(listsInForce);
     const after = [...others.flatMap(listsInForce), ...wanted];
     const own = others.filter(({ namespace, isManaged }) => namespace === entry.namespace && !isManaged);
+    const ownLists = [...own.flatMap(listsInForce), ...wanted];
     for (const keyBytes of new Set(wanted.flatMap((list) => [...tables.entriesOf(list).keys()]))) {
       const capacity = tables.capacity(keyBytes);
       const taken = sizeOf(after, keyBytes);
-      const held = sizeOf([...own.flatMap(listsInForce), ...wanted], keyBytes);
+      const held = sizeOf(ownLists, keyBytes);
       if (isWithinShare({ capacity, free: capacity - taken, held, isForClusterPolicy: false })) continue;
       // A change that needs no more room, such as one of the mode, always succeeds.
-      if (taken <= sizeOf(before, keyBytes)) continue;
+      if (taken <= sizeOf(used.flatMap(listsInForce), keyBytes)) continue;
       return new CapacityError(
         `its namespace would take ${held} of the ${capacity} entries for ${describeContent(keyBytes)}, ` +
           'and leave too few for other namespaces',
