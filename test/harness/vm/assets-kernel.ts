@@ -17,11 +17,10 @@ import { archiveTree } from './archive-tree.ts';
 import type { Progress } from '../../../tools/host/progress.ts';
 
 const RECIPE = '2';
-/** Debian moves a suite that has ended from its mirrors to its archive. */
+/** Debian deletes the security updates of a suite that has ended, so its kernel is that of the last point release. */
 const ENDED_SUITE = 'bullseye';
 const SUITES: Readonly<Record<KernelSeries, readonly string[]>> = {
-  // On 5.10.223 of the last point release, the tests' execs through a file descriptor fail with ENOENT.
-  '5.10': [ENDED_SUITE, 'bullseye-security'],
+  '5.10': [ENDED_SUITE],
   '6.1': ['bookworm', 'bookworm-security'],
   '6.12': ['trixie', 'trixie-security'],
   '6.18': ['trixie-backports'],

@@ -1,5 +1,5 @@
 import { execFile, spawn, type ChildProcess } from 'node:child_process';
-import { cp, mkdir, readFile, rm, rmdir } from 'node:fs/promises';
+import { cp, mkdir, readFile, rm, rmdir, symlink } from 'node:fs/promises';
 import { createInterface } from 'node:readline';
 import { promisify } from 'node:util';
 import { readMountNamespace } from '@runtime-enforcer/agent/containers/running-programs';
@@ -87,6 +87,8 @@ export async function createPlace(
   for (const directory of ['lower', 'upper', 'work', 'root']) await mkdir(`${base}/${directory}`);
   for (const directory of ['proc', 'host-cgroups', 'tmp', 'mnt', 'dev'])
     await mkdir(`${base}/lower/${directory}`);
+  // Runtimes create this link. Without it, TOMOYO of older kernels fails an exec through a descriptor with ENOENT.
+  await symlink('/proc/self/fd', `${base}/lower/dev/fd`);
   for (const [path, program] of FILES) {
     await cp(`${PROGRAMS}/${program}`, `${base}/lower${path}`, { recursive: true });
   }
