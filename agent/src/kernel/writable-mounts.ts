@@ -72,6 +72,8 @@ export function findWritableMounts(
     ({ mountPoint, root, type }) => mountPoint === '/' && root === '/' && type === 'overlay',
   );
   if (top === undefined) return undefined;
+  const volumes = mounts.filter(isReadOnlyVolume);
+  if (volumes.length === 0) return [];
   const writable = mounts.filter(({ options }) => !options.includes('ro'));
   const upper = writable.some(({ device }) => device === top.device)
     ? readOption(top, 'upperdir')
@@ -84,7 +86,7 @@ export function findWritableMounts(
     if (places.some((other) => isOverlapping(place, other))) return true;
     return upper !== undefined && layer === undefined && mayShow(mount, upper);
   };
-  const ids = mounts.filter((mount) => isReadOnlyVolume(mount) && isWritable(mount)).map(({ id }) => id);
+  const ids = volumes.filter(isWritable).map(({ id }) => id);
   return ids.length > WRITABLE_MOUNTS_MAX || ids.includes(0) ? undefined : ids;
 }
 

@@ -94,8 +94,11 @@ function createCodecs() {
       encode: (message) => type.encode(type.fromObject(message)).finish(),
       decode(bytes) {
         try {
-          const message = type.decode(hasContainer ? new EnvironmentReader(toBuffer(bytes)) : bytes);
-          return type.toObject(message, { defaults: true, arrays: true, longs: Number }) as Messages[Name];
+          // A message with containers needs no copy: it has no 64-bit number, and its prototype has the defaults.
+          const message: unknown = hasContainer
+            ? type.decode(new EnvironmentReader(toBuffer(bytes)))
+            : type.toObject(type.decode(bytes), { defaults: true, arrays: true, longs: Number });
+          return message as Messages[Name];
         } catch (error) {
           throw new Error(`bytes are not a valid ${type.name} message`, { cause: error });
         }
