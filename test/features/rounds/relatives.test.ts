@@ -108,3 +108,15 @@ it('names what "policy protect" denies to the other runs, and not to a workload 
   expect(await round(cluster)).toMatch(cost);
   expect(await cluster.run('workloads')).toMatch(/ web .*denies \/tmp\/miner.*uname -p/);
 });
+
+it('grants to the sidecar of a waiting workload by name, if that sidecar denies in a neighbour', async () => {
+  const cluster = await startRecording();
+  const web = await cluster.deploy('web', { labels });
+  await round(cluster);
+  const later = await cluster.deploy('later', { labels });
+  expect([web.exec(...IN_SIDECAR), later.exec(...IN_SIDECAR)]).toEqual(['reported', 'denied']);
+  await cluster.untilQuiet();
+  await cluster.run(ALLOW);
+  await cluster.untilQuiet();
+  expect([web.exec(...IN_SIDECAR), later.exec(...IN_SIDECAR)]).toEqual(['allowed', 'denied']);
+});

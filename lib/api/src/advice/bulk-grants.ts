@@ -3,9 +3,11 @@
 import { finishSteps } from '../base/steps.ts';
 import { findListedTokens } from '../credentials/token-shape.ts';
 import { AFTER_ALL_ENDS, rulesForRecord, withSettings } from '../policy/effective-rules.ts';
-import { isInScope, type NarrowScope } from '../policy/exceptions/narrow-scope.ts';
+import { isInScope, narrowestScope, type NarrowScope } from '../policy/exceptions/narrow-scope.ts';
+import { recordsOf } from '../policy/links.ts';
 import { mayBeDropped } from '../policy/recorded-exec.ts';
 import { hasOpenCommand, shellAccessOf } from '../policy/shell-access.ts';
+import { isPerRunKind } from '../resources/pod-workload.ts';
 import type { PolicyException } from '../resources/policy-exception.ts';
 import { findLimitError } from '../resources/rule-limits.ts';
 import { joinSettings, type Settings } from '../resources/rule-settings.ts';
@@ -83,7 +85,9 @@ export interface BulkGrant {
  */
 export function findBulkGrants(question: Question, execs: readonly AdvisedExec[]): BulkGrant[] {
   const known = listKnownExecs(question);
-  const shells = advise(question, execs).filter(({ entry }) => entry !== undefined);
+  const shells = advise(question, besideDeniedSidecars(question, execs)).filter(
+    ({ entry }) => entry !== undefined,
+  );
   const groups = Map.groupBy(shells, ({ exec, scope }) => JSON.stringify([exec.containerName, scope]));
   const wanted = [...groups.values()].flatMap((steps) => findBulkGrant(steps, known) ?? []);
   if (isWithinLimits(question.policy, wanted)) return wanted;
@@ -93,6 +97,22 @@ export function findBulkGrants(question: Question, execs: readonly AdvisedExec[]
   for (const grant of wanted.toSorted((one, other) => one.entries.length - other.entries.length))
     grants.push(isWithinLimits(question.policy, [...grants, grant]) ? grant : leaveOut(grant, 'tooLarge'));
   return grants;
+}
+
+/**
+ * An exception for the image of a sidecar would also reach the neighbours in which that sidecar denies. The workloads that
+ * still monitor it then get their entries by name.
+ */
+function besideDeniedSidecars({ policies }: Question, execs: readonly AdvisedExec[]): AdvisedExec[] {
+  const denied = policies.flatMap(recordsOf).filter(({ action }) => action === 'protect');
+  return execs.map((exec) => {
+    if (exec.imageReason !== 'injected' || isPerRunKind(exec.workloadKind ?? '')) return exec;
+    const scope = narrowestScope(exec);
+    const reachesDenied = denied.some(
+      (each) => each.containerName === exec.containerName && isInScope(each, scope),
+    );
+    return reachesDenied ? { ...exec, imageReason: 'none' } : exec;
+  });
 }
 
 export function toException({ policy, scope, container, settings }: BulkGrant): PolicyException {
