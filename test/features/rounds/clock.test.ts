@@ -137,6 +137,19 @@ describe.each([
     expect(await cluster.run(`${ROUND} --dry-run`)).toContain('the rules are not confirmed for 2 workloads');
     expect(await cluster.run('workloads')).not.toContain('ready,');
   });
+
+  it('delays the first round, which would miss a departed run that has lost its grant', async () => {
+    const { cluster } = await startFromGit(SHELLS, { image: 'example.org/etl', container: 'app' });
+    let busyUntilMs = Infinity;
+    cluster.api.intercept = (_moment, { method = 'GET', path }) => {
+      if (method !== 'GET' && path.endsWith(held) && Date.now() < busyUntilMs)
+        throw new Error('the API server is busy');
+    };
+    await commit(cluster, SHELLS);
+    await expect(cluster.run(ROUND)).rejects.toThrow('changed nothing, because the status in namespace shop');
+    busyUntilMs = Date.now() + 2_000;
+    expect(await cluster.run(ROUND)).toContain('every container app with the image example.org/etl');
+  });
 });
 
 it('denies no nightly task of a crowded namespace that rolls out by day', async () => {

@@ -25,6 +25,7 @@ import {
   toBlindProtection,
   type PolicyWrite,
   type Protection,
+  type ProtectionDraft,
   readNamespaces,
 } from './protection-writes.ts';
 import { rulesSinceOf } from '../../views/workload-readiness.ts';
@@ -38,6 +39,14 @@ export async function planNamespaceProtection(
   names: readonly string[],
   protection: Protection,
 ): Promise<Plan> {
+  return await planDraft(connection, () => readDraft(connection, names, protection), protection);
+}
+
+async function readDraft(
+  connection: Connection,
+  names: readonly string[],
+  protection: Protection,
+): Promise<ProtectionDraft> {
   const namespaces: NamespaceState[] = [];
   for (const name of names) namespaces.push((await readNamespaces(connection, name))(name));
   const initFilesObstacle = await findInitFilesObstacle(connection.client);
@@ -56,8 +65,7 @@ export async function planNamespaceProtection(
     protection.additions?.shells &&
     toWrites({ converted: [], exceptions: [] }).flatMap(({ targets }) => targets);
   const scope = `namespace ${names.join(' ')}`;
-  const draft = { scope, namespaces, shellTargets, initFilesObstacle, toWrites, describeNextSteps };
-  return await planDraft(connection, draft, protection);
+  return { scope, namespaces, shellTargets, initFilesObstacle, toWrites, describeNextSteps };
 }
 
 /** Creates the policy for all pods of a namespace, converts its default, or changes the mode of the existing policy. */

@@ -27,15 +27,18 @@ import {
 import { describeCounts } from './readiness-preview.ts';
 import { createWithRules, planRefusalForHelm, writeRules } from '../rules/rule-additions.ts';
 import { offerShellExceptions } from './shell-exceptions.ts';
+import { readRoundDraft } from './stale-statuses.ts';
 
 /** Offers the exceptions for shells, then the conversion of namespace defaults, and continues with the writes. */
 export async function planDraft(
   connection: Connection,
-  draft: ProtectionDraft,
+  readDraft: () => Promise<ProtectionDraft>,
   protection: Protection,
 ): Promise<Plan> {
   const { client } = connection;
   const { allowsLearned: isAccepted = false, readyAfter } = protection;
+  const { draft, refusal } =
+    readyAfter === undefined ? { draft: await readDraft() } : await readRoundDraft(readDraft);
   const plain = await surveyDraft(client, draft, { exceptions: [], converted: [] }, readyAfter);
   const countsOf = ({ monitored, judged }: Survey): string[] =>
     monitored.size > 0 ? [describeCounts(judged)] : [];
@@ -56,7 +59,11 @@ export async function planDraft(
     draft.shellTargets === undefined
       ? await continueWith([])
       : await offerShellExceptions(connection, { targets: draft.shellTargets, isAccepted }, continueWith);
-  return { ...plan, notes: [...countsOf(plain), ...(draft.notes ?? []), ...(plan.notes ?? [])] };
+  return {
+    ...plan,
+    refusal: refusal ?? plan.refusal,
+    notes: [...countsOf(plain), ...(draft.notes ?? []), ...(plan.notes ?? [])],
+  };
 }
 
 async function offerConversion(

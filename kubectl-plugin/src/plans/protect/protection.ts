@@ -66,6 +66,7 @@ import {
   toBlindProtection,
   type PolicyWrite,
   type Protection,
+  type ProtectionDraft,
   readNamespaces,
 } from './protection-writes.ts';
 import { rulesSinceOf } from '../../views/workload-readiness.ts';
@@ -100,9 +101,17 @@ interface ClusterOptions {
 /** Writes a ClusterWorkloadPolicy. An existing one keeps what is not given. */
 export async function planClusterProtection(
   connection: Connection,
-  { name, namespaceSelector, addsInitFiles = false }: ClusterOptions,
+  options: ClusterOptions,
   protection: Protection,
 ): Promise<Plan> {
+  return await planDraft(connection, () => readDraft(connection, options, protection), protection);
+}
+
+async function readDraft(
+  connection: Connection,
+  { name, namespaceSelector, addsInitFiles = false }: ClusterOptions,
+  protection: Protection,
+): Promise<ProtectionDraft> {
   const { client } = connection;
   const [objects, namespaceObjects, exempt, stateOf, learnsTexts, initFilesObstacle] = await Promise.all([
     listObjects(client, CLUSTER_POLICIES, undefined),
@@ -131,7 +140,7 @@ export async function planClusterProtection(
   const needsRules = hasTrial || addsInitFiles || namespaceSelector !== undefined;
   if (existing && cause !== undefined && !needsRules && isOnlyProtectMode(protection)) {
     const write = toBlindProtection(handle, existing, cause, (change) => awaitClusterPolicy(handle, change));
-    const draft = {
+    return {
       scope,
       namespaces: [],
       initFilesObstacle,
@@ -139,7 +148,6 @@ export async function planClusterProtection(
       toWrites: () => [write],
       describeNextSteps: () => describeNext('protect', scope, '-A'),
     };
-    return await planDraft(connection, draft, protection);
   }
   const previous = existing && clusterPolicyOf(existing);
   const current = existing ?? createClusterPolicy(name, toNewSettings(initFilesObstacle));
@@ -209,8 +217,7 @@ export async function planClusterProtection(
     details: [{ verbatim: `  ${command}` }],
   }));
   const notes = [describeReach(covered), ...mistakes, ...leftovers, ...platform, ...describeLost(lost)];
-  const draft = { scope, notes, namespaces, shellTargets, initFilesObstacle, toWrites, describeNextSteps };
-  return await planDraft(connection, draft, protection);
+  return { scope, notes, namespaces, shellTargets, initFilesObstacle, toWrites, describeNextSteps };
 }
 
 function toRuleEdit(

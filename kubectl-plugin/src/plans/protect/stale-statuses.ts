@@ -1,0 +1,57 @@
+// Only the first round lets a workload wait. A run that has ended and has just lost its grant is known only by the loss in
+// the status, so that round needs a status as new as the last edit.
+import { finishSteps } from '@runtime-enforcer/api/base/steps';
+import { managerOf } from '@runtime-enforcer/api/policy/applied-policies';
+import { findNarrowedScopes } from '@runtime-enforcer/api/policy/changes/narrowing';
+import { poll } from '../../base/poll.ts';
+import { pluginPrefix } from '../../base/programs.ts';
+import { anyPolicyOf } from '../../cluster/objects.ts';
+import { type Plan, toWarnings } from '../plan.ts';
+import type { PreviewTarget } from './protection-preview.ts';
+import { toRoundRefusal } from './protection-round.ts';
+import type { ProtectionDraft } from './protection-writes.ts';
+
+const STATUS_TIMEOUT_MS = 30_000;
+
+interface RoundDraft extends Pick<Plan, 'refusal'> {
+  readonly draft: ProtectionDraft;
+}
+
+/** Reads the draft of a round again until the controller has followed the last edit. Otherwise the round is refused. */
+export async function readRoundDraft(readDraft: () => Promise<ProtectionDraft>): Promise<RoundDraft> {
+  const current = await poll(STATUS_TIMEOUT_MS, async () => {
+    const read = await readDraft();
+    return findStaleNamespace(read) === undefined ? read : undefined;
+  });
+  if (current !== undefined) return { draft: current };
+
+  const draft = await readDraft();
+  const namespace = findStaleNamespace(draft);
+  if (namespace === undefined) return { draft };
+  const cause = `the status in namespace ${namespace} is older than the last edit of the policy`;
+  const failure = toRoundRefusal(
+    cause,
+    `repeat the command, or check the controller: ${pluginPrefix()} doctor`,
+  );
+  const warnings = toWarnings([`${cause}, so a workload without a pod may be missing from this round`]);
+  return {
+    draft: { ...draft, notes: [...(draft.notes ?? []), ...warnings] },
+    refusal: { steps: [{ findFailure: () => failure }] },
+  };
+}
+
+function findStaleNamespace(draft: ProtectionDraft): string | undefined {
+  const switches = draft
+    .toWrites({ exceptions: [], converted: [] })
+    .filter(({ verb, restartsEvidence }) => verb === 'update' && !restartsEvidence)
+    .filter(({ current }) => anyPolicyOf(current).spec.mode === 'monitor');
+  return switches.flatMap(({ targets }) => targets).find(isStale)?.name;
+}
+
+function isStale({ policy, policies }: PreviewTarget): boolean {
+  const stored = policies.find(({ metadata }) => metadata.name === policy.metadata.name);
+  if (stored === undefined || managerOf(stored) !== managerOf(policy)) return false;
+  const { generation = 1 } = stored.metadata;
+  if ((stored.status?.observedGeneration ?? generation) < generation) return true;
+  return finishSteps(findNarrowedScopes(stored.spec, policy.spec)).length > 0;
+}
