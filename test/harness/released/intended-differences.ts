@@ -61,7 +61,7 @@ const INTENDED_DIFFERENCES: readonly IntendedDifference[] = [
   {
     reason: 'a lasting exception stays in the spec, where 0.3.0 reads it; doctor --rollback-to names it',
     release: /^0\.2/,
-    line: /policy allow cluster-policy .*--workload/,
+    line: /policy allow cluster-policy .*--workload|protect cluster .*--ready-after/,
     difference: /^its CRD widens an exception of ClusterWorkloadPolicy\/only-images: it drops workload$/,
   },
   {
