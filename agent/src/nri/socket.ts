@@ -2,12 +2,14 @@ import { createConnection, type Socket } from 'node:net';
 
 /** The size of `sun_path` without the terminating zero. */
 const SOCKET_PATH_MAX_BYTES = 107;
+/** More than the kernel's default socket buffer. */
+const READ_BYTES = 256 * 1_024;
 
 export class NriSocketError extends Error {
   override readonly name = 'NriSocketError';
 }
 
-/** Connects to the runtime's socket. Rejects with an {@link NriSocketError}. */
+/** Connects to the runtime's socket, whose `data` is valid only during the event. Rejects with an {@link NriSocketError}. */
 export async function connectNriSocket(socketPath: string): Promise<Socket> {
   const length = Buffer.byteLength(socketPath);
   if (length === 0 || length > SOCKET_PATH_MAX_BYTES) {
@@ -16,7 +18,18 @@ export async function connectNriSocket(socketPath: string): Promise<Socket> {
     );
   }
   const { promise, resolve, reject } = Promise.withResolvers<Socket>();
-  const socket = createConnection({ path: socketPath });
+  // Node would allocate a new buffer for each 64 KiB, which slows a large Synchronize.
+  const buffer = Buffer.allocUnsafe(READ_BYTES);
+  const socket: Socket = createConnection({
+    path: socketPath,
+    onread: {
+      buffer,
+      callback(count) {
+        socket.emit('data', buffer.subarray(0, count));
+        return true;
+      },
+    },
+  });
   const failed = (error: NodeJS.ErrnoException): void => reject(unreachable(socketPath, error));
   socket.once('error', failed);
   socket.once('connect', () => {
