@@ -46,9 +46,14 @@ export class KindDemo {
       return;
     }
     // kind also lists a cluster that has stopped, or whose creation was interrupted.
-    const { code } = await this.#shell.run(`kind export kubeconfig --name ${this.#clusterName}`, 'shown');
-    if (code !== 0)
-      throw new Error('the existing cluster cannot be used, and may have stopped; remove it first');
+    for (const line of [
+      `kind export kubeconfig --name ${this.#clusterName}`,
+      // kind creates this namespace after the pod network, and the chart recognises kind by it.
+      'kubectl get namespace local-path-storage',
+    ]) {
+      if ((await this.#shell.run(line, 'shown')).code !== 0)
+        throw new Error('the existing cluster cannot be used; unless it is still starting, remove it first');
+    }
   }
 
   async buildImages(): Promise<void> {

@@ -59,6 +59,13 @@ it('advises to remove a cluster that has stopped', () => {
   expect(runDemo({}, { ...TOOLS, kind }).stderr).toMatch(/remove it first.*kind delete cluster/s);
 });
 
+it('advises to remove a cluster whose creation was interrupted, before it builds', () => {
+  const kubectl = `[ "$2" != namespace ] || exit 1; ${TOOLS.kubectl}`;
+  const { stderr, readCalls } = runDemo({ CLUSTERS: 'runtime-enforcer-demo' }, { ...TOOLS, kubectl });
+  expect(stderr).toMatch(/remove it first.*kind delete cluster/s);
+  expect(readCalls()).not.toContain('npm run images');
+});
+
 it('shows the cause and the remedy of a command whose output is hidden', () => {
   const kubectl = 'echo cause >&2; echo remedy >&2; exit 1';
   expect(runDemo({}, { ...TOOLS, kubectl }).stderr).toContain('failed: cause\nremedy');
