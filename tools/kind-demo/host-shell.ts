@@ -28,6 +28,7 @@ export class HostShell implements DemoShell {
   /** Has the kubeconfig, the plugin and the images. */
   readonly directory = join(cacheDirectory(), 'kind-demo');
   readonly #variables: Record<string, string> = { KUBECONFIG: join(this.directory, 'kubeconfig') };
+  #isInterrupted = false;
 
   /** @throws Error that names every missing or unsuitable tool, before anything is written */
   async prepare(): Promise<void> {
@@ -68,6 +69,7 @@ export class HostShell implements DemoShell {
     return overrides.length === 0 ? exported : `unset ${overrides.map(toShellWord).join(' ')}; ${exported}`;
   }
 
+  /** @throws Error after Ctrl-C, once the command has ended */
   async run(line: string, output: 'shown' | 'hidden'): Promise<CommandResult> {
     if (output === 'shown') this.print(`$ ${line}`);
     const child = spawn('/bin/sh', ['-c', `${this.setUp}; ${line}`], {
@@ -81,7 +83,14 @@ export class HostShell implements DemoShell {
         if (output === 'shown') process[stream].write(text);
       });
     }
+    // Ctrl-C reaches the command too. If its output closed first, Helm would end with its release still pending.
+    const onInterruption = (): void => {
+      this.#isInterrupted = true;
+    };
+    process.on('SIGINT', onInterruption);
     const [code] = (await once(child, 'close')) as [number | null];
+    process.off('SIGINT', onInterruption);
+    if (this.#isInterrupted) throw new Error('interrupted');
     return { code, ...printed };
   }
 

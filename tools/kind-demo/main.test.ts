@@ -29,7 +29,8 @@ function runDemo(variables: Record<string, string> = {}, tools: Record<string, s
     writeFileSync(join(home, 'bin', name), `#!/bin/sh\n${log}\n${body}\n`, { mode: 0o755 });
   }
   const env = { HOME: home, PATH: join(home, 'bin'), ...variables };
-  const result = spawnSync(process.execPath, [join(import.meta.dirname, 'main.ts')], {
+  const demo = [process.execPath, join(import.meta.dirname, 'main.ts')];
+  const result = spawnSync('/bin/sh', ['-c', 'DEMO_PID=$$ exec "$@"', 'sh', ...demo], {
     env,
     encoding: 'utf8',
   });
@@ -64,6 +65,14 @@ it('advises to remove a cluster whose creation was interrupted, before it builds
   const { stderr, readCalls } = runDemo({ CLUSTERS: 'runtime-enforcer-demo' }, { ...TOOLS, kubectl });
   expect(stderr).toMatch(/remove it first.*kind delete cluster/s);
   expect(readCalls()).not.toContain('npm run images');
+});
+
+it('lets Helm clean up after Ctrl-C, and then stops', () => {
+  const helm = `kill -INT "$DEMO_PID"; /bin/sleep 0.2; echo cancelled; echo cleaned up >> "$HOME/calls"`;
+  const { status, stderr, readCalls } = runDemo({}, { ...TOOLS, helm });
+  expect(readCalls()).toMatch(/cleaned up\n$/);
+  expect(stderr).toMatch(/interrupted.*kind delete cluster/s);
+  expect(status).toBe(1);
 });
 
 it('shows the cause and the remedy of a command whose output is hidden', () => {
