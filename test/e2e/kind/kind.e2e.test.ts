@@ -8,7 +8,7 @@ import { createKubectlUser, STARTS, STARTS_MS } from '../../harness/whole-cluste
 import { given } from '../../harness/whole-cluster/whole-cluster.ts';
 import { createDemo, createKindCluster, type KindCluster } from './kind-cluster.ts';
 import { moveControlPlane, type MovedCluster } from './moved-cluster.ts';
-import { CONTROL_PLANE, LOAD_VARIABLE, WORKER } from './names.ts';
+import { CONTROL_PLANE, HOOK_FILE, KUBERNETES, LOAD_VARIABLE, WORKER } from './names.ts';
 
 const NODES = [CONTROL_PLANE, WORKER];
 const SEEN = { timeout: STARTS_MS, interval: 3_000 };
@@ -87,11 +87,26 @@ describe('with the control plane on the host', () => {
       `podman exec ${CONTROL_PLANE} ctr -n k8s.io images tag --force ${TOOLBOX_IMAGE} ${DEMO_IMAGE}`,
     );
     const demo = createDemo(cluster);
+    await demo.checkNodes();
     await demo.install();
     await demo.denyDroppedProgram();
     await expect
       .poll(() => createKubectlUser(cluster, 'demo').plugin('violations'), SEEN)
       .toMatch(/protect .*\/tmp\/miner/);
+  });
+
+  it("starts a protected container, and neither denies nor reports the node's OCI hook", async () => {
+    const user = createKubectlUser(cluster, 'demo');
+    await user.kubectl('rollout restart deployment/tools');
+    await user.kubectl(`rollout status deployment/tools ${STARTS}`);
+    const script = `cat ${HOOK_FILE}; cp /usr/bin/id /tmp/id; /tmp/id`;
+    const { text } = await user.exec('deployment/tools', 'sh', '-c', script);
+    expect(text).toContain(KUBERNETES);
+    const paths = async () => {
+      const listed = await user.plugin('violations -o jsonpath={range[*]}{.executablePath};{end}');
+      return new Set(listed.trim().split(';').filter(Boolean));
+    };
+    await expect.poll(paths, SEEN).toEqual(new Set(['/tmp/miner', '/tmp/id']));
   });
 
   it('keeps a Job off a new, tainted node until its late agent denies the first forbidden exec', async () => {

@@ -7,6 +7,8 @@ export const NODE_IMAGE = 'localhost/kind-node:1';
 export const PATCHES = '/kind/patches';
 /** What kind applies to every cluster. */
 export const STORAGE_MANIFEST = '/kind/manifests/default-storage.yaml';
+/** The file that the node's OCI hook copies into each container. */
+export const HOOK_FILE = '/product_name';
 export const CONTROL_PLANE = 'kind-control-plane';
 export const WORKER = 'kind-worker';
 /** The output directory of `npm run images`, which has the same path on the host and in the guest. */

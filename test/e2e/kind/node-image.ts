@@ -5,14 +5,17 @@ import { createImageLayer, createOciImage, toLayer } from '../../../tools/releas
 import { etcdBinaries } from '../../harness/control-plane/etcd-binary.ts';
 import { kubernetesBinary } from '../../harness/control-plane/kubernetes-binary.ts';
 import { readDebianBase } from '../../harness/images/applications.ts';
-import { writeFiles } from '../../harness/images/debian-layer.ts';
+import { runInRoot, writeFiles } from '../../harness/images/debian-layer.ts';
 import { DEFAULT_SYSTEM, unpackRoot } from '../../harness/vm/assets-disk.ts';
 import { createContainerdConfig } from '../../harness/vm/containerd-config.ts';
 import { type ImageTar, importImages } from '../../harness/vm/image-import.ts';
 import { createBridgeNetwork } from '../../harness/whole-cluster/cluster-network.ts';
-import { ETCD_TAG, KUBERNETES, PATCHES, podNetworkOf, STORAGE_MANIFEST } from './names.ts';
+import { ETCD_TAG, HOOK_FILE, KUBERNETES, PATCHES, podNetworkOf, STORAGE_MANIFEST } from './names.ts';
 
 const UNITS = 'etc/systemd/system';
+const BASE_SPEC = '/etc/containerd/base-spec.json';
+/** kind's nodes have such an OCI hook. It starts programs of the node in the cgroup of each new container. */
+const HOOK = '/kind/bin/create-container';
 /** Under emulation, Go's idle threads and collections take much of the machine. */
 const GO_SETTINGS = { GOMAXPROCS: '1', GOGC: '400' };
 const GO_ENVIRONMENT = `Environment=${Object.entries(GO_SETTINGS)
@@ -46,10 +49,15 @@ SYSTEMD_GENERATOR_PATH=/nonexistent exec /usr/lib/systemd/systemd --unit=multi-u
     kind: 'Namespace',
     metadata: { name: 'local-path-storage' },
   }),
+  [HOOK.slice(1)]: `#!/bin/sh
+set -e
+bundle=$(/usr/bin/sed 's/.*"bundle":"//; s/".*//')
+/usr/bin/cp /kind/version "$bundle/rootfs${HOOK_FILE}"
+`,
   ...Object.fromEntries(WITHOUT_PROBES),
   'etc/machine-id': '',
   'etc/cni/net.d/pods.conflist': JSON.stringify(createBridgeNetwork(podNetworkOf('NUMBER'))),
-  'etc/containerd/config.toml': createContainerdConfig({ containerd: true, init: 'systemd' }),
+  'etc/containerd/config.toml': createContainerdConfig({ containerd: true, init: 'systemd' }, BASE_SPEC),
   [`${UNITS}/multi-user.target`]: `[Unit]
 Description=Multi-User System
 Wants=containerd.service kubelet.service
@@ -99,6 +107,11 @@ export async function createNodeRoot(directory: string, images: readonly ImageTa
   for (const units of [UNITS, 'usr/lib/systemd/system'])
     await rm(join(root, units, 'multi-user.target.wants'), { recursive: true, force: true });
   await writeFiles(root, NODE_FILES);
+  const spec = JSON.parse(await runInRoot(root, 'ctr oci spec')) as object;
+  await writeFile(
+    join(root, BASE_SPEC),
+    JSON.stringify({ ...spec, hooks: { createContainer: [{ path: HOOK }] } }),
+  );
   return root;
 }
 

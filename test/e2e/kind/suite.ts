@@ -5,16 +5,16 @@
 // limit for a write during `helm install`. So the suite ends it, and connects kind's two node containers,
 // with their kubelet configuration, to a control plane on the host. Then:
 //
-// - The first node joins. The demo installs the chart and denies a program, twice. The chart gets higher CPU
-//   limits, and no value for kind. The tests' toolbox stands in for the image busybox.
+// - The first node joins. The demo checks it, installs the chart and denies a program, twice. The chart gets
+//   higher CPU limits, and no value for kind. The tests' toolbox stands in for the image busybox.
 // - A Job waits for the worker, which joins with the startup taint and without the agent's image. A pod that
 //   bypasses the scheduler runs unchecked there. The Job must wait until the agent has started, and its first
 //   forbidden exec must be denied.
 // - An exec is denied on each node. It must be counted once, for that node.
 //
 // The node image is not kind's, because the tests use no registry. It has Debian's systemd and containerd,
-// the tests' Kubernetes programs, and the same mounts. The cluster has no kindnet, kube-proxy and CoreDNS;
-// the host routes and resolves in their place.
+// the tests' Kubernetes programs, the same mounts, and a similar OCI hook. The cluster has no kindnet,
+// kube-proxy and CoreDNS; the host routes and resolves in their place.
 //
 // Other suites cover a node without securityfs, one in its own PID namespace, and `agent.mountBpfFs`.
 

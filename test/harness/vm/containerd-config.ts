@@ -25,8 +25,12 @@ export interface ContainerdOptions {
   selinux?: true;
 }
 
-/** The guest's containerd.toml. Without `containerd` it has no NRI table: a test that starts containerd adds its own. */
-export function createContainerdConfig(options: ContainerdOptions): string {
+/**
+ * The guest's containerd.toml. Without `containerd` it has no NRI table: a test that starts containerd adds its own.
+ *
+ * @param baseSpec the path of an OCI spec from which each container of runc is derived
+ */
+export function createContainerdConfig(options: ContainerdOptions, baseSpec?: string): string {
   const isVersion1 = options.containerdVersion === '1.7';
   const cri = isVersion1 ? "plugins.'io.containerd.grpc.v1.cri'" : "plugins.'io.containerd.cri.v1.runtime'";
   const header = isVersion1
@@ -44,12 +48,13 @@ export function createContainerdConfig(options: ContainerdOptions): string {
   sandbox = '${PAUSE_IMAGE}'
 `;
   const selinux = options.selinux === true ? `\n[${cri}]\n  enable_selinux = true\n` : '';
+  const spec = baseSpec === undefined ? '' : `\n  base_runtime_spec = '${baseSpec}'`;
   const handlers = `
 [${cri}.containerd]
   default_runtime_name = 'runc'
 
 [${cri}.containerd.runtimes.runc]
-  runtime_type = 'io.containerd.runc.v2'
+  runtime_type = 'io.containerd.runc.v2'${spec}
 
 [${cri}.containerd.runtimes.runc.options]
   SystemdCgroup = ${options.init === 'systemd'}
