@@ -3,7 +3,7 @@ import { type Asset, cachedAsset, contentKey } from '../../../tools/host/cache.t
 import type { Progress } from '../../../tools/host/progress.ts';
 
 /** Newer than Debian's: its NRI validator can require a plugin. */
-const VERSION = '2.4.2';
+export const NEWEST_CONTAINERD = '2.4.2';
 const MODULE = 'github.com/containerd/containerd/v2';
 const PROGRAMS = ['containerd', 'containerd-shim-runc-v2'];
 const RECIPE = '1';
@@ -17,11 +17,11 @@ const RECIPE = '1';
 export async function containerdBinaries(progress: Progress): Promise<string> {
   const asset: Asset = {
     kind: 'containerd',
-    key: contentKey([RECIPE, VERSION]),
-    title: `containerd ${VERSION} (from source, some minutes)`,
+    key: contentKey([RECIPE, NEWEST_CONTAINERD]),
+    title: `containerd ${NEWEST_CONTAINERD} (from source, some minutes)`,
     make: async (directory) =>
       await buildGoPrograms(
-        { module: MODULE, version: VERSION, programs: PROGRAMS, kind: 'build' },
+        { module: MODULE, version: NEWEST_CONTAINERD, programs: PROGRAMS, kind: 'build' },
         directory,
         progress,
       ),

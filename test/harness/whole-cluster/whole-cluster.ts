@@ -1,7 +1,10 @@
+import assert from 'node:assert/strict';
 import type { ControlPlane } from '../control-plane/control-plane.ts';
+import { testedKubernetesVersion } from '../control-plane/kubernetes-binary.ts';
 import { createPluginRunner, type PluginRunner } from '../plugin/plugin-runner.ts';
 import { eventually } from '../runner/eventually.ts';
 import { connectNode, NODE_ADDRESS } from './cluster-network.ts';
+import { NEWEST_CONTAINERD } from './containerd-binaries.ts';
 import { type GuestNode, startGuestNode } from './guest-node.ts';
 import { startHostControlPlane } from './host-control-plane.ts';
 import { NODE_NAME } from './node-files.ts';
@@ -40,7 +43,11 @@ export async function startWholeCluster(namespace: string): Promise<WholeCluster
   await plane.startControllers();
   const user = await createPluginRunner(plane, namespace);
   cleanUp.defer(() => user.stop());
-  await nodeIsReady(plane, node);
+  const { kubeletVersion, containerRuntimeVersion } = await nodeIsReady(plane, node);
+  // The compatibility page names these versions as tested.
+  assert.equal(kubeletVersion, `v${testedKubernetesVersion()}`);
+  if (containerd !== undefined)
+    assert.equal(containerRuntimeVersion, `containerd://${NEWEST_CONTAINERD}+unknown`);
   const running = cleanUp.move();
   return { plane, node, user, stop: () => running.disposeAsync() };
 }
@@ -52,24 +59,31 @@ export function given(variable: string): string {
   return value;
 }
 
-interface NodeObject {
-  readonly status?: { readonly conditions?: readonly { readonly type: string; readonly status: string }[] };
+interface NodeInfo {
+  readonly kubeletVersion: string;
+  readonly containerRuntimeVersion: string;
 }
 
-async function nodeIsReady({ admin }: ControlPlane, node: GuestNode): Promise<void> {
+interface NodeObject {
+  readonly status?: {
+    readonly conditions?: readonly { readonly type: string; readonly status: string }[];
+    readonly nodeInfo?: NodeInfo;
+  };
+}
+
+async function nodeIsReady({ admin }: ControlPlane, node: GuestNode): Promise<NodeInfo> {
   let seen = 'there is no Node object';
-  await eventually(
+  return await eventually(
     () => `the node is ready; ${seen}; output:\n${node.output.join('\n')}`,
     async () => {
       node.assertRunning();
       const object = (await admin.client
         .request({ path: `/api/v1/nodes/${NODE_NAME}` })
         .catch(() => undefined)) as NodeObject | undefined;
-      seen = JSON.stringify(object?.status?.conditions);
-      return object?.status?.conditions?.some(({ type, status }) => type === 'Ready' && status === 'True') ===
-        true
-        ? true
-        : undefined;
+      const { conditions = [], nodeInfo } = object?.status ?? {};
+      seen = JSON.stringify(conditions);
+      const isReady = conditions.some(({ type, status }) => type === 'Ready' && status === 'True');
+      return isReady ? nodeInfo : undefined;
     },
     NODE_READY_BUDGET_MS,
   );
