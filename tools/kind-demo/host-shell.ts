@@ -28,7 +28,6 @@ export class HostShell implements DemoShell {
   /** Has the kubeconfig, the plugin and the images. */
   readonly directory = join(cacheDirectory(), 'kind-demo');
   readonly #variables: Record<string, string> = { KUBECONFIG: join(this.directory, 'kubeconfig') };
-  #isInterrupted = false;
 
   /** @throws Error that names every missing or unsuitable tool, before anything is written */
   async prepare(): Promise<void> {
@@ -84,13 +83,12 @@ export class HostShell implements DemoShell {
       });
     }
     // Ctrl-C reaches the command too. If its output closed first, Helm would end with its release still pending.
-    const onInterruption = (): void => {
-      this.#isInterrupted = true;
-    };
+    const interruption = new AbortController();
+    const onInterruption = (): void => interruption.abort(new Error('interrupted'));
     process.on('SIGINT', onInterruption);
     const [code] = (await once(child, 'close')) as [number | null];
     process.off('SIGINT', onInterruption);
-    if (this.#isInterrupted) throw new Error('interrupted');
+    interruption.signal.throwIfAborted();
     return { code, ...printed };
   }
 
