@@ -263,7 +263,7 @@ export const POLICY_COMMANDS: CommandSpec = {
         ['policy ack deploy-web 3 --reason "debug session of 12 May"', 'Acknowledge violation 3'],
         [
           'policy ack --workload deploy/web --origin exec --reason "incident 4711"',
-          'Acknowledge everything that kubectl exec started in a Deployment',
+          'Acknowledge what kubectl exec, probes and hooks started in a Deployment',
         ],
       ],
       load: async () => (await import('../commands/acknowledge.ts')).acknowledge,

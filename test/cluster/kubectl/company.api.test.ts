@@ -76,10 +76,10 @@ it('prints the binding of a workload that the company keeps in git', async () =>
   expect(stderr).toMatch(/It belongs in git:\n.*\+ +runtimeenforcer.kubewarden.io\/policy: deploy-api/s);
 });
 
-it('acknowledges the sessions of all namespaces together', async () => {
+it('acknowledges the sessions and probes of all namespaces together', async () => {
   await succeed('policy ack -A --origin exec --reason audit');
   const annotated =
     '{.items[?(@.metadata.annotations.runtimeenforcer\\.kubewarden\\.io/acknowledge-0)].metadata.namespace}';
   const { stdout } = await shell.kubectl(['get', 'wp', '-A', '-o', `jsonpath=${annotated}`]);
-  expect(stdout).toBe('billing checkout identity');
+  expect(stdout).toBe('billing catalog checkout identity search');
 });
