@@ -11,7 +11,7 @@ const TOOLS = {
   docker: 'exit 1',
   podman: 'echo "    rootless: false"',
   helm: '',
-  kind: '[ "$1" = version ] && echo kind v0.27.0 || echo "$CLUSTERS"',
+  kind: '[ "$1" = version ] && echo kind v0.33.0 || echo "$CLUSTERS"',
   npm: `/bin/mkdir -p "$7"; for name in "$8" "$9"; do : > "$7/$name"_${PRODUCT_VERSION}_linux-$5.oci.tar; done`,
   kubectl: `case "$*" in
     'get nodes'*) printf arm64 ;;
@@ -46,13 +46,39 @@ it('names all missing tools before it begins', () => {
 
 it.each([
   ['podman', 'host:\n  security:\n    rootless: true', 'podman machine set --rootful'],
-  ['docker', ' Security Options:\n  rootless\n  cgroupns', 'that runs as root'],
-  ['kind', 'kind v0.26.0 go1.23.4 linux/amd64', 'kind 0.27 or later'],
+  [
+    'docker',
+    ' Security Options:\n  rootless\n  cgroupns',
+    'and the commands that it prints, in a root shell',
+  ],
 ])('rejects an unsuitable %s before it begins', (tool, output, remedy) => {
   const { status, stderr, home } = runDemo({}, { ...TOOLS, [tool]: `echo '${output}'` });
   expect(stderr).toContain(remedy);
   expect(status).toBe(1);
   expect(existsSync(join(home, '.cache'))).toBe(false);
+});
+
+it.each([
+  ['docker', 27],
+  ['podman', 33],
+])('with %s, needs kind 0.%i', (engine, oldest) => {
+  const runWith = (minor: number) =>
+    runDemo({}, { ...TOOLS, [engine]: '', kind: `echo kind v0.${minor}.0 go1.26.3 linux/amd64` });
+  expect(runWith(oldest - 1).stderr).toContain(`kind 0.${oldest} or later`);
+  expect(runWith(oldest).status).toBe(0);
+});
+
+it.each(['exit 1', 'echo "  rootless: true"'])("shows Docker's error if Podman does `%s`", (podman) => {
+  const docker = 'echo permission denied >&2; echo errors pretty printing info >&2; exit 1';
+  expect(runDemo({}, { ...TOOLS, docker, podman }).stderr).toContain('docker info: permission denied');
+});
+
+it.each([
+  [{}, 'docker'],
+  [{ KIND_EXPERIMENTAL_PROVIDER: 'podman' }, 'podman'],
+])('with both engines and the variables %j, builds with %s', (variables, engine) => {
+  const npm = `echo "built with $RUNTIME_ENFORCER_ENGINE"; ${TOOLS.npm}`;
+  expect(runDemo(variables, { ...TOOLS, docker: '', npm }).stdout).toContain(`built with ${engine}\n`);
 });
 
 it('advises to remove a cluster that has stopped', () => {
