@@ -67,7 +67,7 @@ export async function choosePolicies(
     const lookup = await table.acquire(key, containerName, { workload, image });
     if (lookup.kind === 'unrestricted') return [];
     if (lookup.kind === 'unknown')
-      return [{ role, key, kind: 'unknown', message: 'the policy does not exist' }];
+      return [{ role, key, kind: 'unknown', message: 'the policy does not exist, or is not loaded yet' }];
     return [{ role, key, ...lookup }];
   };
   const label = readPolicyBinding(labels);

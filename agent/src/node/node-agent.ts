@@ -103,6 +103,8 @@ export class NodeAgent {
   #isActive = false;
   /** Whether the new program is to be activated as soon as the policies are known. */
   #awaitsPolicies = false;
+  /** Whether the policies of the pods that ran at the agent's start have been loaded. */
+  #hasFirstPolicies: boolean;
 
   constructor(parts: NodeAgentParts) {
     const { options, kernel, tracker, learner, policies, log, metrics } = parts;
@@ -110,6 +112,7 @@ export class NodeAgent {
     const { counters, failures } = metrics;
     const policy = (key: string) => policies.policy(key);
     this.#parts = parts;
+    this.#hasFirstPolicies = policies.complete === undefined;
     this.#select = createPolicySelector({
       policy,
       implicitIn: (namespace) => binder.implicit.of(namespace),
@@ -199,6 +202,7 @@ export class NodeAgent {
 
   /** Connects to the container runtime. Resolves when its containers are bound; rejects if it is unreachable. */
   async start(): Promise<void> {
+    void this.#parts.policies.complete?.then(() => (this.#hasFirstPolicies = true));
     await this.#previousContainers.load();
     this.#containerWatch.start();
     this.#clock.schedule();
@@ -246,6 +250,15 @@ export class NodeAgent {
     if (hasRunUnchecked(container)) notices?.boundLate?.(container, unchecked);
     void this.#checkVolumes(container);
     this.#processCheck.add(container);
+  }
+
+  /** Counts a container that had to wait for the policy. One that a new or edited policy begins to cover raises no alert. */
+  #onBoundToLoadedPolicy(container: LateContainer): void {
+    const { policies, latePolicies } = container;
+    const isNamed = policies.some(({ key, role }) => role === 'named' && latePolicies.includes(key));
+    const hasWaited = isNamed || !this.#hasFirstPolicies;
+    if (hasWaited && hasRunUnchecked(container)) this.#parts.metrics.counters.add('containers_bound_late');
+    this.#onBoundLate(container);
   }
 
   #onConnectionChanged(): void {
@@ -495,7 +508,7 @@ export class NodeAgent {
       binder: kernel.binder,
       log,
       counters: metrics.counters,
-      onBoundLate: (container) => this.#onBoundLate(container),
+      onBoundLate: (container) => this.#onBoundToLoadedPolicy(container),
       onMonitorWindow: () => this.#clock.schedule(0),
       onImplicitChanged,
       onChanged: (container, key, previous) => {

@@ -1,0 +1,93 @@
+// A running container is bound when its policy is loaded. That raises an alert only if the policy was due at its start.
+import { writeFileAtomically } from '@runtime-enforcer/agent/base/atomic-file';
+import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
+import { readFileSync } from 'node:fs';
+import { expect, it } from 'vitest';
+import { type MemoryCluster, startCluster } from '../harness/memory-cluster/cluster.ts';
+
+/** A flag in the ninth field of /proc/PID/stat. */
+const PF_FORKNOEXEC = '64';
+const ALL_PODS = { allPods: true };
+const NAMED = { [POLICY_LABEL]: 'web' };
+const BINDINGS = [
+  ['that the pod names', {}, NAMED],
+  ['for all pods', ALL_PODS, {}],
+] as const;
+
+async function applyPolicy(cluster: MemoryCluster, binding: object): Promise<void> {
+  await cluster.apply({
+    apiVersion: 'runtimeenforcer.kubewarden.io/v1alpha1',
+    kind: 'WorkloadPolicy',
+    metadata: { name: 'web' },
+    spec: { mode: 'protect', binding, defaultRules: { executables: { allowed: ['/app/server'] } } },
+  });
+  await cluster.advance('5s');
+}
+
+const readBoundLate = (metrics: string): number =>
+  Number(/^runtime_enforcer_containers_bound_late_total (\d+)$/m.exec(metrics)?.[1]);
+
+it.each(BINDINGS)('counts an unchecked start if a policy %s arrives late', async (_, binding, labels) => {
+  const cluster = await startCluster();
+  for (const { agent } of cluster.nodes) await agent.stop();
+  await applyPolicy(cluster, binding);
+  const { pod } = await cluster.deploy('web', { labels });
+  const reads = cluster.api.hold(({ path }) => path.endsWith('/workloadpolicies/web'));
+  await pod.node.agent.start();
+  await cluster.advance('2s');
+  expect(pod.exec('/bin/tool')).not.toBe('denied');
+
+  reads.release();
+  await cluster.advance('1m');
+  expect(pod.exec('/bin/tool')).toBe('denied');
+  expect(readBoundLate(await pod.node.agent.metrics())).toBe(1);
+  expect(JSON.stringify(cluster.events())).not.toMatch(/does not exist(?!, or is not loaded yet)/);
+});
+
+it.each(BINDINGS)(
+  'counts nothing if the previous agent has enforced a late policy %s',
+  async (_, binding, labels) => {
+    const cluster = await startCluster();
+    await applyPolicy(cluster, binding);
+    const { pod } = await cluster.deploy('web', { labels });
+    const reads = cluster.api.hold(({ path }) => path.endsWith('/workloadpolicies/web'));
+    await pod.node.agent.restart();
+    await cluster.advance('2s');
+    expect(pod.exec('/bin/tool')).toBe('denied');
+
+    reads.release();
+    await cluster.advance('1m');
+    expect(readBoundLate(await pod.node.agent.metrics())).toBe(0);
+  },
+);
+
+it.each([
+  ['has run', '0', 1],
+  ['is before its first exec', PF_FORKNOEXEC, 0],
+])(
+  'counts a container that %s (flags %s) %i times when its missing policy is created',
+  async (_, flags, count) => {
+    const cluster = await startCluster();
+    for (const { agent } of cluster.nodes) await agent.stop();
+    const { pod } = await cluster.deploy('web', { labels: NAMED });
+    const stat = `/proc/${pod.node.runtime.containersOf(pod.object.metadata.uid)[0]?.pid}/stat`;
+    await writeFileAtomically(stat, readFileSync(stat, 'utf8').split(' ').with(8, flags).join(' '));
+    await pod.node.agent.start();
+    await cluster.advance('1m');
+    await applyPolicy(cluster, {});
+    expect(pod.exec('/bin/tool')).toBe('denied');
+    expect(readBoundLate(await pod.node.agent.metrics())).toBe(count);
+  },
+);
+
+it.each(['created', 'edited'])(
+  'does not count the containers that a policy covers once it is %s',
+  async (change) => {
+    const cluster = await startCluster();
+    if (change === 'edited') await applyPolicy(cluster, {});
+    const { pod } = await cluster.deploy('web');
+    await applyPolicy(cluster, ALL_PODS);
+    expect(pod.exec('/bin/tool')).toBe('denied');
+    expect(readBoundLate(await pod.node.agent.metrics())).toBe(0);
+  },
+);
