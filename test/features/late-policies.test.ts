@@ -9,16 +9,12 @@ import { type MemoryCluster, startCluster } from '../harness/memory-cluster/clus
 const PF_FORKNOEXEC = '64';
 const ALL_PODS = { allPods: true };
 const NAMED = { [POLICY_LABEL]: 'web' };
-const BINDINGS = [
-  ['that the pod names', {}, NAMED],
-  ['for all pods', ALL_PODS, {}],
-] as const;
 
-async function applyPolicy(cluster: MemoryCluster, binding: object): Promise<void> {
+async function applyPolicy(cluster: MemoryCluster, binding: object, name = 'web'): Promise<void> {
   await cluster.apply({
     apiVersion: 'runtimeenforcer.kubewarden.io/v1alpha1',
     kind: 'WorkloadPolicy',
-    metadata: { name: 'web' },
+    metadata: { name },
     spec: { mode: 'protect', binding, defaultRules: { executables: { allowed: ['/app/server'] } } },
   });
   await cluster.advance('5s');
@@ -27,8 +23,12 @@ async function applyPolicy(cluster: MemoryCluster, binding: object): Promise<voi
 const readBoundLate = (metrics: string): number =>
   Number(/^runtime_enforcer_containers_bound_late_total (\d+)$/m.exec(metrics)?.[1]);
 
-it.each(BINDINGS)('counts an unchecked start if a policy %s arrives late', async (_, binding, labels) => {
-  const cluster = await startCluster();
+it.each([
+  ['that the pod names', {}, NAMED, {}],
+  ['for all pods', ALL_PODS, {}, {}],
+  ['for all pods, beside learning,', ALL_PODS, {}, { learning: true }],
+])('counts one unchecked start if a policy %s arrives late', async (_, binding, labels, options) => {
+  const cluster = await startCluster(options);
   for (const { agent } of cluster.nodes) await agent.stop();
   await applyPolicy(cluster, binding);
   const { pod } = await cluster.deploy('web', { labels });
@@ -44,22 +44,22 @@ it.each(BINDINGS)('counts an unchecked start if a policy %s arrives late', async
   expect(JSON.stringify(cluster.events())).not.toMatch(/does not exist(?!, or is not loaded yet)/);
 });
 
-it.each(BINDINGS)(
-  'counts nothing if the previous agent has enforced a late policy %s',
-  async (_, binding, labels) => {
-    const cluster = await startCluster();
-    await applyPolicy(cluster, binding);
-    const { pod } = await cluster.deploy('web', { labels });
-    const reads = cluster.api.hold(({ path }) => path.endsWith('/workloadpolicies/web'));
-    await pod.node.agent.restart();
-    await cluster.advance('2s');
-    expect(pod.exec('/bin/tool')).toBe('denied');
+it.each([
+  ['that the pod names', {}, NAMED],
+  ['for all pods', ALL_PODS, {}],
+])('counts nothing if the previous agent has enforced a late policy %s', async (_, binding, labels) => {
+  const cluster = await startCluster();
+  await applyPolicy(cluster, binding);
+  const { pod } = await cluster.deploy('web', { labels });
+  const reads = cluster.api.hold(({ path }) => path.endsWith('/workloadpolicies/web'));
+  await pod.node.agent.restart();
+  await cluster.advance('2s');
+  expect(pod.exec('/bin/tool')).toBe('denied');
 
-    reads.release();
-    await cluster.advance('1m');
-    expect(readBoundLate(await pod.node.agent.metrics())).toBe(0);
-  },
-);
+  reads.release();
+  await cluster.advance('1m');
+  expect(readBoundLate(await pod.node.agent.metrics())).toBe(0);
+});
 
 it.each([
   ['has run', '0', 1],
@@ -91,3 +91,18 @@ it.each(['created', 'edited'])(
     expect(readBoundLate(await pod.node.agent.metrics())).toBe(0);
   },
 );
+
+it('counts nothing for a policy that is created while a starting agent waits for another', async () => {
+  const cluster = await startCluster();
+  await applyPolicy(cluster, {});
+  const { node } = (await cluster.deploy('web', { labels: NAMED })).pod;
+  const cart = await cluster.deploy('cart', { nodeName: node.name });
+  const reads = cluster.api.hold(({ path }) => path.endsWith('/workloadpolicies/web'));
+  await node.agent.restart();
+  await cluster.advance('2s');
+  await applyPolicy(cluster, ALL_PODS, 'new');
+  reads.release();
+  await cluster.advance('1m');
+  expect(cart.exec('/bin/tool')).toBe('denied');
+  expect(readBoundLate(await node.agent.metrics())).toBe(0);
+});

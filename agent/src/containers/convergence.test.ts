@@ -277,3 +277,13 @@ it('refuses slots to the namespace that takes most, and keeps some for a cluster
   await agent.apply(CLUSTER);
   expect(await fill('shop')).toBe(7);
 });
+
+it('remembers that maps of another layout had a container, also if its policy arrives late', async () => {
+  const example = startContainer('app', { [POLICY_LABEL]: 'web' });
+  const agent = await createExampleAgent({
+    boundBefore: new Map([[exampleCgroupId(example.directory), 'bound']]),
+  });
+  expect((await agent.reconcile(example)).waiting).toHaveLength(1);
+  await agent.table.apply(OWN);
+  expect((await agent.binder.policyChanged('shop/web')).boundLate).toMatchObject([{ wasBound: true }]);
+});

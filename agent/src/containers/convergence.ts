@@ -174,11 +174,12 @@ export class Convergence {
     const hadSlot = replaced?.slot !== undefined;
     const latePolicies = container.policies.filter((each) => isLate(each, replaced)).map(({ key }) => key);
     const beginsLearning = !hadSlot && state === 'learning';
-    const wasCheckedByPreviousAgent =
-      replaced === undefined && this.#parts.boundBefore?.has(container.cgroupId) === true;
+    const wasInPreviousMaps = this.#parts.boundBefore?.has(container.cgroupId) === true;
+    const wasCheckedByPreviousAgent = replaced === undefined && wasInPreviousMaps;
+    const wasBound = hadSlot || wasInPreviousMaps;
     const ranUnchecked = phase === 'running' && !wasCheckedByPreviousAgent;
     if (ranUnchecked && (latePolicies.length > 0 || beginsLearning))
-      report.boundLate.push({ ...container, latePolicies, start: readProcessStart(container.pid) });
+      report.boundLate.push({ ...container, latePolicies, wasBound, start: readProcessStart(container.pid) });
     else if (hadSlot && state !== 'waiting' && !hasFailed) report.kept++;
   }
 }

@@ -252,12 +252,16 @@ export class NodeAgent {
     this.#processCheck.add(container);
   }
 
-  /** Counts a container that had to wait for the policy. One that a new or edited policy begins to cover raises no alert. */
+  /** Counts a container whose first binding had to wait for a policy, and not one that a policy only now begins to cover. */
   #onBoundToLoadedPolicy(container: LateContainer): void {
-    const { policies, latePolicies } = container;
-    const isNamed = policies.some(({ key, role }) => role === 'named' && latePolicies.includes(key));
-    const hasWaited = isNamed || !this.#hasFirstPolicies;
-    if (hasWaited && hasRunUnchecked(container)) this.#parts.metrics.counters.add('containers_bound_late');
+    const { policies, metrics } = this.#parts;
+    const { latePolicies, wasBound = false } = container;
+    const isNamed = container.policies.some(
+      ({ key, role }) => role === 'named' && latePolicies.includes(key),
+    );
+    const hasOlderPolicy = findUncheckedStart(container, (key) => policies.policy(key)) !== undefined;
+    const hasWaited = isNamed || (hasOlderPolicy && !this.#hasFirstPolicies);
+    if (hasWaited && !wasBound && hasRunUnchecked(container)) metrics.counters.add('containers_bound_late');
     this.#onBoundLate(container);
   }
 

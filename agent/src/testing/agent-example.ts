@@ -81,6 +81,7 @@ export async function createExampleAgent({
   countFailure = (place: string): void => expect.fail(place),
   cgroupId = exampleCgroupId,
   readers = NO_READERS,
+  boundBefore = new Map<bigint, 'bound'>(),
 } = {}) {
   const kernel = { ...readers, cgroupId };
   const tree = { root: exampleCgroupRoot(), version: 2, hiddenLevelsMax: 0 } as const;
@@ -98,6 +99,7 @@ export async function createExampleAgent({
     table,
     learning,
     own,
+    boundBefore,
     settings: createNodeSettings(maps.settings),
   });
   const late: string[] = [];
