@@ -46,11 +46,9 @@ it('names all missing tools before it begins', () => {
 
 it.each([
   ['podman', 'host:\n  security:\n    rootless: true', 'podman machine set --rootful'],
-  [
-    'docker',
-    ' Security Options:\n  rootless\n  cgroupns',
-    'and the commands that it prints, in a root shell',
-  ],
+  ['podman', '  rootless: true', 'and the commands that it prints, in a root shell'],
+  ['docker', ' Security Options:\n  rootless\n  cgroupns', 'that runs as root'],
+  ['kind', 'kind v0.26.0 go1.23.4 linux/amd64', 'kind 0.33 or later'],
 ])('rejects an unsuitable %s before it begins', (tool, output, remedy) => {
   const { status, stderr, home } = runDemo({}, { ...TOOLS, [tool]: `echo '${output}'` });
   expect(stderr).toContain(remedy);
