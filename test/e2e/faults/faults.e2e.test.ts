@@ -1,3 +1,4 @@
+import { REQUIRED_PLUGINS_ANNOTATION } from '@runtime-enforcer/api/platform/required-plugins';
 import { setTimeout as delay } from 'node:timers/promises';
 import { beforeAll, beforeEach, expect, it } from 'vitest';
 import { eventually } from '../../harness/runner/eventually.ts';
@@ -5,13 +6,18 @@ import { useCluster } from '../../harness/whole-cluster/file-cluster.ts';
 import {
   FORBIDDEN_LOOP_PATHS,
   createForbiddenLoopPod,
+  expectEnforcedFromNow,
   type ForbiddenLoop,
   loopCounts,
   startForbiddenLoop,
 } from '../../harness/whole-cluster/forbidden-loop.ts';
 import { CONTROLLERS, helm, install, RELEASE } from '../../harness/whole-cluster/installation.ts';
 import { NEXT_AGENT } from '../../harness/whole-cluster/next-agent-image.ts';
-import { terminateAgent, NODE_FAULTS } from '../../harness/whole-cluster/node-faults.ts';
+import {
+  killAgentDuringStart,
+  terminateAgent,
+  NODE_FAULTS,
+} from '../../harness/whole-cluster/node-faults.ts';
 import { note } from '../../harness/whole-cluster/notes.ts';
 import {
   createOperatorsAuthority,
@@ -23,6 +29,7 @@ import { createPolicyObject } from '../../harness/whole-cluster/policy-object.ts
 import {
   agentCertificate,
   agentPids,
+  boundLateCount,
   waitForAgent,
   podsOf,
   restartsOf,
@@ -65,7 +72,7 @@ beforeAll(async () => {
   );
   loop = await startForbiddenLoop(tenant, LOOP, POLICY);
   const required = await tenant.kubectl('get pod loop -o jsonpath={.metadata.annotations}');
-  expect(required).toContain('required-plugins.noderesource.dev');
+  expect(required).toContain(REQUIRED_PLUGINS_ANNOTATION);
   await note('| fault | seconds | attempts | passed | attempts of a pod started meanwhile | passed |');
 });
 beforeEach(async () => {
@@ -126,6 +133,21 @@ async function countsOn(): Promise<void> {
     async () => ((await violationCount()) > counted ? true : undefined),
     RECOVERY_MS,
   );
+}
+
+async function withFullDisk(meanwhile: () => Promise<void>): Promise<void> {
+  try {
+    await cluster.node.read(
+      'sh',
+      '-c',
+      `fallocate -l "$(($(stat -f -c '%a * %S' /)))" /var/filler
+      dd if=/dev/zero of=/var/filler-rest bs=1M 2> /dev/null
+      [ "$(stat -f -c %a /)" -lt 256 ]`,
+    );
+    await meanwhile();
+  } finally {
+    await cluster.node.read('rm', '-f', '/var/filler', '/var/filler-rest');
+  }
 }
 
 it.each(NODE_FAULTS)('denies on: $fault', async ({ fault, newPod, endsPods, happen }) => {
@@ -229,22 +251,54 @@ it('keeps denying while an operator provides certificates and replaces them with
   await expectNoForbiddenExec('certificates of an operator replaced', 'own-certificates');
 });
 
+it("keeps denying while the node's disk is full", async () => {
+  await withFullDisk(async () => {
+    await startMeanwhile('disk-full');
+    await delay(DISK_FULL_MS);
+    expect((await tenant.exec('pod/loop', LS, '/')).code).toBe(0);
+  });
+  await expectNoForbiddenExec('disk full', 'disk-full');
+});
+
 it("keeps denying while the node's disk is full, also without an agent", async () => {
-  await cluster.node.read(
-    'sh',
-    '-c',
-    `fallocate -l "$(($(stat -f -c '%a * %S' /)))" /var/filler
-    dd if=/dev/zero of=/var/filler-rest bs=1M 2> /dev/null
-    [ "$(stat -f -c %a /)" -lt 256 ]`,
+  await withFullDisk(async () => {
+    await delay(DISK_FULL_MS);
+    const [pid = expect.fail('no agent runs on the node')] = await agentPids(cluster);
+    await cluster.node.read('kill', '-9', pid);
+    // An earlier pod could be starting during the kill, which is the subject of the next test.
+    await startMeanwhile('disk-full-killed');
+    await delay(DISK_FULL_MS);
+  });
+  await expectNoForbiddenExec('disk full, agent killed meanwhile', 'disk-full-killed');
+});
+
+// Follows the other faults, which assert that the namespace has no Event ContainerBoundLate.
+it('known gap: a container that was created before the agent stopped starts unchecked, and is bound late', async () => {
+  const pod = 'created-before';
+  await killAgentDuringStart(cluster, pod, async () => await startMeanwhile(pod));
+  await tenant.kubectl(`wait --for=condition=Ready pod/${pod} ${STARTS}`);
+  expect(await tenant.kubectl(`get pod ${pod} -o jsonpath={.metadata.annotations}`)).toContain(
+    REQUIRED_PLUGINS_ANNOTATION,
   );
-  await startMeanwhile('disk-full');
-  await delay(DISK_FULL_MS);
-  expect((await tenant.exec('pod/loop', LS, '/')).code).toBe(0);
-  const [pid = expect.fail('no agent runs on the node')] = await agentPids(cluster);
-  await cluster.node.read('kill', '-9', pid);
-  await delay(DISK_FULL_MS);
-  await cluster.node.read('rm', '/var/filler', '/var/filler-rest');
-  await expectNoForbiddenExec('disk full, agent killed meanwhile', 'disk-full');
+  const event = await eventually(
+    'the pod has an Event of the late binding',
+    async () => {
+      const selector = `reason=ContainerBoundLate,involvedObject.name=${pod}`;
+      const message = await tenant.kubectl(`get events --field-selector ${selector} -o jsonpath={..message}`);
+      return message === '' ? undefined : message;
+    },
+    RECOVERY_MS,
+  );
+  await waitForAgent(operator);
+  const late = await expectEnforcedFromNow(tenant, pod);
+  const { attempts, passed } = await loop.counts();
+  const row = [attempts - before, passed, late.attempts, late.passed];
+  await note(`| agent killed during a start | | ${row.join(' | ')} |`);
+  expect(passed).toBe(0);
+  expect(late.passed).toBeGreaterThan(0);
+  expect(event).toContain('ran unchecked from');
+  expect(await boundLateCount(operator)).toBe(1);
+  await tenant.kubectl(`delete pod ${pod} --wait=false`);
 });
 
 it('allows the forbidden program after uninstallation, which shows that the loop works', async () => {

@@ -8,6 +8,8 @@ import { LS } from './workload.ts';
 
 /** After a reset, kubelet can back off for five minutes before it retries a pod. */
 const RECOVERY_MS = 420_000;
+/** Precedes the real runc in containerd's PATH. */
+const RUNC_WRAPPER = '/usr/local/sbin/runc';
 
 /** Where a fault happens. */
 export interface FaultPlace {
@@ -92,6 +94,36 @@ export async function terminateAgent(
     },
     RECOVERY_MS,
   );
+}
+
+/**
+ * Kills the agent between the NRI events CreateContainer and StartContainer of a pod's container, which is when
+ * containerd calls `runc create`. Waits for the next agent.
+ */
+export async function killAgentDuringStart(
+  cluster: WholeCluster,
+  pod: string,
+  createPod: () => Promise<void>,
+): Promise<void> {
+  const wrapper = `for argument; do
+      [ "$previous" = --bundle ] &&
+        grep -q 'sandbox-name":"${pod}"' "$argument/config.json" &&
+        grep -q 'container-type":"container"' "$argument/config.json" &&
+        kill -9 "$agent"
+      previous=$argument
+    done
+    exec /usr/sbin/runc "$@"`;
+  const script = [
+    `{ echo '#!/bin/sh'; echo "agent=$1"; cat; } > ${RUNC_WRAPPER} << 'END'`,
+    wrapper,
+    'END',
+    `chmod +x ${RUNC_WRAPPER}`,
+  ];
+  try {
+    await terminateAgent(cluster, script.join('\n'), createPod);
+  } finally {
+    await cluster.node.read('rm', '-f', RUNC_WRAPPER);
+  }
 }
 
 async function podAnswers({ tenant, pod }: FaultPlace): Promise<void> {

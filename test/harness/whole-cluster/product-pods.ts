@@ -75,6 +75,12 @@ export async function agentMetrics(operator: KubectlUser): Promise<string> {
   return await text(response);
 }
 
+/** How many containers the running agent has bound after their start. */
+export async function boundLateCount(operator: KubectlUser): Promise<number> {
+  const metrics = await agentMetrics(operator);
+  return Number(/^runtime_enforcer_containers_bound_late_total (\d+)$/m.exec(metrics)?.[1]);
+}
+
 /** The bundled collector's metrics endpoint, as `ADDRESS:PORT`. */
 async function collectorAddress(operator: KubectlUser): Promise<string> {
   const [pod] = await podsOf(operator, 'otel-collector');
