@@ -1,4 +1,3 @@
-import { REQUIRED_PLUGINS_ANNOTATION } from '@runtime-enforcer/api/platform/required-plugins';
 import { setTimeout as delay } from 'node:timers/promises';
 import { beforeAll, beforeEach, expect, it } from 'vitest';
 import { eventually } from '../../harness/runner/eventually.ts';
@@ -72,7 +71,7 @@ beforeAll(async () => {
   );
   loop = await startForbiddenLoop(tenant, LOOP, POLICY);
   const required = await tenant.kubectl('get pod loop -o jsonpath={.metadata.annotations}');
-  expect(required).toContain(REQUIRED_PLUGINS_ANNOTATION);
+  expect(required).toContain('required-plugins.noderesource.dev');
   await note('| fault | seconds | attempts | passed | attempts of a pod started meanwhile | passed |');
 });
 beforeEach(async () => {
@@ -278,7 +277,7 @@ it('known gap: a container that was created before the agent stopped starts unch
   await killAgentDuringStart(cluster, pod, async () => await startMeanwhile(pod));
   await tenant.kubectl(`wait --for=condition=Ready pod/${pod} ${STARTS}`);
   expect(await tenant.kubectl(`get pod ${pod} -o jsonpath={.metadata.annotations}`)).toContain(
-    REQUIRED_PLUGINS_ANNOTATION,
+    'required-plugins.noderesource.dev',
   );
   const event = await eventually(
     'the pod has an Event of the late binding',
