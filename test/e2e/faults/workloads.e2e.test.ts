@@ -13,7 +13,7 @@ import { NODE_NAME, STATIC_PODS } from '../../harness/whole-cluster/node-files.t
 import { note } from '../../harness/whole-cluster/notes.ts';
 import { type KubectlUser, STARTS, STARTS_MS } from '../../harness/whole-cluster/kubectl-user.ts';
 import { createPolicyObject } from '../../harness/whole-cluster/policy-object.ts';
-import { agentMetrics, waitForAgent, podsOf } from '../../harness/whole-cluster/product-pods.ts';
+import { boundLateCount, waitForAgent, podsOf } from '../../harness/whole-cluster/product-pods.ts';
 import type { WholeCluster } from '../../harness/whole-cluster/whole-cluster.ts';
 import {
   createBarePod,
@@ -282,10 +282,9 @@ describe('changes', () => {
     const later = await loop.counts();
     expect(later.passed).toBe(passed);
     expect(later.attempts).toBeGreaterThan(attempts);
-    const metrics = await agentMetrics(operator);
-    const [, late] = /^runtime_enforcer_containers_bound_late_total ([0-9]+)$/m.exec(metrics) ?? [];
-    await note(`containers bound late, as the agent counts: ${late ?? 'none'}`);
-    expect(Number(late)).toBeGreaterThan(0);
+    const late = await boundLateCount(operator);
+    await note(`containers bound late, as the agent counts: ${late}`);
+    expect(late).toBeGreaterThan(0);
   });
 });
 
