@@ -52,7 +52,10 @@ export const ROOT: CommandSpec = {
       examples: [
         ['violations -A', 'List the active violations of all namespaces'],
         ['violations -w', 'Watch for new violations'],
-        ['violations -A --action protect --origin exec', 'List what was denied in kubectl exec'],
+        [
+          'violations -A --action protect --origin exec',
+          'List what was denied in kubectl exec, probes and hooks',
+        ],
         [
           'violations --policy deploy-web --since 1h -o wide',
           'Include reason, origin, parent, node and caller',
