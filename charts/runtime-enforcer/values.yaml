@@ -368,8 +368,9 @@ admission:
   # Label new pods of workloads whose policy sets binding.autoBind. Needs MutatingAdmissionPolicies: without
   # them, auto skips the feature and required fails the installation. One of `auto`, `required`, `never`.
   autoBind: auto
-  # Make the runtime refuse containers of pods under a policy while no agent is connected. Needs containerd
-  # 2.2 or CRI-O 1.35 with the NRI validator enabled.
+  # Make the runtime refuse to create containers of pods under a policy while no agent is connected. A
+  # container that it has already created still starts, and runs unchecked until an agent connects. Needs
+  # containerd 2.2 or CRI-O 1.35 with the NRI validator enabled.
   requireNriPlugin: false
   # How to treat a new pod whose policy does not exist. The agent refuses its containers in either case. One
   # of `warn`, `deny`.

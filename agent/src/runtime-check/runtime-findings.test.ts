@@ -37,7 +37,7 @@ describe('runtime findings', () => {
     expect(evaluate({})).toEqual([
       'ok runtime: containerd 2.2.1, OCI runtime runc, cgroup driver systemd.',
       `ok nri: On: the container runtime listens on ${SOCKET}.`,
-      'ok validator: On: it refuses the containers that require the agent while none is connected.',
+      'ok validator: On: it refuses to create containers that require the agent while none is connected.',
     ]);
   });
 

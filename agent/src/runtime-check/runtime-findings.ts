@@ -90,7 +90,7 @@ function evaluateValidator(facts: RuntimeFacts): RuntimeFinding {
   }
   const setting = validatorSetting(runtime);
   if (configuration?.validator === true) {
-    const sentence = 'On: it refuses the containers that require the agent while none is connected.';
+    const sentence = 'On: it refuses to create containers that require the agent while none is connected.';
     return { name, state: 'ok', sentence };
   }
   if (setting === undefined) return { name, state: 'unknown', sentence: 'Not known.' };

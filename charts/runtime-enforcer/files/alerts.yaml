@@ -327,7 +327,7 @@ groups:
           namespace: RELEASE-NAMESPACE
         annotations:
           summary: Containers started unenforced on node {{ $labels.node }}
-          description: The runtime did not call the agent, or agent.nriFailopen is set. See the Events of the pods.
+          description: The runtime did not call the agent, a policy arrived late, or agent.nriFailopen is set. See the Events of the pods.
       - alert: RuntimeEnforcerRecordsDropped
         expr: sum by (cluster, node, pod, place) (runtime_enforcer:agent_events:increase10m{event=~"drops|kernel_drops"})
         keep_firing_for: 5m
