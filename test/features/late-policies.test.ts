@@ -8,6 +8,7 @@ import { type MemoryCluster, startCluster } from '../harness/memory-cluster/clus
 /** A flag in the ninth field of /proc/PID/stat. */
 const PF_FORKNOEXEC = '64';
 const ALL_PODS = { allPods: true };
+const DEFAULT = { namespaceDefault: true };
 const NAMED = { [POLICY_LABEL]: 'web' };
 
 async function applyPolicy(cluster: MemoryCluster, binding: object, name = 'web'): Promise<void> {
@@ -42,6 +43,28 @@ it.each([
   expect(pod.exec('/bin/tool')).toBe('denied');
   expect(readBoundLate(await pod.node.agent.metrics())).toBe(1);
   expect(JSON.stringify(cluster.events())).not.toMatch(/does not exist(?!, or is not loaded yet)/);
+});
+
+it.each([
+  { bindings: [ALL_PODS], learning: false },
+  { bindings: [ALL_PODS], learning: true },
+  { bindings: [DEFAULT], learning: true },
+  { bindings: [ALL_PODS, DEFAULT], learning: true },
+])('counts one start between the agent and its first policies: %j', async ({ bindings, learning }) => {
+  const cluster = await startCluster({ learning });
+  for (const { agent } of cluster.nodes) await agent.stop();
+  for (const [index, binding] of bindings.entries()) await applyPolicy(cluster, binding, `policy-${index}`);
+  const reads = cluster.api.hold(({ path }) => path.includes('/workloadpolicies'));
+  for (const { agent } of cluster.nodes) await agent.start();
+  await cluster.advance('2s');
+  const { pod } = await cluster.deploy('web');
+  await cluster.advance('5s');
+  expect(pod.exec('/bin/tool')).not.toBe('denied');
+
+  reads.release();
+  await cluster.advance('2m');
+  expect(pod.exec('/bin/tool')).toBe('denied');
+  expect(readBoundLate(await pod.node.agent.metrics())).toBe(1);
 });
 
 it.each([
@@ -80,10 +103,15 @@ it.each([
   },
 );
 
-it.each(['created', 'edited'])(
-  'does not count the containers that a policy covers once it is %s',
-  async (change) => {
-    const cluster = await startCluster();
+it.each([
+  ['created', false],
+  ['created', true],
+  ['edited', false],
+  ['edited', true],
+])(
+  'does not count the containers that a policy covers once it is %s (learning: %s)',
+  async (change, learning) => {
+    const cluster = await startCluster({ learning });
     if (change === 'edited') await applyPolicy(cluster, {});
     const { pod } = await cluster.deploy('web');
     await applyPolicy(cluster, ALL_PODS);

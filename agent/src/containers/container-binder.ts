@@ -30,8 +30,8 @@ export interface BindResult {
 export interface LateContainer extends BoundContainer {
   /** The policies that did not check it until now. */
   readonly latePolicies: readonly PolicyKey[];
-  /** Whether this agent or the previous one had already bound the container, to any policy or for learning. */
-  readonly wasBound?: boolean;
+  /** Whether this agent has bound the container late before, or the previous agent had bound it. */
+  readonly wasLateOrInherited?: boolean;
   /** Its first process, just after it was bound. Undefined if that is not known. */
   readonly start?: ProcessStart | undefined;
 }

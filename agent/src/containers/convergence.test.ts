@@ -1,5 +1,5 @@
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
-import { expect, it } from 'vitest';
+import { expect, it, vi } from 'vitest';
 import type { KernelMaps } from '../kernel/maps.ts';
 import type { NativeMap } from '../kernel/native.ts';
 import {
@@ -285,5 +285,21 @@ it('remembers that maps of another layout had a container, also if its policy ar
   });
   expect((await agent.reconcile(example)).waiting).toHaveLength(1);
   await agent.table.apply(OWN);
-  expect((await agent.binder.policyChanged('shop/web')).boundLate).toMatchObject([{ wasBound: true }]);
+  expect((await agent.binder.policyChanged('shop/web')).boundLate).toMatchObject([
+    { wasLateOrInherited: true },
+  ]);
+});
+
+it('distinguishes the first late binding from later ones, also after the container has changed its slot', async () => {
+  const agent = await createExampleAgent({ learning: true });
+  await agent.apply(ALL);
+  await agent.bind(startContainer('app', {}));
+  const bindAgain = async () => {
+    await agent.applier.remove('shop/all');
+    const changed = vi.spyOn(agent.binder, 'policyChanged').mockClear();
+    await agent.apply(ALL);
+    return changed.mock.settledResults;
+  };
+  expect(await bindAgain()).toMatchObject([{ value: { boundLate: [{ wasLateOrInherited: false }] } }]);
+  expect(await bindAgain()).toMatchObject([{ value: { boundLate: [{ wasLateOrInherited: true }] } }]);
 });

@@ -23,6 +23,7 @@ import { readProcessStart } from './first-process.ts';
 import type { InheritedSlots } from './inherited-slots.ts';
 import { choosePolicies, releaseRules, type ImplicitPolicies } from './policy-choice.ts';
 import { isProcessPresent, NotEnforceableError } from './sandboxed-runtime.ts';
+import type { Slot } from './slot-entry.ts';
 
 export interface ConvergenceParts extends BindingTableParts {
   /** Cgroups that the previous agent had bound. Their containers do not count as bound late. */
@@ -64,6 +65,8 @@ interface Collaborators {
 
 export class Convergence {
   readonly #parts: ConvergenceParts & Collaborators;
+  /** The slots of containers that this agent bound before they ran, and has not reported as late since. */
+  readonly #timelySlots = new WeakSet<Slot>();
 
   constructor(parts: ConvergenceParts, collaborators: Collaborators) {
     this.#parts = { ...parts, ...collaborators };
@@ -170,17 +173,22 @@ export class Convergence {
   }
 
   #reportLateOrKept(report: ReconcileReport, { phase, replaced, written, hasFailed }: Change): void {
-    const { state, container } = written;
+    const { state, container, slot } = written;
     const hadSlot = replaced?.slot !== undefined;
     const latePolicies = container.policies.filter((each) => isLate(each, replaced)).map(({ key }) => key);
     const beginsLearning = !hadSlot && state === 'learning';
     const wasInPreviousMaps = this.#parts.boundBefore?.has(container.cgroupId) === true;
     const wasCheckedByPreviousAgent = replaced === undefined && wasInPreviousMaps;
-    const wasBound = hadSlot || wasInPreviousMaps;
+    const wasTimely = replaced?.slot !== undefined && this.#timelySlots.has(replaced.slot);
     const ranUnchecked = phase === 'running' && !wasCheckedByPreviousAgent;
-    if (ranUnchecked && (latePolicies.length > 0 || beginsLearning))
-      report.boundLate.push({ ...container, latePolicies, wasBound, start: readProcessStart(container.pid) });
-    else if (hadSlot && state !== 'waiting' && !hasFailed) report.kept++;
+    if (ranUnchecked && (latePolicies.length > 0 || beginsLearning)) {
+      const wasLateOrInherited = (hadSlot && !wasTimely) || wasInPreviousMaps;
+      const start = readProcessStart(container.pid);
+      report.boundLate.push({ ...container, latePolicies, wasLateOrInherited, start });
+      return;
+    }
+    if (slot !== undefined && (phase !== 'running' || wasTimely)) this.#timelySlots.add(slot);
+    if (hadSlot && state !== 'waiting' && !hasFailed) report.kept++;
   }
 }
 

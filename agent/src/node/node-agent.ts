@@ -252,16 +252,17 @@ export class NodeAgent {
     this.#processCheck.add(container);
   }
 
-  /** Counts a container whose first binding had to wait for a policy, and not one that a policy only now begins to cover. */
+  /** Counts a container that had to wait for a policy, and not one that a policy only now begins to cover. */
   #onBoundToLoadedPolicy(container: LateContainer): void {
     const { policies, metrics } = this.#parts;
-    const { latePolicies, wasBound = false } = container;
+    const { latePolicies, wasLateOrInherited = false } = container;
     const isNamed = container.policies.some(
       ({ key, role }) => role === 'named' && latePolicies.includes(key),
     );
     const hasOlderPolicy = findUncheckedStart(container, (key) => policies.policy(key)) !== undefined;
     const hasWaited = isNamed || (hasOlderPolicy && !this.#hasFirstPolicies);
-    if (hasWaited && !wasBound && hasRunUnchecked(container)) metrics.counters.add('containers_bound_late');
+    if (hasWaited && !wasLateOrInherited && hasRunUnchecked(container))
+      metrics.counters.add('containers_bound_late');
     this.#onBoundLate(container);
   }
 
