@@ -4,6 +4,7 @@ import { parseWith, type Check } from '@runtime-enforcer/api/schema/validators';
 import { MAX_YAML_BYTES } from '@runtime-enforcer/api/schema/yaml-document';
 
 const MAX_STATE_BYTES = 16 * 1024 * 1024;
+const MISSING = 'it does not exist';
 
 export type BoundedRead =
   | { readonly ok: true; readonly content: Uint8Array }
@@ -26,10 +27,13 @@ export async function readBoundedFile(file: string, maxBytes = MAX_YAML_BYTES): 
   }
 }
 
-/** Reads a JSON file that an agent has stored. Undefined if there is no readable file. Rejects if its content is invalid. */
+/** Reads a JSON file that an agent has stored. Undefined if there is no file. Rejects if it is unreadable or invalid. */
 export async function readStateFile<T>(file: string, check: Check<T>): Promise<T | undefined> {
   const read = await readBoundedFile(file, MAX_STATE_BYTES);
-  if (!read.ok) return undefined;
+  if (!read.ok) {
+    if (read.problem === MISSING) return undefined;
+    throw new Error(`${file}: ${read.problem}`);
+  }
   const parsed = parseWith(check, JSON.parse(new TextDecoder().decode(read.content)));
   if (!parsed.ok) throw new Error(`${file}: ${JSON.stringify(parsed.errors[0])}`);
   return parsed.value;
@@ -53,7 +57,7 @@ async function readUpTo(handle: FileHandle, size: number, maxBytes: number): Pro
 }
 
 const FILE_ERRORS: Readonly<Record<string, string>> = {
-  ENOENT: 'it does not exist',
+  ENOENT: MISSING,
   EACCES: 'permission is denied',
   EPERM: 'permission is denied',
   ENOTDIR: 'a part of its path is not a directory',

@@ -22,7 +22,7 @@ const identityFile = tolerant(object({ pods: list(storedPod, { max: Infinity }) 
 /** What an agent stores of a pod for the next agent. */
 export type StoredPod = ValueOf<typeof storedPod>;
 
-/** Empty if there is no readable file. Rejects if its content is invalid. */
+/** Empty if there is no file. Rejects if it is unreadable or invalid. */
 export async function readIdentityFile(stateDirectory: string): Promise<readonly StoredPod[]> {
   return (await readStateFile(join(stateDirectory, FILE_NAME), identityFile))?.pods ?? [];
 }

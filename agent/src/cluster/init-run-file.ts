@@ -38,7 +38,7 @@ const runFile = tolerant(object({ pods: list(storedPod, any) }, {}));
 /** What an agent stores of a pod's init containers for the next agent, also across a reboot. */
 type StoredRuns = ValueOf<typeof storedPod>;
 
-/** Empty if there is no readable file. Rejects if its content is invalid. */
+/** Empty if there is no file. Rejects if it is unreadable or invalid. */
 export async function readInitRunFile(directory: string): Promise<readonly StoredRuns[]> {
   return (await readStateFile(join(directory, FILE_NAME), runFile))?.pods ?? [];
 }
