@@ -17,6 +17,7 @@ export const UNTAGGED_RELEASES = [
   { name: '0.5.0', version: '0.5.0', commit: '2601ebb8720c6fd5d86e781b3d693f01e4b431f4' },
   { name: '0.6.0', version: '0.6.0', commit: '5ede1cec65170d9077c1830eca608393cb4461fe' },
   { name: '0.7.0', version: '0.7.0', commit: 'aa1f6e1ad50cf37a06b4dda7cd3d6ffd1a76b29d' },
+  { name: '0.8.0', version: '0.8.0', commit: '44d050fc4396ce6ff8c9209f830252d3d68f7b63' },
 ] as const;
 
 export type UntaggedRelease = (typeof UNTAGGED_RELEASES)[number];

@@ -68,6 +68,7 @@ const VALUE_CASES = {
   '0.5.0': 'test/cluster/chart/value-cases.ts',
   '0.6.0': 'test/cluster/chart/value-cases.ts',
   '0.7.0': 'test/cluster/chart/value-cases.ts',
+  '0.8.0': 'test/cluster/chart/value-cases.ts',
 } as const;
 
 /**
