@@ -374,3 +374,17 @@ it.each([
   const { said } = offer(['a', 'b'].map((name) => form.replaceAll('NAME', name)));
   expect(said.split('a value can contain ../').length - 1).toBe(times);
 });
+
+it.each([
+  ['an honest value', `curl -d 'text=Hello; ${'a'.repeat(990)}`],
+  ['a padded injection', `curl -d 'text=Hello'; id ${'a'.repeat(990)}`],
+])('says that %s is too long, and still leaves it out as a possible attack', (_, text) => {
+  const offers = offerCommands([{ ...toSeen(text), isCut: true }], {
+    allowedShellCommands: ["curl -d 'text={}{}?'"],
+  });
+  expect(offers).toMatchObject([{ kind: 'leftOut' }]);
+  expect(offers[0]).toHaveProperty(
+    'why',
+    expect.stringMatching(/^it is too long .* 1000 bytes.* may add a command/),
+  );
+});

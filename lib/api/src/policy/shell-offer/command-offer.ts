@@ -8,7 +8,13 @@ import { escapeUnprintable } from '../../schema/printable-text.ts';
 import { PLACEHOLDER } from '../../shell/placeholders.ts';
 import { toUsualName } from '../../shell/operand-use.ts';
 import { hasMark, replaceMarks, showMarks } from '../../shell/redaction-mark.ts';
-import { findEntryProblem, fitsShellEntries, reviewEntry, shellTextOf } from '../../shell/shell-entry.ts';
+import {
+  findEntryProblem,
+  fitsShellEntries,
+  MAX_SHELL_ENTRY_BYTES,
+  reviewEntry,
+  shellTextOf,
+} from '../../shell/shell-entry.ts';
 import { findShellText } from '../matcher.ts';
 import { kindOfCommand } from '../shell-command.ts';
 import { findChosenCode, listApplicationCommands } from '../shell-scripts.ts';
@@ -161,7 +167,12 @@ function offerShape<Seen extends SeenCommand>(
   const bases = all.filter((base) => findAddition(structure, base.structure) !== undefined);
   const base = bases.find(({ shown }) => showCommand(first).startsWith(shown)) ?? bases[0];
   if (base !== undefined) {
-    const why = `it adds ${findAddition(structure, base.structure)} to \`${base.shown}\``;
+    const addition = `${findAddition(structure, base.structure)} to \`${base.shown}\``;
+    // A cut inside quotes makes an honest value look like an addition. The command stays left out all the same,
+    // because otherwise an attacker could pad an injection to clear it of suspicion.
+    const why = first.isCut
+      ? `it is too long for a policy to allow (the limit is about ${MAX_SHELL_ENTRY_BYTES} bytes) or is not text, and its recorded part may add ${addition}`
+      : `it adds ${addition}`;
     return forEach(() => ({ kind: 'leftOut', why }));
   }
   if (first.isCut) return forAll(toTooLong());
