@@ -30,8 +30,8 @@ async function main(args: readonly string[]): Promise<ExitCode> {
     }
     return await runProgram(ROOT, args, terminal, open);
   } catch (error) {
-    const { text, exitCode } = reportError(error);
-    terminal.note(text);
+    const { lines, exitCode } = reportError(error);
+    for (const line of lines) terminal.note(line);
     return exitCode;
   } finally {
     await Promise.all(connections.map(async (connection) => await connection.close()));

@@ -64,6 +64,12 @@ describe('reportError', () => {
     expect(reported.text).not.toContain('\n    at ');
   });
 
+  it('neither cuts nor wraps the commands of a remedy', () => {
+    const command = `grep ${'x '.repeat(5_000)}file`;
+    const { lines } = reportError(new PluginError('bad', 'Run:', { commands: [command] }));
+    expect(lines).toEqual(['error: bad', 'Run:', { verbatim: `  ${command}` }]);
+  });
+
   it('escapes control characters and limits the length', () => {
     const { text } = reportError(new Error(`\u001b[2J\u202e${'x'.repeat(100_000)}`));
     expect(text).not.toMatch(/[\p{Cc}\p{Cf}]/u);

@@ -1,11 +1,14 @@
 import type { ApiError } from '@runtime-enforcer/kube/api-error';
-import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
 import { EXIT_ERROR, EXIT_USAGE, type ExitCode } from './exit-code.ts';
+import { escapeLine, type Line, toCommandLine, toPlainText } from './line.ts';
 import { PluginError, UsageError } from './plugin-error.ts';
 import { kubectlPrefix, pluginPrefix } from './programs.ts';
 
 /** The message and exit code for an error. Never contains a stack trace. */
 export interface ErrorReport {
+  /** For a terminal. A command among them is never wrapped or cut. */
+  readonly lines: readonly Line[];
+  /** The same lines as one text. */
   readonly text: string;
   readonly exitCode: ExitCode;
 }
@@ -24,8 +27,14 @@ const RBAC_DENIAL = /cannot (\w+) resource "(\w+)" in API group "runtimeenforcer
 
 /** Recognizes API client errors by name, so that offline commands do not load the client. */
 export function reportError(error: unknown): ErrorReport {
-  const lines = errorText(error).slice(0, MAX_CHARACTERS).split('\n').map(escapeUnprintable);
-  return { text: lines.join('\n'), exitCode: error instanceof UsageError ? EXIT_USAGE : EXIT_ERROR };
+  const prose = errorText(error).slice(0, MAX_CHARACTERS).split('\n');
+  const commands = error instanceof PluginError ? error.commands : [];
+  const lines = [...prose, ...commands.map(toCommandLine)].map(escapeLine);
+  return {
+    lines,
+    text: lines.map(toPlainText).join('\n'),
+    exitCode: error instanceof UsageError ? EXIT_USAGE : EXIT_ERROR,
+  };
 }
 
 function errorText(error: unknown): string {

@@ -5,7 +5,10 @@ import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
 /** A string is prose. */
 export type Line = string | Verbatim | Sentence;
 
-/** A command to paste, or a user's text. It is never broken. */
+/**
+ * One line that must reach the user unchanged: a command to paste, a line of a file or of a diff, or a user's own text.
+ * It is never wrapped. It is an object so that the linter reports an attempt to put it into a sentence.
+ */
 export interface Verbatim {
   readonly verbatim: string;
 }
@@ -16,6 +19,19 @@ export interface Sentence {
   readonly text: string;
   /** Follows the text. On a terminal, it has a line of its own. */
   readonly command?: string | undefined;
+}
+
+/** A command on a line of its own, indented below the sentence that introduces it. */
+export function toCommandLine(command: string): Verbatim {
+  return { verbatim: `  ${command}` };
+}
+
+/** The lines of a file or of a table, which keep their indentation and their length on every terminal. */
+export function toVerbatimLines(text: string): Verbatim[] {
+  return text
+    .replace(/\n$/, '')
+    .split('\n')
+    .map((verbatim) => ({ verbatim }));
 }
 
 /** The line as a pipe gets it. */

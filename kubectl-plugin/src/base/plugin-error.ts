@@ -6,11 +6,18 @@ export { UsageError } from '@runtime-enforcer/api/base/errors';
 export class PluginError extends Error {
   /** What to do, unless the message implies it. */
   readonly remedy: string | undefined;
+  /** The commands that the remedy introduces. Each is printed whole, on a line of its own. */
+  readonly commands: readonly string[];
 
-  constructor(message: string, remedy?: string, options?: ErrorOptions) {
+  constructor(
+    message: string,
+    remedy?: string,
+    options?: ErrorOptions & { readonly commands?: readonly string[] },
+  ) {
     super(message, options);
     this.name = 'PluginError';
     this.remedy = remedy;
+    this.commands = options?.commands ?? [];
   }
 }
 

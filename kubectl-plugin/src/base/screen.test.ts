@@ -25,6 +25,11 @@ it('gives a command a line of its own, also between two clauses', () => {
   ]);
 });
 
+it('keeps two commands together that PowerShell runs one after the other', () => {
+  const command = 'kubectl get pods; if ($?) { kubectl get jobs }';
+  expect(layOut(`list them: ${command}`, 20)).toEqual(['list them:', `  ${command}`]);
+});
+
 it('breaks no command inside a sentence', () => {
   expect(layOut('that takes kubectl get pods -A', 10)).toEqual(['that', 'takes kubectl get pods -A']);
 });

@@ -10,7 +10,7 @@ import type { Line } from './line.ts';
 
 /** A command, unlike the sentence "kubectl exec may start it". */
 const COMMAND =
-  /^(?:kubectl (?:runtime-enforcer|annotate|apply|auth|cluster-info|config|create|delete|describe|edit|get|label|logs|patch|rollout)(?: |$)|kubectl (?:(?:exec|debug) )?-|helm (?:install |upgrade |--kube))/;
+  /^(?:kubectl (?:runtime-enforcer|annotate|apply|auth|cluster-info|config|create|delete|describe|edit|get|label|logs|patch|rollout|version|wait)(?: |$)|kubectl (?:(?:exec|debug) )?-|helm (?:install |upgrade |--kube))/;
 const PROGRAM = /^(?:kubectl|helm)\b/;
 const PATH = /(?:^|[^\w.-])\//;
 /** The fields of resources that hold shell texts. */
@@ -88,7 +88,8 @@ export class Screen {
       return wrap(start, text, shape.slice(0, at).padEnd(text.length, QUOTED), width);
 
     const margin = marginOf(start);
-    const semicolon = shape.indexOf('; ', colon);
+    // In PowerShell, `; if ($?)` joins two commands.
+    const semicolon = shape.replaceAll('; if ($?)', '  if ($?)').indexOf('; ', colon);
     const end = semicolon === -1 ? text.length : semicolon;
     return [
       ...wrap(start, text.slice(0, colon + 1), shape.slice(0, colon + 1), width),

@@ -25,6 +25,10 @@ export interface Terminal {
   readonly screen?: Screen | undefined;
   /** Writes data or a table to standard output, without escaping or wrapping. Prose goes through {@link printLine}. */
   readonly write: (text: string) => void;
+  /** Receives the lines of {@link printLine} in place of `write`, before they are laid out. */
+  readonly print?: ((line: Line) => void) | undefined;
+  /** Receives the line for each finished task of a batch, which otherwise goes to standard output. */
+  readonly progress?: ((line: Line) => void) | undefined;
   /** Writes a line to standard error. */
   readonly note: (line: Line) => void;
   /** Receives the warnings of {@link writeNote} in place of `note`, to show them apart. */
@@ -77,8 +81,12 @@ export function formatLine(line: Line, screen: Screen | undefined, stream: keyof
 }
 
 /** Writes a line to standard output. Does not escape the text. */
-export function printLine({ write, screen }: Pick<Terminal, 'write' | 'screen'>, line: Line): void {
-  write(formatLine(line, screen, 'stdout'));
+export function printLine(
+  { write, print, screen }: Pick<Terminal, 'write' | 'print' | 'screen'>,
+  line: Line,
+): void {
+  if (print === undefined) write(formatLine(line, screen, 'stdout'));
+  else print(line);
 }
 
 export function isWarning(note: Note): note is Warning {

@@ -5,10 +5,12 @@ import {
   WORKLOAD_POLICY_KIND,
 } from '@runtime-enforcer/api/resources/api-names';
 import { quote } from '@runtime-enforcer/api/schema/field-error';
+import { escapeInQuotes } from '@runtime-enforcer/api/schema/printable-text';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { isKubeObject } from '@runtime-enforcer/kube/kube-object';
 import { recordOf, type Stored } from '../base/kube-types.ts';
-import { type Terminal, writeNote } from '../base/terminal.ts';
+import { indentLine, toVerbatimLines, type Verbatim } from '../base/line.ts';
+import { type Terminal, type Warning, writeNote } from '../base/terminal.ts';
 import { findApplier, hasApplyRecord, isAppliedByTerraform } from './applied-fields.ts';
 import type { Connection } from './connection.ts';
 import { findBuiltInWorkload, templatePolicy } from './workloads.ts';
@@ -49,7 +51,20 @@ export function withGitWarnings(
   const { client } = connection;
   const managed = new Map<string, Stored>();
   const warned = new Set<string>();
-  const warn = (warning: string) => writeNote(terminal, { warning });
+  const describeWrite = async (before: Stored, response: unknown, spec: unknown): Promise<Warning> => {
+    const fate = describeFate(before, spec === undefined ? 'deleted' : 'changed');
+    const warning = `${fate}. The change belongs in git`;
+    if (spec === undefined) return { warning: `${warning}.` };
+    if (showsChange) {
+      const diff = await describeChange(before['spec'], spec);
+      return { warning: `${warning}:`, details: diff.map(indentLine) };
+    }
+    if (POLICY_KINDS.has(before.kind) && isKubeObject(response))
+      return { warning: `${warning}, so commit this file:`, details: await toFileLines(response) };
+    return {
+      warning: `${warning}${describeBinding(response)}. To see such a change before it is made, add --dry-run.`,
+    };
+  };
   const request: ApiClient['request'] = async (given) => {
     const { method = 'GET', path } = given;
     const response = await client.request(given);
@@ -61,12 +76,7 @@ export function withGitWarnings(
     const after = method === 'DELETE' ? undefined : recordOf(response)['spec'];
     if (before === undefined || warned.has(path) || isDeepStrictEqual(before['spec'], after)) return response;
     warned.add(path);
-    const text = `${describeFate(before, after === undefined ? 'deleted' : 'changed')}. It belongs in git`;
-    if (after === undefined) warn(`${text}.`);
-    else if (showsChange) warn([`${text}:`, ...(await describeChange(before['spec'], after))].join('\n  '));
-    else if (POLICY_KINDS.has(before.kind) && isKubeObject(response))
-      warn(`${text}; commit this file:\n${(await toFileText(response)).trimEnd()}`);
-    else warn(`${text}${describeBinding(response)}; --dry-run prints a change before it is made.`);
+    writeNote(terminal, await describeWrite(before, response, after));
     return response;
   };
   return { ...connection, client: { ...client, request } };
@@ -77,7 +87,7 @@ function describeBinding(changed: unknown): string {
   if (!isKubeObject(changed)) return '';
   const resource = findBuiltInWorkload(changed.kind ?? '');
   const policy = resource && templatePolicy(changed, resource);
-  return policy === undefined ? '' : `: commit ${describeCommittedLabel(policy)}`;
+  return policy === undefined ? '' : `, so commit ${describeCommittedLabel(policy)}`;
 }
 
 /** What binds a workload from its repository. */
@@ -96,8 +106,9 @@ function describeFate(object: Stored, write: 'changed' | 'deleted'): string {
   const title = `${object.kind ?? 'object'} ${quote(object.metadata.name)}`;
   const tool = findTool(object);
   if (write === 'changed' && isAppliedByTerraform(object))
-    return `Terraform manages ${title}, and this change can stay although its plan shows nothing; policy diff shows it`;
-  if (tool === undefined) return `${title} is applied from a file, and its next apply undoes this change`;
+    return `Terraform manages ${title}, and "terraform plan" may not notice this change, so the change can stay; "policy diff" shows it`;
+  if (tool === undefined)
+    return `${title} is applied from a file, and the next apply of that file undoes this change`;
   if (tool === 'Helm' && write === 'changed' && POLICY_KINDS.has(object.kind) && !hasApplyRecord(object))
     return `Helm manages ${title}, and this change stays until the chart changes that field`;
   return `${tool} manages ${title} and can undo this change`;
@@ -120,14 +131,14 @@ export function isOfHelm({ metadata }: Stored): boolean {
 }
 
 /** A policy as its repository keeps it. Like {@link describeChange}, it loads its modules on demand. */
-export async function toFileText(policy: Stored): Promise<string> {
+export async function toFileLines(policy: Stored): Promise<readonly Verbatim[]> {
   const [{ yamlText }, { toExported }] = await Promise.all([
     import('@runtime-enforcer/api/schema/yaml-text'),
     import('@runtime-enforcer/api/resources/exported-policy'),
   ]);
   // A changed object can have fields that are undefined.
   const stored = JSON.parse(JSON.stringify(withoutMarks(policy))) as Stored;
-  return yamlText(toExported(stored));
+  return toVerbatimLines(escapeInQuotes(yamlText(toExported(stored))));
 }
 
 /** A copy without the labels and annotations by which a tool claims an object, so that no tool prunes the copy. */
@@ -148,7 +159,7 @@ export function withoutMarks<T extends Stored>(object: T): T {
 }
 
 /** Loaded on demand, because every command with a connection loads this file. */
-async function describeChange(before: unknown, after: unknown): Promise<readonly string[]> {
+async function describeChange(before: unknown, after: unknown): Promise<readonly Verbatim[]> {
   const [{ yamlText }, { diffLines }] = await Promise.all([
     import('@runtime-enforcer/api/schema/yaml-text'),
     import('../output/line-diff.ts'),

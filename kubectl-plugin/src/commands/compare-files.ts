@@ -174,7 +174,7 @@ function findFileDifferences(stored: readonly KubeObject[], given: readonly Kube
       escapeUnprintable(line),
     );
     if (from === undefined) return [{ policy, difference: 'only in the files', lines: temporary }];
-    const lines = [...diffLines(specText(from), specText(to)), ...temporary];
+    const lines = [...diffLines(specText(from), specText(to)).map(({ verbatim }) => verbatim), ...temporary];
     return lines.length === 0 ? [] : [{ policy, difference: 'differs', lines }];
   });
 }

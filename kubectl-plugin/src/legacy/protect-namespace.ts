@@ -2,7 +2,7 @@ import { findNamespaceDefault } from '@runtime-enforcer/api/policy/binding';
 import { describePodLosses } from '@runtime-enforcer/api/policy/changes/losses';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
-import type { Line } from '../base/line.ts';
+import { type Line, toVerbatimLines } from '../base/line.ts';
 import { labelsOf } from '../base/kube-types.ts';
 import { PluginError } from '../base/plugin-error.ts';
 import { modeOf } from '../cluster/command-context.ts';
@@ -165,12 +165,5 @@ function describeViolations(policy: WorkloadPolicy, now: Date): readonly Line[] 
   const table = formatViolations(policy, now);
   if (table === undefined) return ['No violation is reported so far.'];
   const verb = policy.spec.mode === 'protect' ? 'denies' : 'would deny';
-  return [
-    '',
-    `Protect mode ${verb}:`,
-    ...table
-      .trimEnd()
-      .split('\n')
-      .map((verbatim) => ({ verbatim })),
-  ];
+  return ['', `Protect mode ${verb}:`, ...toVerbatimLines(table)];
 }

@@ -1,5 +1,5 @@
 // How advice is printed: sentences, and each command on a line of its own. The browser loads this file too.
-import { indentLine, type Line } from '../base/line.ts';
+import { indentLine, type Line, toCommandLine } from '../base/line.ts';
 
 /** A sentence, and the commands that it introduces. Neither is escaped. */
 export interface Paragraph {
@@ -25,10 +25,7 @@ export function joinEqualParagraphs(paragraphs: readonly Paragraph[]): Paragraph
 
 /** The lines are not escaped. */
 export function formatParagraphs(paragraphs: readonly Paragraph[]): Line[] {
-  return paragraphs.flatMap(({ text, commands = [] }) => [
-    text,
-    ...commands.map((command) => ({ verbatim: `  ${command}` })),
-  ]);
+  return paragraphs.flatMap(({ text, commands = [] }) => [text, ...commands.map(toCommandLine)]);
 }
 
 /** Like {@link formatParagraphs}, but in a pipe a single command follows its sentence on the same line. */

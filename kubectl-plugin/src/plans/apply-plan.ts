@@ -84,7 +84,8 @@ export async function applyPlan(terminal: Terminal, plan: Plan, options: ApplyOp
   const asks = isReal ? options.asks : 'never';
   const mayAsk = asks !== 'never' && terminal.interactive;
   if (typeof plan.summary === 'string') terminal.write(plan.summary);
-  else plan.summary?.(terminal);
+  else if (typeof plan.summary === 'function') plan.summary(terminal);
+  else print(terminal, plan.summary);
   note(terminal, plan.notes);
   if (plan.decide) return await applyPlan(terminal, await plan.decide(terminal, mayAsk), options);
   if (plan.question && (mayAsk || asks === 'always')) {
@@ -92,7 +93,7 @@ export async function applyPlan(terminal: Terminal, plan: Plan, options: ApplyOp
     if (!mayAsk)
       throw new PluginError(
         'confirmation requires a terminal',
-        'pass --yes, or preview with --dry-run=server',
+        'To make the change without a question, pass --yes. To only preview the change, pass --dry-run=server.',
       );
     if (!(await confirm(terminal, plan.question.at(-1) ?? ''))) throw new PluginError('nothing was changed');
   }
@@ -103,7 +104,7 @@ export async function applyPlan(terminal: Terminal, plan: Plan, options: ApplyOp
     try {
       await applyPlan(terminal, await part(), options);
     } catch (error) {
-      terminal.note(reportError(error).text);
+      for (const line of reportError(error).lines) terminal.note(line);
       failures++;
     }
   }
@@ -146,7 +147,13 @@ async function runBatch(
   { parallel, tasks }: Batch,
   options: ApplyOptions,
 ): Promise<void> {
-  const silent = { ...terminal, write: () => undefined, note: () => undefined, warn: undefined };
+  const silent = {
+    ...terminal,
+    write: () => undefined,
+    note: () => undefined,
+    print: undefined,
+    warn: undefined,
+  };
   await mapInParallel(tasks, parallel, async ({ title, steps, done, remedy }) => {
     try {
       await takeSteps(silent, await steps(), options);
@@ -154,7 +161,10 @@ async function runBatch(
       terminal.note(`${escapeUnprintable(title)}: ${reportError(cause).text}`);
       throw new PluginError(`stopped at ${title}`, remedy, { cause });
     }
-    if (done) await takeSteps(terminal, [{ done: [done()], would: [] }], options);
+    if (done === undefined || options.dryRun !== 'none') return;
+    const line = escapeLine(done());
+    if (terminal.progress === undefined) printLine(terminal, line);
+    else terminal.progress(line);
   });
 }
 

@@ -8,7 +8,7 @@ import type { Note, Terminal, Warning } from '../base/terminal.ts';
 /** What a command or the page intends to change. Making a plan only reads; `applyPlan` carries it out. */
 export interface Plan {
   /** Printed first, to standard output. A string is printed as it is. */
-  readonly summary?: string | ((terminal: Terminal) => void);
+  readonly summary?: string | readonly Line[] | ((terminal: Terminal) => void);
   /** Warnings and other lines for standard error. */
   readonly notes?: readonly Note[];
   /** For a plan that depends on an answer: returns the plan that continues this one. */

@@ -59,8 +59,8 @@ export async function runPlugin(words: readonly string[], surroundings: Surround
     }));
     return { code, stdout, stderr };
   } catch (error) {
-    const { text, exitCode } = reportError(error);
-    terminal.note(text);
+    const { lines, exitCode } = reportError(error);
+    for (const line of lines) terminal.note(line);
     return { code: exitCode, stdout, stderr };
   }
 }

@@ -32,6 +32,7 @@ import { toOperand } from '@runtime-enforcer/api/resources/shell-commands';
 import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { clusterNowMs } from '../base/cluster-clock.ts';
+import { type Line, toCommandLine } from '../base/line.ts';
 import { shellWord } from '../output/shell-word.ts';
 import { workloadOperand } from '../rules/policy-exceptions.ts';
 import type { RuleChange } from '../rules/rule-edits.ts';
@@ -276,7 +277,7 @@ export function fromViolationsCommand(
 export function describeDebugAccess(
   access: DebugAccess,
   target: { readonly namespace: string; readonly podName: string; readonly container: string },
-): string[] {
+): Line[] {
   if (access.kind === 'closed')
     return [
       `kubectl debug cannot replace kubectl exec here: policy ${access.policy} denies busybox's shell in every container.`,
@@ -285,12 +286,14 @@ export function describeDebugAccess(
   const words = [podName, '-n', namespace, '--image=busybox', `--target=${container}`];
   const advice =
     'Instead of kubectl exec, use a debug container. That needs permission to patch pods/ephemeralcontainers:';
-  const debug = `  ${kubectlPrefix()} debug -it ${words.map(shellWord).join(' ')}`;
-  if (access.kind !== 'named') return [advice, debug];
+  const debug = `${kubectlPrefix()} debug -it ${words.map(shellWord).join(' ')}`;
+  if (access.kind !== 'named') return [advice, toCommandLine(debug)];
   return [
     advice,
-    ...access.policies.map((policy) => `  ${remedyCommand(policy, DEBUG_CONTAINER, DEBUG_SETTINGS)} --wait`),
-    `${debug} --container=${DEBUG_CONTAINER}`,
+    ...access.policies.map((policy) =>
+      toCommandLine(`${remedyCommand(policy, DEBUG_CONTAINER, DEBUG_SETTINGS)} --wait`),
+    ),
+    toCommandLine(`${debug} --container=${DEBUG_CONTAINER}`),
     `Each pod can use the name ${DEBUG_CONTAINER} once. A container of that name may run anything.`,
   ];
 }

@@ -73,7 +73,9 @@ it('prints the binding of a workload that the company keeps in git', async () =>
   await shell.kubectl(['annotate', 'deploy/api', '-n', 'reviews', 'argocd.argoproj.io/tracking-id=api']);
   const { stdout, stderr } = await shell.plugin('protect deploy/api -n reviews --dry-run');
   expect(stdout).toContain('managed by Argo CD');
-  expect(stderr).toMatch(/It belongs in git:\n.*\+ +runtimeenforcer.kubewarden.io\/policy: deploy-api/s);
+  expect(stderr).toMatch(
+    /The change belongs in git:\n.*\+ +runtimeenforcer.kubewarden.io\/policy: deploy-api/s,
+  );
 });
 
 it('acknowledges the sessions and probes of all namespaces together', async () => {

@@ -109,6 +109,50 @@ it.each([
   },
 );
 
+it.each([40, 120])(
+  'prints a diff and a file for git that survive a terminal of %i columns',
+  async (columns) => {
+    const name = `flux-${columns}`;
+    await succeed('kubectl create namespace shop --dry-run=client -o yaml | kubectl apply -f -');
+    const file = {
+      apiVersion: API_VERSION,
+      kind: 'WorkloadPolicy',
+      metadata: { name, labels: { 'kustomize.toolkit.fluxcd.io/name': 'shop' } },
+      spec: {
+        mode: 'monitor',
+        rulesByContainer: {
+          app: {
+            executables: { allowed: [`/opt/${'a long name '.repeat(12)}/run`, '/fix: kubectl get pods'] },
+          },
+        },
+      },
+    };
+    const apply = async (text: string) => {
+      await writeFile(join(shell.directory, 'git.yaml'), text);
+      await succeed('kubectl apply -f git.yaml');
+    };
+    const readSpec = async () => await succeed(`kubectl get wp ${name} -o 'jsonpath={.spec}'`);
+    const runOnTerminal = async (args: string) => {
+      const { code, stdout } = await shell.pluginOnTerminal(args, { columns });
+      expect(code, stdout).toBe(0);
+      return stdout.replaceAll('\r\n', '\n');
+    };
+    await apply(JSON.stringify(file));
+    const allow = `policy allow ${name} app /usr/bin/id`;
+
+    const diff = /^ {2}[ +-] .*\n/gm;
+    const inPipe = (await shell.plugin(`${allow} --dry-run`)).stderr.match(diff)?.join('');
+    expect(inPipe).toMatch(/^ {2}\+ +- \/usr\/bin\/id$/m);
+    expect(await runOnTerminal(`${allow} --dry-run`)).toContain(`git:\n${inPipe}`);
+
+    const output = await runOnTerminal(allow);
+    const changed = await readSpec();
+    await succeed(`kubectl delete wp ${name}`);
+    await apply(/file:\n(.*?\n)Successfully/s.exec(output)?.[1] ?? output);
+    expect(await readSpec()).toBe(changed);
+  },
+);
+
 it('stops the denials of a cluster policy without a controller, and keeps its violations', async () => {
   await succeed('kubectl runtime-enforcer protect cluster --name stuck --mode protect --no-wait');
   const metadata = { labels: { [CLUSTER_POLICY_LABEL]: 'stuck' } };

@@ -337,7 +337,7 @@ describe('a policy', () => {
       await see(text);
     await inspect('policy');
     await row('/app/healthcheck').getByRole('button', { name: 'Remove' }).click();
-    await see(/Argo CD manages WorkloadPolicy "deploy-api" .* It belongs in git/, dialog);
+    await see(/Argo CD manages WorkloadPolicy "deploy-api" .* The change belongs in git/, dialog);
     await see('/app/healthcheck', dialog.getByRole('deletion'));
     await dialog.getByRole('button', { name: 'Remove' }).click();
     await see('Successfully updated');

@@ -8,6 +8,7 @@ import { narrowestScope } from '@runtime-enforcer/api/policy/exceptions/narrow-s
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { ignoreUnreadable } from '@runtime-enforcer/kube/api-error';
 import { labelsOf, type Pod, textOf, textsOf } from '../../base/kube-types.ts';
+import { toCommandLine } from '../../base/line.ts';
 import type { Warning } from '../../base/terminal.ts';
 import { ignoreForbidden, listObjects } from '../../cluster/objects.ts';
 import { findWorkloadOf } from '../../cluster/pod-owners.ts';
@@ -54,9 +55,8 @@ export async function previewRefusals(
       if (cause === undefined) continue;
       warnings.push({
         warning: `${title}: protect mode refuses to start its pods (${cause}). To let them start unchecked, run:`,
-        details: Array.from(
-          scopes,
-          (scope) => `  ${pluginPrefix()} policy monitor ${name} ${scope} -n ${namespace}`,
+        details: Array.from(scopes, (scope) =>
+          toCommandLine(`${pluginPrefix()} policy monitor ${name} ${scope} -n ${namespace}`),
         ),
       });
     }

@@ -9,7 +9,7 @@ import {
   hasApplyRecord,
   withLastApplied,
 } from '../../cluster/applied-fields.ts';
-import { findTool, isOfHelm, toFileText } from '../../cluster/git-managers.ts';
+import { findTool, isOfHelm, toFileLines } from '../../cluster/git-managers.ts';
 import type { ObjectHandle } from '../../cluster/objects.ts';
 import { pluginPrefix } from '../../base/programs.ts';
 import type { Plan } from '../plan.ts';
@@ -75,5 +75,5 @@ export async function planRefusalForHelm(
     `nothing was changed: Helm manages ${title}, and an upgrade could keep ${risk}`,
     'put the policy above into the chart, and run helm upgrade',
   );
-  return { summary: await toFileText(after), steps: [{ findFailure: () => failure }] };
+  return { summary: await toFileLines(after), steps: [{ findFailure: () => failure }] };
 }

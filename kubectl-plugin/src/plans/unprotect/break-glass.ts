@@ -57,7 +57,8 @@ export function failWithManualSwitch(client: ApiClient, name: string): PlanStep 
     ];
     throw new PluginError(
       `ClusterWorkloadPolicy ${quote(name)} still denies: no controller is ready to change its copies in the namespaces`,
-      ['to stop the denials now, and keep the violations:', ...commands].join('\n  '),
+      'to stop the denials now, and keep the violations:',
+      { commands },
     );
   }
   return { write: fail, isDependent: true };

@@ -121,8 +121,8 @@ export interface Outcome {
   /** The lines that a terminal would show on standard output and standard error. */
   readonly output: readonly string[];
   readonly notes: readonly string[];
-  /** Not among `notes`. A warning can have several lines. */
-  readonly warnings: readonly string[];
+  /** Not among `notes`. The lines of each warning stay apart, because the server escapes a line break. */
+  readonly warnings: readonly (readonly string[])[];
   readonly diff: readonly DiffLine[];
   /** Digests of the changes. `apply` makes only those that it is given. */
   readonly changes: readonly string[];

@@ -57,7 +57,8 @@ describe('an action', () => {
     const metadata = { ...WEB, annotations: { 'meta.helm.sh/release-name': 'shop' } };
     api.put(POLICY, { ...withPaths('WorkloadPolicy', ['/app'], { mode: 'protect' }), metadata });
     const { notes, warnings } = await run(REMOVE);
-    expect(warnings).toContainEqual(expect.stringMatching(/^Helm manages WorkloadPolicy "web"/));
+    expect(warnings.flat()).toContainEqual(expect.stringMatching(/^Helm manages WorkloadPolicy "web"/));
+    expect(warnings.flat()).toContainEqual(expect.stringMatching(/^ {2}- +- \/\S+$/));
     expect(notes).toEqual([]);
   });
 
@@ -75,7 +76,9 @@ describe('an action', () => {
     const action = parseAction({ kind: 'setMode', ...WEB, mode: 'monitor' });
     const { changes, warnings } = await run(action);
     expect(changes).toHaveLength(1);
-    expect(warnings).toContainEqual(expect.stringContaining('its next apply undoes this change'));
+    expect(warnings.flat()).toContainEqual(
+      expect.stringContaining('the next apply of that file undoes this change'),
+    );
     await run(action, { kind: 'apply', changes });
     expect(api.get(POLICY)).toMatchObject({ spec: { mode: 'monitor' } });
     expect(await sync()).toMatchObject({ spec: { mode: 'protect' } });

@@ -2,7 +2,7 @@
 // actions, so that the page can follow and stop them.
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import type { PolicyMode } from '@runtime-enforcer/api/resources/container-rules';
-import { toPlainText } from '../../base/line.ts';
+import { toPlainText, toVerbatimLines } from '../../base/line.ts';
 import { reportError } from '../../base/error-text.ts';
 import type { Terminal } from '../../base/terminal.ts';
 import type { Connection } from '../../cluster/connection.ts';
@@ -47,7 +47,7 @@ interface ActionTarget {
   readonly client: ApiClient;
   /** Stops the action before its next request. */
   readonly signal: AbortSignal;
-  /** Receives each line of standard output when it is written. */
+  /** Receives each line that reports progress or a result. */
   readonly onOutput?: (line: string) => void;
 }
 
@@ -62,18 +62,20 @@ export async function runAction(
 ): Promise<Outcome> {
   const output: string[] = [];
   const notes: string[] = [];
-  const warnings: string[] = [];
+  const warnings: string[][] = [];
   const guarded = new WriteGuard(client, phase, signal);
   const terminal: Terminal = {
     colors: colors.createColors(false),
     interactive: false,
-    write(text) {
-      output.push(...text.trimEnd().split('\n'));
-      onOutput?.(output.at(-1) ?? '');
+    write: (text) => void output.push(...toVerbatimLines(text).map(toPlainText)),
+    print(line) {
+      output.push(toPlainText(line));
+      onOutput?.(toPlainText(line));
     },
-    note: (line) => void notes.push(...toPlainText(line).split('\n')),
+    progress: (line) => onOutput?.(toPlainText(line)),
+    note: (line) => void notes.push(toPlainText(line)),
     warn: ({ warning, command, details = [] }) =>
-      void warnings.push([{ text: warning, command }, ...details].map(toPlainText).join('\n')),
+      void warnings.push([{ text: warning, command }, ...details].map(toPlainText)),
     ask: () => Promise.resolve(undefined),
   };
   const namespace = 'namespace' in action ? action.namespace : '';
@@ -94,15 +96,14 @@ export async function runAction(
       ({ table } = plan);
       // A failure is shown with the notes of its own plan.
       if (phase.kind === 'apply') notes.length = 0;
-      await applyPlan(terminal, plan, options);
+      // The table of a preview already says what would change.
+      const isSilent = table !== undefined && phase.kind === 'preview';
+      await applyPlan(isSilent ? { ...terminal, print: () => undefined } : terminal, plan, options);
     }
   } catch (cause) {
-    error = reportError(cause).text.split('\n');
+    error = reportError(cause).lines.map(toPlainText);
   }
-  // The table replaces the progress of each workload.
-  const shown =
-    table === undefined ? output : output.slice(phase.kind === 'apply' && error.length === 0 ? -1 : Infinity);
-  return { plan: table, output: shown, notes, warnings, ...guarded.writes(), error };
+  return { plan: table, output, notes, warnings, ...guarded.writes(), error };
 }
 
 /** Each plan is made after the previous one was applied. */

@@ -163,7 +163,7 @@ function Preview({ outcome, isFolded }: { outcome: Outcome; isFolded: boolean })
   return (
     <>
       <Failure lines={error} />
-      <Warnings texts={warnings} />
+      <Warnings texts={warnings.map((lines) => lines.join('\n'))} />
       {plan && <PlanTables plan={plan} />}
       <Notes lines={remarks} />
       {diff.length > 0 && (plan !== undefined || isFolded) && (
