@@ -43,7 +43,7 @@ function listCommands({ subcommands = [] }: CommandSpec, parents: readonly strin
 }
 
 function section(
-  { summary, details, operands = [], options = [], mainOptions = [], examples = [] }: CommandSpec,
+  { summary, lead, details, operands = [], options = [], mainOptions = [], examples = [] }: CommandSpec,
   path: string,
   common: readonly string[],
 ): string {
@@ -52,7 +52,7 @@ function section(
     return optional ? `[${word}]` : word;
   });
   const title = [path, ...words].join(' ');
-  const text = [`${summary}.`, describeOlder(path), details].filter(Boolean).join(' ');
+  const text = [`${summary}.`, lead, describeOlder(path), details].filter(Boolean).join(' ');
   const lines = [`### \`${title}\``, ''];
   // `--help` has the examples of the older commands.
   if (examples.length > 0 && describeOlder(path) === undefined) {

@@ -29,38 +29,41 @@ export interface OptionSpec {
 
 export const DRY_RUN: OptionSpec = {
   flags: '--dry-run <how>',
-  help: 'preview the change, and validate it on the server; --dry-run=client sends no write',
+  help: 'only preview the change; the server validates it, unless you write --dry-run=client',
   completes: ['none', 'client', 'server'],
 };
 export const YES: OptionSpec = { flags: '-y, --yes', help: 'skip the confirmation prompt' };
 export const UNUSED_YES: OptionSpec = { ...YES, help: 'has no effect: this command does not ask' };
 export const ALL_NAMESPACES: OptionSpec = { flags: '-A, --all-namespaces', help: 'include all namespaces' };
 export const NO_HEADERS: OptionSpec = { flags: '--no-headers', help: 'omit column headers' };
-export const SELECTOR: OptionSpec = { flags: '-l, --selector <selector>', help: 'filter by label selector' };
+export const SELECTOR: OptionSpec = {
+  flags: '-l, --selector <selector>',
+  help: 'only the objects with these labels, such as app=web',
+};
 export const FILE: OptionSpec = {
   flags: '-f, --filename <file>',
-  help: 'a file or directory with policies; - for standard input',
+  help: 'read policies from this file or directory; - reads standard input',
   completes: 'files',
 };
 
 export const VIOLATION_FILTERS: readonly OptionSpec[] = [
   {
     flags: '--workload <workload>',
-    help: 'only the violations of a workload: NAME or TYPE/NAME',
+    help: 'only the violations of this workload, such as deploy/web or web',
     completes: 'workloads',
   },
-  { flags: '--pod <pod>', help: 'only the violations of a pod', completes: 'pods' },
+  { flags: '--pod <pod>', help: 'only the violations of this pod', completes: 'pods' },
   {
     flags: '--action <action>',
-    help: 'only the violations that were denied ("protect") or reported ("monitor")',
+    help: 'only the execs that were denied ("protect"), or only those that were reported and ran ("monitor")',
     completes: ['protect', 'monitor'],
   },
   {
     flags: '--origin <origin>',
-    help: 'only these origins, separated by commas: entrypoint, exec (kubectl exec, probes and hooks), snapshot, unknown; probe matches no violation',
+    help: 'only these origins, separated by commas: entrypoint, exec (kubectl exec, probes, hooks), snapshot, unknown',
     completes: EXEC_ORIGINS,
   },
-  { flags: '--since <time>', help: 'only the violations seen within a duration, such as 10m or 2d' },
+  { flags: '--since <time>', help: 'only the violations that occurred within this time, such as 10m or 2d' },
 ];
 
 /** Such as `--namespace`. */
@@ -73,7 +76,7 @@ export function takesValue({ flags }: OptionSpec): boolean {
 }
 
 export function repeatable(flags: string, help: string): OptionSpec {
-  return { flags, help: `${help}; repeatable`, repeated: true };
+  return { flags, help: `${help} (repeatable)`, repeated: true };
 }
 
 export function modeOption(help: string): OptionSpec {
@@ -81,7 +84,11 @@ export function modeOption(help: string): OptionSpec {
 }
 
 export function outputOption(...formats: readonly string[]): OptionSpec {
-  return { flags: '-o, --output <format>', help: `one of ${formats.join(', ')}`, completes: formats };
+  return {
+    flags: '-o, --output <format>',
+    help: `the output format: ${formats.join(', ')}`,
+    completes: formats,
+  };
 }
 
 export const ALL_FORMATS = ['table', 'wide', 'json', 'yaml', 'name', 'jsonpath=TEMPLATE'] as const;

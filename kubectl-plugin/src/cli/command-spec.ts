@@ -16,6 +16,9 @@ export interface CommandSpec {
   readonly name: string;
   /** One line without a full stop. */
   readonly summary: string;
+  /** Sentences that follow the summary at the top of the command's help, because no user should miss them. */
+  readonly lead?: string;
+  /** Paragraphs at the end of the help. */
   readonly details?: string;
   readonly operands?: readonly OperandSpec[];
   readonly options?: readonly OptionSpec[];

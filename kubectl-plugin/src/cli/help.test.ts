@@ -1,3 +1,4 @@
+import { Help } from 'commander';
 import { describe, expect, it } from 'vitest';
 import { longFlagOf } from '../base/option-spec.ts';
 import type { CommandContext } from '../cluster/command-context.ts';
@@ -16,7 +17,7 @@ function listCommands({ subcommands = [] }: CommandSpec, parent = ''): [string, 
 
 const COMMANDS = listCommands(ROOT);
 const EVERYDAY_COMMANDS = COMMANDS.filter(([path]) =>
-  [...EVERYDAY, 'promote'].some((name) => `${path} `.startsWith(`${name} `)),
+  EVERYDAY.some((name) => `${path} `.startsWith(`${name} `)),
 );
 
 async function helpOf(path: string): Promise<string> {
@@ -74,11 +75,34 @@ describe('--help', () => {
     }
   });
 
+  it('describes each option in at most two lines of a terminal with 100 columns', () => {
+    for (const [path, { options = [], subcommandOptions = [] }] of COMMANDS) {
+      const all = [...options, ...subcommandOptions];
+      const width = 100 - Math.max(...all.map(({ flags }) => `  ${flags}  `.length));
+      for (const { flags, help } of all)
+        expect(new Help().boxWrap(help, width).split('\n').length, `${path} ${flags}`).toBeLessThanOrEqual(2);
+    }
+  });
+
+  it.each([
+    ['protect', /starts in monitor mode.*denies nothing/],
+    ['protect cluster', /starts in monitor mode.*denies nothing/],
+    ['protect namespace', /starts in monitor mode.*denies nothing/],
+    ['protect workloads', /starts in monitor mode.*denies nothing.*pods are replaced/],
+    ['unprotect', /without options deletes the policy.*removes the policy label, which replaces the pods/],
+    ['unprotect cluster', /Without options, the command deletes the policy/],
+    ['unprotect namespace', /Without options, the command deletes the policy/],
+    ['unprotect workloads', /Without options, the command removes the policy label.*replaces the pods/],
+  ])('of %s begins with what the command does by default', async (path, effect) => {
+    const [firstParagraph = ''] = (await helpOf(path)).split('\n\n');
+    expect(firstParagraph.replaceAll(/\s+/g, ' ')).toMatch(effect);
+  });
+
   it.each([
     ['protect', /kubectl exec keeps its shell.*kubectl exec loses its shell/],
-    ['protect cluster', /kubectl exec, probes and hooks keep theirs/],
-    ['protect workloads', /kubectl exec lose them/],
-    ['promote', /--yes .*although the policy would deny what was learned/],
+    ['protect cluster', /kubectl exec, probes and hooks may still start one/],
+    ['protect workloads', /The application and kubectl exec may no longer start those programs/],
+    ['promote', /--yes .*even if the policy would deny a learned program/],
   ])('of %s names the effects that a user would not guess', async (path, effect) => {
     expect((await helpOf(path)).replaceAll(/\s+/g, ' ')).toMatch(effect);
   });

@@ -8,14 +8,15 @@ import { describeOlder, EVERYDAY, EXPERT, OLDER } from './tiers.ts';
 const PROGRAM = 'kubectl runtime-enforcer';
 const DEFAULT_WIDTH = 80;
 const TIER_TERM_WIDTH = 23;
+const COMMENT_PREFIX = '  # ';
 const HELP_OPTION: OptionSpec = { flags: '-h, --help', help: 'print help' };
 
 const ROOT_FOOTER = [
-  'Use --help after any command for examples.',
+  'Add --help to any command for its examples and options.',
   `Use "${PROGRAM} options" for the global options.`,
   '',
   'Exit codes: 0 success, 1 error, 2 invalid command line,',
-  '3 finding (a difference, a violation, a failed test or a problem).',
+  '3 the command found a difference, a violation, a failed test or a problem.',
 ];
 
 type Row = readonly [term: string, text: string];
@@ -27,11 +28,13 @@ type Row = readonly [term: string, text: string];
  */
 export function formatCommandHelp(spec: CommandSpec, path: string, layout: Help): string {
   const wrap = (text: string) => layout.boxWrap(text, layout.helpWidth ?? DEFAULT_WIDTH);
-  const sections = [wrap(`${spec.summary}.`)];
+  const sections = [wrap(`${spec.summary}. ${spec.lead ?? ''}`.trimEnd())];
   const older = describeOlder(path);
   if (older !== undefined) sections.push(older);
 
-  const examples = (spec.examples ?? []).map(([line, effect]) => `  # ${effect}\n  ${PROGRAM} ${line}`);
+  const examples = (spec.examples ?? []).map(
+    ([line, effect]) => `${formatComment(effect, layout)}\n  ${PROGRAM} ${line}`,
+  );
   if (examples.length > 0) sections.push(`Examples:\n${examples.join('\n\n')}`);
 
   const subcommands = (spec.subcommands ?? [])
@@ -47,6 +50,12 @@ export function formatCommandHelp(spec: CommandSpec, path: string, layout: Help)
   if (spec.details !== undefined) sections.push(wrap(spec.details));
   sections.push(describeUsage(spec, path));
   return `${sections.join('\n\n')}\n`;
+}
+
+/** Wraps the description of an example. Each line is a shell comment, so that the whole example can be pasted. */
+function formatComment(text: string, layout: Help): string {
+  const width = (layout.helpWidth ?? DEFAULT_WIDTH) - COMMENT_PREFIX.length;
+  return layout.boxWrap(text, width).replaceAll(/^/gm, COMMENT_PREFIX);
 }
 
 /** The options by heading, in the order of the help. */
@@ -90,14 +99,11 @@ export function formatTiers(
 ): Line[] {
   const everyday = EVERYDAY.map((path): Row => [path, summaryOf(root, path)]);
   const expert = Object.entries(EXPERT).map(([purpose, paths]): Row => [purpose, paths.join(', ')]);
-  const lines = [
-    ...formatTier('Everyday commands', everyday),
-    ...formatTier('For git and for experts', expert),
-  ];
+  const lines = [...formatTier('Everyday commands', everyday), ...formatTier('Further commands', expert)];
   if (includesOlder) {
     const older = Object.entries(OLDER).map(([path, replacement]): Row => [
       path,
-      replacement === undefined ? summaryOf(root, path) : `Use ${replacement}`,
+      replacement === undefined ? summaryOf(root, path) : `Use "${replacement}" instead`,
     ]);
     lines.push(...formatTier('Older commands', older), '');
   } else {

@@ -2,21 +2,31 @@ import { modeOption, type OptionSpec, outputOption, repeatable } from '../base/o
 import type { CommandSpec } from './command-spec.ts';
 
 const IMAGE_SOURCES: readonly OptionSpec[] = [
-  { flags: '--platform <os/arch>', help: 'the platform to read', completes: ['linux/amd64', 'linux/arm64'] },
+  {
+    flags: '--platform <os/arch>',
+    help: 'the platform to read from a multi-platform image, such as linux/arm64',
+    completes: ['linux/amd64', 'linux/arm64'],
+  },
   {
     flags: '--image-src <sources>',
-    help: 'where to look for images, in order: file, docker, podman, registry',
+    help: 'where to look for images, in this order and separated by commas: file, docker, podman, registry',
     repeated: true,
   },
   {
     ...repeatable(
       '--image-archive <path>',
-      'look in this archive or OCI layout first; IMAGE=PATH uses it for IMAGE',
+      'look in this archive or OCI layout first; write IMAGE=PATH to use it for that image',
     ),
     completes: 'files',
   },
-  { ...repeatable('--registry-ca <file>', 'also trust this CA certificate'), completes: 'files' },
-  repeatable('--registry-mirror <url>', 'try this mirror of Docker Hub first, or REGISTRY=URL'),
+  {
+    ...repeatable('--registry-ca <file>', 'also trust this CA certificate for registries'),
+    completes: 'files',
+  },
+  repeatable(
+    '--registry-mirror <url>',
+    'try this mirror of Docker Hub first; write REGISTRY=URL for another registry',
+  ),
   repeatable('--plain-http <registry>', 'read this registry without TLS'),
 ];
 
@@ -25,17 +35,28 @@ export const IMAGE_OPTIONS: readonly OptionSpec[] = IMAGE_SOURCES.map((option) =
   readsImages: true,
 }));
 
-export const IGNORE: OptionSpec = repeatable('--ignore <path>', 'skip this path and those below it');
-export const DRAFT_MODE: OptionSpec = modeOption('monitor (default) or protect');
+export const IGNORE: OptionSpec = repeatable(
+  '--ignore <path>',
+  'leave this path, and the paths below it, out of the comparison with the images',
+);
+export const DRAFT_MODE: OptionSpec = modeOption(
+  'the mode of the drafted policy: "monitor" (default) or "protect"',
+);
 
 const MANIFESTS: OptionSpec = {
-  ...repeatable('-f, --filename <file>', 'a file or directory with manifests; - for standard input'),
+  ...repeatable(
+    '-f, --filename <file>',
+    'read manifests from this file or directory; - reads standard input',
+  ),
   completes: 'files',
 };
 const DRAFT: readonly OptionSpec[] = [
   DRAFT_MODE,
-  { flags: '--all', help: 'also list every other program and script of the image' },
-  { flags: '--image-files', help: 'allow every unchanged file of the image, without a list' },
+  { flags: '--all', help: 'also allow every other program and script of the image, each by its path' },
+  {
+    flags: '--image-files',
+    help: 'allow every unchanged file of the image, without listing the paths (imageFiles: All)',
+  },
   outputOption('yaml', 'json'),
   ...IMAGE_OPTIONS,
 ];
@@ -48,14 +69,18 @@ export const IMAGE_COMMANDS: readonly CommandSpec[] = [
       {
         name: 'image',
         summary: 'Draft a policy for the default command of an image',
-        details: 'IMAGE is a reference, an archive of docker save or podman save, or an OCI layout.',
+        details:
+          'The command reads the image without running it, and prints the policy. IMAGE is the name of an image, an archive from "docker save" or "podman save", or a directory with an OCI layout.',
         operands: [{ name: 'IMAGE', completes: 'files' }],
         options: [
           {
             flags: '--name <name>',
             help: "the name of the policy (default: the end of the image's repository)",
           },
-          { flags: '-c, --container <name>', help: 'the name of the container (default main)' },
+          {
+            flags: '-c, --container <name>',
+            help: 'the name that the container has in your pods (default main)',
+          },
           ...DRAFT,
         ],
         examples: [['generate image example.org/web:1.0 -c app', 'Draft a policy for the container app']],
@@ -64,12 +89,13 @@ export const IMAGE_COMMANDS: readonly CommandSpec[] = [
       {
         name: 'workload',
         summary: 'Draft a policy for each workload of a manifest',
-        details: 'Allows what the entrypoint, the probes and the lifecycle hooks of each container start.',
+        details:
+          'The command reads the images without running them, and prints the policies. Each policy allows the programs that the entrypoint, the probes and the lifecycle hooks of its containers start. A draft can miss programs, so run it in monitor mode first.',
         options: [
           MANIFESTS,
           {
             flags: '--restrict',
-            help: 'keep shells and start-up tools from the application and kubectl exec',
+            help: 'forbid the application and kubectl exec to start the programs that only start-up, probes and hooks need',
           },
           ...DRAFT,
         ],
@@ -80,8 +106,9 @@ export const IMAGE_COMMANDS: readonly CommandSpec[] = [
   },
   {
     name: 'check',
-    summary: 'Check that policies fit their workloads and images, without a cluster',
-    details: 'Exits with 1 if a check fails.',
+    summary: 'Check policies against their workloads and images, without a cluster',
+    details:
+      'The command reads the manifests and their images. For example, it finds a probe that the policy would deny, and an allowed path that the image lacks. The exit code is 1 if a check fails.',
     options: [
       MANIFESTS,
       { flags: '--image <image>', help: 'check this image, instead of the one in the manifest' },
@@ -89,11 +116,11 @@ export const IMAGE_COMMANDS: readonly CommandSpec[] = [
       IGNORE,
       { flags: '--strict', help: 'treat warnings as failures' },
       outputOption('text', 'json', 'junit'),
-      { flags: '--junit <file>', help: 'also write a JUnit report', completes: 'files' },
+      { flags: '--junit <file>', help: 'also write a JUnit report to this file', completes: 'files' },
       ...IMAGE_OPTIONS,
     ],
     examples: [
-      ['check -f deployment.yaml -f policy.yaml', 'Check a Deployment and its images'],
+      ['check -f deployment.yaml -f policy.yaml', 'Check a policy against a Deployment and its images'],
       ['check -f policy.yaml --image example.org/web:1.1', 'Find allowed paths that an image lacks'],
     ],
     load: async () => (await import('../commands/check.ts')).check,

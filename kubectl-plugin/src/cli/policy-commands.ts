@@ -24,29 +24,32 @@ const WAIT: readonly OptionSpec[] = [
   { flags: '--timeout <time>', help: 'how long to wait (default 1m)' },
 ];
 
-const ONE_CONTAINER: OptionSpec = { flags: '--container <name>', help: 'switch only this container' };
+const ONE_CONTAINER: OptionSpec = {
+  flags: '--container <name>',
+  help: 'change the mode of this container only',
+};
 const PATTERN: OptionSpec = {
   flags: '--pattern',
-  help: 'treat the executables as patterns with * or a final /**',
+  help: 'treat each EXECUTABLE as a pattern, which may contain * or end with /**',
 };
 
 const LIBRARY: OptionSpec = {
   flags: '--library',
-  help: 'treat the executables as entries of allowedLibraries',
+  help: 'treat each EXECUTABLE as a library to load (allowedLibraries), not as a program',
 };
 const IMAGE: OptionSpec = {
   flags: '--image <image>',
-  help: 'write an exception that covers only this repository',
+  help: 'add an exception for only the containers with this image, whatever its tag',
 };
 const EVERYWHERE: OptionSpec = {
   ...ALL_NAMESPACES,
-  help: 'for a cluster policy, with --image or --workload: in all namespaces',
+  help: 'with --image or --workload: apply the change in all namespaces of a cluster policy',
 };
 const ADDITIONS: readonly OptionSpec[] = [
   { flags: '--add-container', help: 'add the container to the policy if it is missing' },
-  { flags: '--workload <kind/name>', help: 'write an exception that covers only this workload' },
-  { flags: '--for <time>', help: 'write an exception that ends after this time; 0 withdraws it' },
-  { flags: '--reason <text>', help: 'the reason of the exception' },
+  { flags: '--workload <kind/name>', help: 'add an exception for only this workload, such as deploy/web' },
+  { flags: '--for <time>', help: 'add an exception that ends after this time, such as 2h; 0 removes it' },
+  { flags: '--reason <text>', help: 'why the exception is needed; it is stored in the policy' },
 ];
 
 export const POLICY_COMMANDS: CommandSpec = {
@@ -63,11 +66,11 @@ export const POLICY_COMMANDS: CommandSpec = {
     },
     {
       name: 'show',
-      summary: 'Show a policy',
+      summary: 'Show the rules, the state and the violations of a policy',
       details: 'To show a policy named "protection", use: policy show wp/protection',
       operands: [{ ...POLICY, optional: true }],
       options: [outputOption('table', 'json', 'yaml', 'name', 'jsonpath=TEMPLATE')],
-      examples: [['policy show deploy-web', 'Show allow-lists, node status and violations']],
+      examples: [['policy show deploy-web', 'Show the policy deploy-web']],
       load: async () => (await import('../commands/show.ts')).showPolicy,
       subcommands: [
         {
@@ -80,43 +83,57 @@ export const POLICY_COMMANDS: CommandSpec = {
     },
     {
       name: 'protect',
-      summary: 'Switch a policy to protect mode, which denies unlisted executables',
-      details: 'Lists the recorded executables that it will deny.',
-      operands: [POLICY],
-      options: [
-        ONE_CONTAINER,
-        { flags: '--workload <kind/name>', help: 'only withdraw the exemption of this workload' },
-        { flags: '--image <image>', help: 'only withdraw the exemption of this repository' },
-        UNUSED_YES,
-        DRY_RUN,
-        ...WAIT,
-      ],
-      examples: [
-        ['policy protect deploy-web', 'Switch the mode without restarting pods'],
-        ['policy protect deploy-web --wait', 'Wait until the nodes enforce the new mode'],
-      ],
-      load: async () => (await import('../commands/policy-mode.ts')).createModeCommand('protect'),
-    },
-    {
-      name: 'monitor',
-      summary: 'Switch a policy to monitor mode, which only reports unlisted executables',
+      summary: 'Switch a policy to protect mode, which denies what the policy does not allow',
       details:
-        'With --workload, it writes an exception without an end. With --for too, it writes an opening, which a sync from git leaves alone. Repeat the command to extend the opening.',
+        'The command lists the recorded violations that protect mode will deny. The change applies to the next exec. No pod restarts, and no running program is stopped.',
       operands: [POLICY],
       options: [
         ONE_CONTAINER,
         {
           flags: '--workload <kind/name>',
-          help: 'exempt only this workload, which need not exist yet',
+          help: 'only end the exception that keeps this workload in monitor mode',
         },
-        { flags: '--image <image>', help: 'exempt only this repository, by an exception without an end' },
-        { flags: '--for <time>', help: 'with --workload: open it only for this time; 0 closes it' },
-        { flags: '--reason <text>', help: 'with --for: the reason of the opening' },
+        { flags: '--image <image>', help: 'only end the exception that keeps this image in monitor mode' },
+        UNUSED_YES,
         DRY_RUN,
         ...WAIT,
       ],
       examples: [
-        ['policy monitor deploy-web', 'Stop denying executables'],
+        ['policy protect deploy-web', 'Start denying the programs that the policy does not allow'],
+        [
+          'policy protect only-images --workload deploy/web',
+          'Protect a workload that an exception has kept in monitor mode',
+        ],
+        ['policy protect deploy-web --wait', 'Start denying, and wait until the nodes enforce the new mode'],
+      ],
+      load: async () => (await import('../commands/policy-mode.ts')).createModeCommand('protect'),
+    },
+    {
+      name: 'monitor',
+      summary: 'Switch a policy to monitor mode, which only reports violations',
+      details:
+        'With --workload or --image, the policy keeps its mode, and gets an exception that keeps only those containers in monitor mode. The exception lasts until you run "policy protect" with the same option.\n\nWith --workload and --for, monitor mode ends by itself after that time. This temporary exception is stored outside the spec, so a sync from git does not remove it. To extend the time, repeat the command.',
+      operands: [POLICY],
+      options: [
+        ONE_CONTAINER,
+        {
+          flags: '--workload <kind/name>',
+          help: 'switch only this workload, which need not exist yet',
+        },
+        { flags: '--image <image>', help: 'switch only the containers with this image, whatever its tag' },
+        {
+          flags: '--for <time>',
+          help: 'with --workload: switch for this time only, such as 2h; 0 ends that time early',
+        },
+        {
+          flags: '--reason <text>',
+          help: 'why you switch to monitor mode; required with --for, and stored in the policy',
+        },
+        DRY_RUN,
+        ...WAIT,
+      ],
+      examples: [
+        ['policy monitor deploy-web', 'Let the policy report violations instead of denying them'],
         [
           'policy monitor only-images --workload deploy/orders --for 2h --reason "release 1.0"',
           'Let a new workload run in monitor mode for two hours',
@@ -126,44 +143,53 @@ export const POLICY_COMMANDS: CommandSpec = {
     },
     {
       name: 'canary',
-      summary: 'Let labelled pods of a protected workload run in monitor mode for a time',
-      details: 'Applies to pods with the label runtimeenforcer.kubewarden.io/mode=monitor.',
+      summary: 'Let canary pods run in monitor mode for a time, while the other pods stay protected',
+      details:
+        'A canary pod is a pod with the label runtimeenforcer.kubewarden.io/mode=monitor. Use one to find out which programs a new image needs before you roll the image out. When the time has passed, the label has no effect any more. The policies of the cluster and of the namespace ignore the label, and can still deny.',
       operands: [POLICY],
       options: [
-        { flags: '--for <time>', help: 'length of the window; 0 ends it (default 1h)' },
+        {
+          flags: '--for <time>',
+          help: 'how long canary pods stay in monitor mode; 0 ends that time early (default 1h)',
+        },
         DRY_RUN,
         ...WAIT,
       ],
-      examples: [['policy canary deploy-web --for 2h', 'Monitor labelled pods for two hours']],
+      examples: [
+        [
+          'policy canary deploy-web --for 2h',
+          'Let the canary pods of a policy run in monitor mode for two hours',
+        ],
+      ],
       load: async () => (await import('../commands/policy-mode.ts')).canary,
     },
     {
       name: 'allow',
-      summary: 'Add executables to the allow-list of a container',
+      summary: 'Allow a program, or what the violations report',
       details:
-        'Paths must be absolute, with all symbolic links resolved. Existing entries are kept. The container "*" stands for defaultRules. For a cluster policy, the command adds an exception. With --from-violations, that exception covers the workload of the violation, or the image of an injected sidecar or a generated Deployment. A later --for replaces the end of an exception. With --from-violations -A alone, it shows the shell commands that monitor mode has recorded, asks, and grants each workload its own. With ns/NAME in place of -A, it does so in one namespace.',
+        'Write each path as an absolute path with all symbolic links resolved. On Debian, for example, /bin/sh is /usr/bin/dash. What the policy already allows stays allowed. The container "*" stands for defaultRules, which apply to every container that has no rules of its own.\n\nFor a cluster policy, the command adds an exception, so that the policy stays as strict for everything else. With --from-violations, the exception covers the workload that had the violation. For an injected sidecar, or a Deployment that an operator generates for each version, it covers the image instead.\n\nWith --from-violations and -A, and without --workload or --image, the command allows only shell commands. It shows the shell commands that were recorded in monitor mode, asks for confirmation, and allows each workload its own commands. To do that in one namespace, write ns/NAME instead of -A.\n\nTo change when an exception ends, repeat the command with another --for.',
       operands: [POLICY, CONTAINER, { ...EXECUTABLE, completes: 'allowablePaths' }],
       options: [
         {
           flags: '--from-violations',
-          help: 'make the narrowest change that resolves the active violations, or those of the given executables',
+          help: 'allow what the listed violations report, with the narrowest rules that do so',
         },
         {
           flags: '--allow-drift',
-          help: 'with --from-violations: also allow programs that were changed or created',
+          help: 'with --from-violations: also allow programs that were changed or created in the container',
         },
-        repeatable('--id <id>', 'with --from-violations: only this violation'),
+        repeatable('--id <id>', 'with --from-violations: allow only the violation with this ID'),
         {
           flags: '--image <image>',
-          help: `${IMAGE.help}; with --from-violations: only the violations of this repository, or of this tag`,
+          help: 'add an exception for only this image; with --from-violations: allow only the violations of this image',
         },
         PATTERN,
         LIBRARY,
-        { flags: '--foreign-root', help: 'allow all host files (dangerous)' },
+        { flags: '--foreign-root', help: 'allow the container to run every program of the node (dangerous)' },
         ...ADDITIONS,
         {
           ...EVERYWHERE,
-          help: `${EVERYWHERE.help}; with --from-violations alone: the shell commands of all workloads`,
+          help: 'apply the change in all namespaces of a cluster policy; needs --from-violations, --image or --workload',
         },
         { ...YES, help: 'with --from-violations -A or ns/NAME: skip the confirmation prompt' },
         DRY_RUN,
@@ -171,17 +197,24 @@ export const POLICY_COMMANDS: CommandSpec = {
       ],
       mainOptions: ['--from-violations', '--workload', '--for', '--reason', '--dry-run'],
       examples: [
-        ['policy allow deploy-web nginx /usr/bin/ps', 'Allow one executable in the container nginx'],
-        ['policy allow deploy-web --from-violations', 'Allow what the active violations report'],
+        ['policy allow deploy-web nginx /usr/bin/ps', 'Allow one program in the container nginx'],
+        ['policy allow deploy-web --from-violations', 'Allow what the violations of the policy report'],
+        [
+          'policy allow deploy-web --from-violations --image example.org/web:2.0',
+          'Allow only what one version of an image was reported for',
+        ],
         [
           'policy allow only-images --from-violations -A',
-          'Grant all workloads their recorded shell commands',
+          'Review the recorded shell commands of all workloads, and allow them',
         ],
         [
           'policy allow only-images app /data/tool --workload deploy/web --for 2h --reason "migration"',
-          'Make an exception for one workload, for two hours',
+          'Allow a program in one workload only, for two hours',
         ],
-        ['policy allow only-images app /data/tool --workload deploy/web --for 0', 'Withdraw that exception'],
+        [
+          'policy allow only-images app /data/tool --workload deploy/web --for 0',
+          'Remove that exception before its time has passed',
+        ],
         [
           "policy allow only-images '*' /vault/agent --image hashicorp/vault -A",
           "Allow a sidecar's program in all namespaces of the cluster policy",
@@ -193,14 +226,14 @@ export const POLICY_COMMANDS: CommandSpec = {
       name: 'deny',
       summary: 'Remove executables from the allow-list of a container',
       details:
-        'It also withdraws them from the exceptions for that container. With --workload or --image, only from those exceptions.',
+        'The command also removes the executables from the exceptions for that container. With --workload or --image, it changes only the exceptions for that workload or image. A program still runs if a pattern or imageFiles: All allows it.',
       operands: [POLICY, CONTAINER, { ...EXECUTABLE, completes: 'allowedPaths' }],
       options: [
         PATTERN,
         LIBRARY,
-        { flags: '--foreign-root', help: 'stop allowing host files' },
-        { flags: '--workload <kind/name>', help: 'withdraw only from the exceptions for this workload' },
-        { flags: '--image <image>', help: 'withdraw only from the exceptions for this repository' },
+        { flags: '--foreign-root', help: 'stop allowing the container to run the programs of the node' },
+        { flags: '--workload <kind/name>', help: 'change only the exceptions for this workload' },
+        { flags: '--image <image>', help: 'change only the exceptions for this image' },
         EVERYWHERE,
         DRY_RUN,
         ...WAIT,
@@ -209,9 +242,9 @@ export const POLICY_COMMANDS: CommandSpec = {
     },
     {
       name: 'set',
-      summary: 'Change the settings of a container',
+      summary: 'Change the rules that a policy has for a container',
       details:
-        'A setting is NAME=VALUE, LIST+=ENTRY or LIST-=ENTRY, for any field of executables and for extendsDefault. The container "*" stands for defaultRules. Write a shell command with line breaks as a string of JSON.',
+        'Write NAME=VALUE to set a field, LIST+=ENTRY to add to a list, and LIST-=ENTRY to remove from a list. You can change extendsDefault, and every field that "kubectl explain workloadpolicy.spec.defaultRules.executables" describes.\n\nThe container "*" stands for defaultRules, which apply to every container that has no rules of its own. If a shell command has line breaks, write it as a JSON string, in double quotes.',
       operands: [
         POLICY,
         { name: 'CONTAINER', completes: 'policyContainers' },
@@ -221,38 +254,44 @@ export const POLICY_COMMANDS: CommandSpec = {
       examples: [
         [
           'policy set deploy-web app drift=Deny memoryFiles=Allow',
-          'Deny changed files, and allow memory files',
+          'Forbid files that were changed in the container, but let it load code from memory (memfd) files',
         ],
         ["policy set only-images '*' 'denied+=/usr/bin/apt*'", 'Forbid a package manager in all containers'],
-        ["policy set only-images '*' violationArguments=Record -A", 'Record arguments in the whole cluster'],
+        [
+          "policy set only-images '*' violationArguments=Record -A",
+          'Record the arguments of each violation, in all namespaces',
+        ],
         ['policy set db postgres "allowedCommands+=[sh, -c, pg_isready]"', 'Allow the command of a probe'],
         [
           'policy set deploy-web app "allowedShellCommands+=ping -c1 {}"',
-          'Allow one shell call, with any host name',
+          'Let the application run one shell command. The placeholder {} stands for one value, here any host name',
         ],
       ],
       load: async () => (await import('../commands/entries.ts')).set,
     },
     {
       name: 'exceptions',
-      summary: 'List exceptions: whom each covers, who granted it, why, and when it ends',
+      summary: 'List the exceptions, with what they cover, who added them, why, and when they end',
       options: [ALL_NAMESPACES, outputOption('wide', ...DATA_FORMATS), NO_HEADERS],
       examples: [['policy exceptions -A', 'List the exceptions of the whole cluster']],
       load: async () => (await import('../commands/exceptions.ts')).exceptions,
     },
     {
       name: 'ack',
-      summary: 'Acknowledge violations',
+      summary: 'Acknowledge violations, without allowing anything',
       details:
-        'Select violations by id, by filters, or with --all. Without ids, the command lists the violations and asks on a terminal. An acknowledgement allows nothing.',
+        'An acknowledged violation leaves the list of violations, and is kept with your reason. The rules of the policy do not change.\n\nSelect the violations in one of three ways: by their IDs, with filters such as --workload, or with --all. Unless you give IDs, the command lists the selected violations, and on a terminal asks for confirmation.',
       operands: [
         { ...POLICY, optional: true },
         { name: 'VIOLATION-ID', optional: true, repeated: true, completes: 'violationIds' },
       ],
       options: [
-        { flags: '--reason <text>', help: 'the reason; read from standard input if omitted' },
+        {
+          flags: '--reason <text>',
+          help: 'why you acknowledge the violations; without this option, it is read from standard input',
+        },
         ...VIOLATION_FILTERS,
-        { flags: '--all', help: 'all active violations of the policy, or else of the namespace' },
+        { flags: '--all', help: 'acknowledge all violations of POLICY, or without POLICY, of the namespace' },
         ALL_NAMESPACES,
         YES,
         DRY_RUN,
@@ -272,38 +311,43 @@ export const POLICY_COMMANDS: CommandSpec = {
       name: 'diff',
       summary: 'Compare policies with a proposal, a file or a directory',
       details:
-        'The proposal defaults to the name of the policy. Without a policy, it compares all that -f has, and names those that the files lack: in their namespaces, or with -A in the whole cluster. Exits with 3 if they differ.',
+        'With only POLICY, the command compares the policy with the proposal of the same name. With -f, it compares the policy with the file instead.\n\nWith -f and without POLICY, it compares every policy in the files with the cluster. It also lists the policies that exist in the same namespaces and are missing from the files. With -A, it looks for those in all namespaces.\n\nThe exit code is 3 if there is a difference.',
       operands: [
         { ...POLICY, optional: true },
         { name: 'PROPOSAL', optional: true, completes: 'proposals' },
       ],
       options: [FILE, ALL_NAMESPACES, outputOption(...DATA_FORMATS.slice(0, 3))],
       examples: [
-        ['policy diff deploy-web -f web.yaml', 'Preview a file before applying it'],
-        ['policy diff -A -f policies/', 'Compare the files of export -A with the cluster'],
+        ['policy diff deploy-web -f web.yaml', 'Show what applying a file would change'],
+        ['policy diff -A -f policies/', 'Compare the files that "export -A" wrote with the cluster'],
       ],
       load: async () => (await import('../commands/compare.ts')).diffPolicy,
     },
     {
       name: 'handover',
-      summary: 'Let git remove any field of a policy that git did not create',
+      summary: 'Let your GitOps tool take over a policy that it did not create',
       details:
-        'Makes the tool that applies the policy the only owner of its spec. The next sync then removes what the file lacks. Lists those fields first, and asks on a terminal.',
+        "Kubernetes records who wrote each field of an object. If the plugin or the controller wrote a field, deleting that field from your file in git may not remove it from the cluster. This command makes the tool that applies the file, such as Argo CD or Flux, the only owner of the policy's spec.\n\nThe command itself changes no rule, but the next sync removes the fields that your file lacks. If there are such fields, the command lists them first, and on a terminal asks for confirmation.",
       operands: [POLICY],
       options: [YES, DRY_RUN],
-      examples: [['policy handover deploy-web', 'After the first sync of a promoted policy']],
+      examples: [
+        [
+          'policy handover deploy-web',
+          'Hand over a promoted policy, after you have committed it and it was synced once',
+        ],
+      ],
       load: async () => (await import('../commands/handover.ts')).handOver,
     },
     {
       name: 'prune',
-      summary: 'Remove the paths that no image of the rollout history contains',
+      summary: 'Remove the allowed paths that the images of a workload no longer contain',
       details:
-        'Reads the images of all pods and stored revisions. Lists the paths and asks for confirmation first.',
+        'The command reads the images of the pods that use the policy, and the images in the rollout history of their workloads, so that "kubectl rollout undo" keeps working. It lists the allowed paths that none of these images contains, and asks before it removes them.\n\nWith --rollback-to, the command does another job: it prepares all policies for a rollback of Runtime Enforcer. An earlier version drops the fields that it does not know, and an exception without such a field could allow more than you meant. So the command lists those exceptions, and asks before it removes them.',
       operands: [{ ...POLICY, optional: true }],
       options: [
         {
           flags: '--rollback-to <version>',
-          help: 'instead, remove from all exceptions what this release cannot read',
+          help: 'instead of paths, remove the exceptions that this earlier version of Runtime Enforcer cannot read',
         },
         YES,
         IGNORE,
@@ -311,28 +355,35 @@ export const POLICY_COMMANDS: CommandSpec = {
         ...IMAGE_OPTIONS,
       ],
       examples: [
-        ['policy prune deploy-web --dry-run', 'List the paths of images that are no longer used'],
-        ['policy prune --rollback-to 0.2.0', 'Keep a rollback from widening an exception'],
+        ['policy prune deploy-web --dry-run', 'Only list the paths that would be removed'],
+        ['policy prune --rollback-to 0.2.0', 'Prepare all policies for a rollback to version 0.2.0'],
       ],
       load: async () => (await import('../commands/policy-prune.ts')).prunePolicy,
     },
     {
       name: 'create',
       summary: 'Create policies from a file, or from a preset',
-      details: 'All policies in the file are validated before the first is created.',
+      details:
+        'The command validates all policies in the file before it creates the first one. A preset is a ready-made policy for a common sidecar or node agent.',
       options: [
         FILE,
-        repeatable('--from <preset>', 'copy the preset of a common sidecar or node agent, in monitor mode'),
+        repeatable('--from <preset>', 'create a policy in monitor mode from this preset, such as fluent-bit'),
         {
           flags: '--name <name>',
           help: 'with --from: the name of the policy (default: that of the first preset)',
         },
-        { flags: '-c, --container <name>', help: 'with one --from: the name of the container' },
+        {
+          flags: '-c, --container <name>',
+          help: 'with a single --from: the name that the container has in your pods',
+        },
         DRY_RUN,
         outputOption('name', 'json', 'yaml'),
       ],
       examples: [
-        ['policy create -f web.yaml --dry-run=server', 'Validate the policies on the server'],
+        [
+          'policy create -f web.yaml --dry-run=server',
+          'Let the server validate the policies of a file, without creating them',
+        ],
         ['policy create --from fluent-bit', 'Create a policy for Fluent Bit'],
       ],
       load: async () => (await import('../commands/create.ts')).createPolicies,

@@ -104,17 +104,17 @@ describe('runProgram', () => {
     await visit(ROOT, '');
   });
 
-  it('shows two tiers after the first step, and the older commands only on request', async () => {
+  it('shows two tiers after both ways to begin, and the older commands only on request', async () => {
     const { output } = await runLine('--help');
     expect(output).toMatch(
-      /protect cluster --restrict\n.*\nEveryday commands:\n +protect .*\nFor git and for experts:\n/s,
+      /promote deploy-web.*bind deploy\/web deploy-web\n.*protect cluster --restrict\n.*\nEveryday commands:\n +protect .*\n +promote .*\n +bind .*\nFurther commands:\n/s,
     );
     expect((await runLine('')).output).toBe(output);
     const all = (await runLine('help --all')).output;
     for (const path of Object.keys(OLDER)) {
       expect(output).not.toContain(path);
       expect(all).toContain(`\n  ${path} `);
-      expect((await runLine(`${path} --help`)).output).toContain('An older command');
+      expect((await runLine(`${path} --help`)).output).toContain('This is an older command');
     }
     expect((await runLine('policy --help')).output).not.toMatch(/^ +deny /m);
   });

@@ -13,16 +13,21 @@ import {
 import type { CommandSpec } from './command-spec.ts';
 import { IMAGE_OPTIONS } from './image-commands.ts';
 
-const MODE: OptionSpec = modeOption('"monitor" only reports (default); "protect" denies');
+const MODE: OptionSpec = modeOption(
+  '"monitor" only reports violations (default); "protect" also denies them',
+);
 
 const AMENDMENTS: readonly OptionSpec[] = [
-  { flags: '--patterns', help: 'replace paths that change with the suggested patterns' },
-  { flags: '--hook-commands', help: 'add the files of probes and lifecycle hooks that never ran' },
+  {
+    flags: '--patterns',
+    help: 'replace the paths that change, such as those with a generated name, with the suggested patterns',
+  },
+  { flags: '--hook-commands', help: 'add the programs of probes and lifecycle hooks that have not run yet' },
   {
     flags: '--compare-draft',
-    help: "read the workload's images, and list the paths that only their draft has",
+    help: "read the workload's images, and list the programs that they may start and the proposal lacks",
   },
-  { flags: '--add-draft', help: 'like --compare-draft, and add those paths' },
+  { flags: '--add-draft', help: 'add the programs that --compare-draft lists' },
   ...IMAGE_OPTIONS,
 ];
 
@@ -32,32 +37,40 @@ const ENTRIES = {
     { name: 'CONTAINER' },
     { name: 'EXECUTABLE', repeated: true },
   ],
-  options: [{ flags: '--pattern', help: 'treat the executables as patterns with * or a final /**' }, DRY_RUN],
+  options: [
+    { flags: '--pattern', help: 'treat each EXECUTABLE as a pattern, which may contain * or end with /**' },
+    DRY_RUN,
+  ],
 } as const;
 
 /** The options that decide which policy a proposal becomes. */
 export const PROMOTION_CHOICES: readonly OptionSpec[] = [
   MODE,
-  { flags: '--deny-drift', help: 'deny allowed programs after they were overwritten, as protect does' },
+  {
+    flags: '--deny-drift',
+    help: 'forbid a file that was changed or created in the container, even if its path is allowed',
+  },
   {
     flags: '--restrict',
-    help: 'reserve the programs of start-up, probes and hooks, such as the shell, for those callers; the application and kubectl exec lose them',
+    help: 'forbid the application and kubectl exec to start the programs that only start-up, probes and hooks need',
   },
   ...AMENDMENTS,
   {
     flags: '--name <name>',
-    help: 'name of the policy (default: that of the proposal, shortened if needed)',
+    help: 'the name of the policy (default: the name of the proposal, shortened if needed)',
   },
   {
     flags: '-y, --yes',
-    help: 'with --mode protect: promote although the policy would deny what was learned, and do not ask about gaps in learning',
+    help: 'with --mode protect: promote even if the policy would deny a learned program, or learning is incomplete',
   },
 ];
 
 export const PROMOTE_COMMAND: CommandSpec = {
   name: 'promote',
-  summary: 'Promote proposals to policies',
-  details: 'Labels each proposal and waits for its policy. The controller then deletes the proposal.',
+  summary: 'Turn a learned proposal into a policy',
+  lead: 'The policy starts in monitor mode, unless you give --mode protect. It applies to the workload only after you have run "bind".',
+  details:
+    'The command puts a label on each proposal, and waits until the controller has created the policy. The controller then deletes the proposal. To see what the policy will allow, run "proposal review" first.\n\n"protect deploy/web" does "promote --deny-drift" and "bind" in one step.',
   operands: [{ name: 'PROPOSAL', optional: true, repeated: true, completes: 'proposals' }],
   options: [
     ...PROMOTION_CHOICES,
@@ -70,10 +83,10 @@ export const PROMOTE_COMMAND: CommandSpec = {
   ],
   mainOptions: ['--mode', '--deny-drift', '--restrict', '--all', '--dry-run'],
   examples: [
-    ['promote deploy-web --deny-drift', 'Create the policy that protect deploy/web would create'],
+    ['promote deploy-web --deny-drift', 'Create the policy deploy-web, which also forbids changed files'],
     [
       'promote deploy-web --deny-drift --restrict',
-      'Also reserve the shell for the entrypoint and the probes',
+      'Also reserve the shell for the entrypoint, probes and hooks',
     ],
     ['promote --all --deny-drift -n shop', 'Promote every proposal in a namespace'],
   ],
@@ -82,7 +95,7 @@ export const PROMOTE_COMMAND: CommandSpec = {
 
 export const PROPOSAL_COMMANDS: CommandSpec = {
   name: 'proposal',
-  summary: 'Review and promote learned proposals',
+  summary: 'Review and edit proposals, which list the programs that the agents have learned',
   subcommands: [
     {
       name: 'list',
@@ -101,33 +114,39 @@ export const PROPOSAL_COMMANDS: CommandSpec = {
     },
     {
       name: 'review',
-      summary: 'Show the evidence and concerns for each path of a proposal',
+      summary: 'Show what was learned, and what looks risky',
       details:
-        '--patterns, --hook-commands and --add-draft change the proposal. Exits with 3 if a rule is dangerous, or if a path is dangerous, was started only through kubectl exec, or is in a world-writable directory.',
+        'The command only reads the proposal, unless you give --patterns, --hook-commands or --add-draft. Those options change the proposal.\n\nThe exit code is 3 if the proposal needs a closer look. That is the case if it has a dangerous rule or program, a program that only kubectl exec has started, or a program in a directory that everybody can write to.',
       operands: [{ name: 'PROPOSAL', completes: 'proposals' }],
       options: [
         ...AMENDMENTS,
-        { flags: '--unused-for <time>', help: 'mark paths that were not used for this long' },
+        {
+          flags: '--unused-for <time>',
+          help: 'mark the programs that have not run for this long, such as 14d',
+        },
         outputOption('table', 'wide', 'json', 'yaml', 'jsonpath=TEMPLATE'),
         NO_HEADERS,
       ],
       mainOptions: ['--output', '--unused-for', '--patterns'],
       examples: [
-        ['proposal review deploy-web', 'Show how often, when and how each path was started'],
-        ['proposal review deploy-web -o wide', 'Also show pods, nodes, callers, and why a path is dangerous'],
-        ['proposal review deploy-web --unused-for 14d', 'Mark the paths that have not run for two weeks'],
+        ['proposal review deploy-web', 'Show how often, when and how each program was started'],
+        [
+          'proposal review deploy-web -o wide',
+          'Also show pods, nodes and callers, and why a program is dangerous',
+        ],
+        ['proposal review deploy-web --unused-for 14d', 'Mark the programs that have not run for two weeks'],
       ],
       load: async () => (await import('../commands/review.ts')).review,
     },
     {
       name: 'allow',
       summary: 'Add executables to a proposal',
-      details: 'A pattern replaces the paths that it matches.',
+      details: 'If you add a pattern, it replaces the paths of the proposal that it matches.',
       operands: ENTRIES.operands,
       options: [
         repeatable(
           '--command <arguments>',
-          'for --restrict: replace the recorded commands of a shell, as in "[sh, -c, date]"',
+          'replace the recorded commands of a shell, which "promote --restrict" allows, as in "[sh, -c, date]"',
         ),
         ...ENTRIES.options,
       ],
@@ -137,19 +156,27 @@ export const PROPOSAL_COMMANDS: CommandSpec = {
     {
       name: 'deny',
       summary: 'Remove executables from a proposal',
-      details: 'Learning can add a path again if it runs before the promotion.',
+      details: 'If the program runs again before you promote the proposal, the agents can learn it again.',
       ...ENTRIES,
-      examples: [['proposal deny deploy-web nginx /bin/sh', 'Remove the shell']],
+      examples: [
+        [
+          'proposal deny deploy-web nginx /bin/sh',
+          'Remove the shell from the programs of the container nginx',
+        ],
+      ],
       load: async () => (await import('../commands/entries.ts')).createProposalCommand('deny'),
     },
     {
       name: 'prune',
-      summary: 'Remove unused paths from a proposal',
+      summary: 'Remove the programs that have not run for some time from a proposal',
       details:
-        'Keeps what running pods needed to start, the files of probes and hooks, and paths added by hand.',
+        'Choose a time that is longer than the interval of your rarest job. The command keeps the programs that running pods needed for their start, the programs of probes and hooks, and the paths that you added yourself.',
       operands: [{ name: 'PROPOSAL', completes: 'proposals' }],
       options: [
-        { flags: '--unused-for <time>', help: 'remove paths that were not used for this long' },
+        {
+          flags: '--unused-for <time>',
+          help: 'remove the programs that have not run for this long, such as 14d (required)',
+        },
         DRY_RUN,
       ],
       examples: [['proposal prune deploy-web --unused-for 14d', 'Remove what has not run for two weeks']],
@@ -158,7 +185,8 @@ export const PROPOSAL_COMMANDS: CommandSpec = {
     {
       name: 'diff',
       summary: 'Compare a proposal with a policy',
-      details: 'The policy defaults to the name of the proposal. Exits with 3 if they differ.',
+      details:
+        'Without POLICY, the command uses the policy that has the name of the proposal. The exit code is 3 if there is a difference.',
       operands: [
         { name: 'PROPOSAL', completes: 'proposals' },
         { name: 'POLICY', optional: true, completes: 'policies' },

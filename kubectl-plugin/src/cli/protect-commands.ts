@@ -11,15 +11,20 @@ import {
 import type { CommandSpec, OperandSpec } from './command-spec.ts';
 
 const NAMESPACE: OperandSpec = { name: 'NAMESPACE', completes: 'namespaces' };
-const MODE: OptionSpec = modeOption('"monitor" only reports (default for a new policy); "protect" denies');
-const NAME: OptionSpec = { flags: '--name <name>', help: 'the ClusterWorkloadPolicy (default only-images)' };
+const MODE: OptionSpec = modeOption(
+  '"monitor" only reports violations (default for a new policy); "protect" also denies them',
+);
+const NAME: OptionSpec = {
+  flags: '--name <name>',
+  help: 'the name of the cluster policy (default only-images)',
+};
 const CONVERT: OptionSpec = {
   flags: '--convert',
-  help: 'turn a namespace default into a policy for all pods, with its exceptions',
+  help: 'convert a policy with binding.namespaceDefault into one for all pods, and keep its exceptions',
 };
 const READY_AFTER: OptionSpec = {
   flags: '--ready-after <time>',
-  help: 'with --mode protect: protect only the workloads that are ready and were observed this long; the others wait in monitor mode',
+  help: 'with --mode protect: protect only the workloads that are ready and were monitored for this long',
 };
 const NO_WAIT: OptionSpec = { flags: '--no-wait', help: 'do not wait until the change takes effect' };
 const OUTPUT = outputOption('json', 'yaml');
@@ -29,26 +34,26 @@ const WAIT: readonly OptionSpec[] = [
 ];
 const RELAX: OptionSpec = {
   flags: '--mode <mode>',
-  help: '"monitor": keep the policy, and report instead of denying',
+  help: '"monitor" keeps the policy, which then only reports violations',
   completes: ['monitor'],
 };
 const RESTRICT: readonly OptionSpec[] = [
   {
     flags: '--restrict',
-    help: 'also forbid applications to start a shell; kubectl exec, probes and hooks keep theirs',
+    help: 'also forbid applications to start a shell; kubectl exec, probes and hooks may still start one',
   },
   {
     flags: '--allow-learned',
-    help: 'with --restrict: write exceptions for the applications that were seen to start a shell',
+    help: 'with --restrict: add exceptions for the applications that the agents have seen starting a shell',
   },
 ];
 const OPEN_FOR: OptionSpec = {
   flags: '--for <time>',
-  help: 'report instead of denying for this time, under every policy that you may change; 0 ends it',
+  help: 'switch to monitor mode for this time only, such as 1h; 0 ends that time early',
 };
 const OPEN_REASON: OptionSpec = {
   flags: '--reason <text>',
-  help: 'with --for: the reason, which is stored with the exception',
+  help: 'why you switch to monitor mode; required with --for, and stored in the policy',
 };
 const WRITE = [YES, ...WAIT, DRY_RUN, OUTPUT];
 const WORKLOADS: OperandSpec = { name: 'WORKLOAD', optional: true, repeated: true, completes: 'workloads' };
@@ -57,23 +62,30 @@ const ROLLOUT: readonly OptionSpec[] = [
   { flags: '-l, --selector <selector>', help: 'only the workloads with these labels' },
   { flags: '--parallel <count>', help: 'how many workloads replace their pods at the same time (default 5)' },
   { flags: '--timeout <time>', help: 'how long to wait for each policy and each rollout (default 5m)' },
-  { flags: '--no-wait', help: 'do not wait for nodes and rollouts, so that all workloads roll at once' },
+  {
+    flags: '--no-wait',
+    help: 'do not wait for nodes and rollouts; all workloads then replace their pods at the same time',
+  },
   YES,
   DRY_RUN,
 ];
 
-const FIRST_STEP = 'Report programs that are not from their image, and shells that applications start';
+const FIRST_STEP = "Report programs that are not from their image, and applications' shells";
+
+const STARTS_IN_MONITOR_MODE =
+  'A new policy starts in monitor mode: it reports violations, and denies nothing until you give --mode protect.';
 
 export const PROTECT_COMMANDS: readonly CommandSpec[] = [
   {
     name: 'protect',
-    summary: 'Protect a cluster, namespaces or workloads',
+    summary: 'Give a cluster, namespaces or workloads a policy',
+    lead: STARTS_IN_MONITOR_MODE,
     details:
-      'The policy of a cluster or namespace allows the unchanged files of each image, the files on read-only volumes, and those that init containers left on an emptyDir. It applies to every pod in addition to the pod\'s own policy, without a restart.\n\nA workload gets the allow-list that it has learned, and its pods are replaced. "protect deploy/web" is short for "protect workloads deploy/web".',
+      'The policy of a cluster or a namespace allows the unchanged files of each container\'s image, the files on read-only volumes, and the files that init containers left on an emptyDir. It applies to every pod in addition to the pod\'s own policy, and no pod restarts. With --restrict, applications may not start a shell, but kubectl exec keeps its shell.\n\nThe policy of a workload allows only the programs that the agents have learned from that workload. The pods get a label that names the policy, so they are replaced. With --restrict, the programs that only the entrypoint, probes and hooks need are reserved for them, and kubectl exec loses its shell. "protect deploy/web" is short for "protect workloads deploy/web".',
     implied: 'workloads',
     examples: [
       ['protect cluster --restrict', FIRST_STEP],
-      ['protect cluster --mode protect', 'Deny those programs and shells'],
+      ['protect cluster --mode protect', 'After you have reviewed the violations, start denying them'],
       ['protect namespace shop', 'In one namespace, report only the programs that are not from their image'],
       ['protect deploy/web -n shop', 'Give a Deployment its learned allow-list, in monitor mode'],
     ],
@@ -81,23 +93,27 @@ export const PROTECT_COMMANDS: readonly CommandSpec[] = [
       MODE,
       {
         flags: '--restrict',
-        help: 'for a cluster or namespace: forbid applications to start a shell; kubectl exec keeps its shell.\nFor a workload: reserve the shell for start-up, probes and hooks; kubectl exec loses its shell',
+        help: 'also forbid applications to start a shell; for a workload, kubectl exec loses its shell too',
       },
       DRY_RUN,
     ],
     subcommands: [
       {
         name: 'cluster',
-        summary: 'Protect all namespaces, including future ones',
+        summary: 'Give all namespaces a policy, including future ones',
+        lead: STARTS_IN_MONITOR_MODE,
         details:
-          'Creates or updates a ClusterWorkloadPolicy, which tenants cannot change. The policy leaves out kube-system and the exempt namespaces, unless the selector names them. You can run this command again: it changes only what your options name. If the policy is in protect mode, --restrict and --deny start a trial, which only reports until --mode protect adopts it. Asks on a terminal before protect mode begins. Waits for all namespaces, unless -o is given.',
+          "The command creates or updates a ClusterWorkloadPolicy, which the users of a namespace cannot change. The policy allows the unchanged files of each container's image, the files on read-only volumes, and the files that init containers left on an emptyDir. No pod restarts. kube-system and the namespaces in the chart value admission.exemptNamespaces are left out, unless --selector lists them by name.\n\nIf the policy already exists, the command changes only what your options ask for. If the policy is already in protect mode, --restrict and --deny do not deny at once. They start a trial, in which the new rules only report. To enforce the new rules, run the command again with --mode protect.\n\nWith --ready-after, a workload is ready if protect mode would deny nothing that it is known to need, and if one of its pods has started while the policy was monitoring. Every other workload gets an exception that keeps it in monitor mode. Repeat the command later to protect the workloads that have become ready.\n\nOn a terminal, the command asks before the policy starts denying. In a script it does not ask. It then waits until the policy is in force in all namespaces, unless you give --no-wait or -o.",
         options: [
           { flags: '-l, --selector <selector>', help: 'only the namespaces with these labels' },
           MODE,
           READY_AFTER,
           ...RESTRICT,
-          repeatable('--deny <path>', 'also deny this path or pattern'),
-          { flags: '--init-files', help: 'add initFiles: Allow to an existing policy; a new one has it' },
+          repeatable('--deny <path>', 'forbid this path or pattern, even if the file is from the image'),
+          {
+            flags: '--init-files',
+            help: 'also allow the files that init containers left on an emptyDir; a new policy already does',
+          },
           NAME,
           CONVERT,
           ...WRITE,
@@ -105,10 +121,10 @@ export const PROTECT_COMMANDS: readonly CommandSpec[] = [
         mainOptions: ['--mode', '--ready-after', '--restrict', '--selector', '--dry-run'],
         examples: [
           ['protect cluster --restrict', FIRST_STEP],
-          ['protect cluster --mode protect', 'Deny those programs and shells'],
+          ['protect cluster --mode protect', 'After you have reviewed the violations, start denying them'],
           [
             'protect cluster --mode protect --ready-after 7d',
-            'Deny them only in the workloads that are ready',
+            'Start denying only in the workloads that are ready and were monitored for seven days. The others stay in monitor mode',
           ],
           ['protect cluster', 'Report only the programs that are not from their image'],
           [
@@ -120,41 +136,55 @@ export const PROTECT_COMMANDS: readonly CommandSpec[] = [
       },
       {
         name: 'namespace',
-        summary: 'Protect all pods of some namespaces',
+        summary: 'Give all pods of some namespaces a policy',
+        lead: STARTS_IN_MONITOR_MODE,
         details:
-          'Creates the policy only-images in each namespace, or updates the policy that already applies to all pods. Asks on a terminal before protect mode begins. Waits for the nodes, unless -o is given.',
+          'The command creates the policy only-images in each namespace. If a namespace already has its own policy for all pods, the command updates that policy instead. A new policy allows the unchanged files of each container\'s image, the files on read-only volumes, and the files that init containers left on an emptyDir. No pod restarts.\n\n"protect cluster --help" explains when a workload is ready for --ready-after.\n\nOn a terminal, the command asks before the policy starts denying. In a script it does not ask. It then waits until the nodes have loaded the policy, unless you give --no-wait or -o.',
         operands: [{ ...NAMESPACE, repeated: true }],
         options: [MODE, READY_AFTER, ...RESTRICT, CONVERT, ...WRITE],
         mainOptions: ['--mode', '--ready-after', '--restrict', '--dry-run'],
         examples: [
-          ['protect namespace shop billing', 'Report every program that is not from its image; deny nothing'],
-          ['protect namespace shop --mode protect', 'Deny those programs'],
+          [
+            'protect namespace shop billing',
+            'In two namespaces, report every program that is not from its image',
+          ],
+          [
+            'protect namespace shop --mode protect',
+            'After you have reviewed the violations, start denying them',
+          ],
         ],
         load: async () => (await import('../commands/protect.ts')).protectNamespaces,
       },
       {
         name: 'workloads',
-        summary: 'Give workloads the allow-lists that they have learned',
+        summary: 'Give each workload a policy that allows only its learned programs',
+        lead: `${STARTS_IN_MONITOR_MODE} The pods are replaced, because they need a label that names the policy.`,
         details:
-          'Promotes the proposal of each workload in monitor mode with drift: Deny, and binds the workload, which replaces its pods. With --mode protect, switches the monitored workloads to protect mode. Shows one plan, lists the workloads that it leaves out, and asks once. Stops when a rollout fails; run the command again to continue. Exits with 3 if a named workload is left out.',
+          'For a workload without a policy, the command does the same as "promote --deny-drift" followed by "bind". For a workload whose policy is in monitor mode, --mode protect starts denying, and replaces no pod.\n\nWith --restrict, the programs that only the entrypoint, probes and hooks need, such as the shell, are reserved for them. The application and kubectl exec may no longer start those programs. If the policy is already in protect mode, they are denied at once.\n\nThe command first shows its plan, with the workloads that it leaves out and the reasons, and asks for confirmation. If a rollout fails, the command stops, and you can run it again to continue. The exit code is 3 if a workload that you named is left out.',
         operands: [WORKLOADS],
         options: [
-          modeOption('"monitor" only reports (default); "protect" denies'),
-          { flags: '--ignore-gaps', help: 'also promote proposals with gaps in learning' },
+          modeOption('"monitor" only reports violations (default); "protect" also denies them'),
+          {
+            flags: '--ignore-gaps',
+            help: 'also promote proposals that may lack programs, for example because no pod was seen starting',
+          },
           {
             flags: '--restrict',
-            help: 'reserve the programs of start-up, probes and hooks, such as the shell, for those callers; the application and kubectl exec lose them',
+            help: 'forbid the application and kubectl exec to start the programs that only start-up, probes and hooks need',
           },
           ...ROLLOUT,
         ],
         mainOptions: ['--mode', '--restrict', '--all-namespaces', '--dry-run'],
         examples: [
           ['protect deploy/web', 'Give a Deployment its learned allow-list, in monitor mode'],
-          ['protect deploy/web --mode protect', 'Then deny what the allow-list lacks'],
-          ['protect workloads -A', 'Monitor the workloads of all namespaces'],
+          [
+            'protect deploy/web --mode protect',
+            'After you have reviewed the violations, deny every program that is not on the allow-list',
+          ],
+          ['protect workloads -A', 'Give the workloads of all namespaces their allow-lists, in monitor mode'],
           [
             'protect workloads -n shop --mode protect',
-            'Deny violations in the monitored workloads of a namespace',
+            'Start denying in all monitored workloads of a namespace',
           ],
         ],
         load: async () => (await import('../commands/protect-workloads.ts')).protectWorkloads,
@@ -163,32 +193,39 @@ export const PROTECT_COMMANDS: readonly CommandSpec[] = [
   },
   {
     name: 'unprotect',
-    summary: 'Stop denying, or remove the protection of a cluster, namespaces or workloads',
+    summary: 'Remove a policy, or only stop it from denying',
+    lead: 'For a cluster or a namespace, the command without options deletes the policy that "protect" created. For a workload, it removes the policy label, which replaces the pods. To stop only the denials, give --mode monitor or --for.',
     details:
-      'A cluster, a namespace and a workload each have their own policies, so the command names the policies that still deny. Without --mode or --for, it removes the protection.',
+      'A pod can be under three policies at once: that of the cluster, that of its namespace, and that of its workload. Each of them can deny a program. --for switches all policies of a workload or a namespace that you may change. Otherwise, the command changes only the scope that you name, and lists the other policies that remain.',
     implied: 'workloads',
     examples: [
       [
         'unprotect deploy/web --for 1h --reason "incident 4711"',
         'Stop denying in one Deployment for an hour',
       ],
-      ['unprotect cluster --mode monitor', 'Let the cluster policy report instead of denying'],
-      ['unprotect namespace shop', 'Remove the policy of protect namespace'],
+      ['unprotect cluster --mode monitor', 'Keep the cluster policy, but let it only report violations'],
+      ['unprotect namespace shop', 'Delete the policy that "protect namespace shop" created'],
+      ['unprotect deploy/web', 'Remove the policy label from a Deployment, which replaces its pods'],
     ],
     subcommandOptions: [
       RELAX,
-      { ...OPEN_FOR, help: `for a workload or namespace: ${OPEN_FOR.help}` },
+      {
+        ...OPEN_FOR,
+        help: 'switch a workload or a namespace to monitor mode for this time only, such as 1h; 0 ends that time early',
+      },
       OPEN_REASON,
       DRY_RUN,
     ],
     subcommands: [
       {
         name: 'cluster',
-        summary: 'Switch a cluster policy to monitor mode, or delete it',
-        details: 'Asks on a terminal, and waits for all namespaces. Other policies stay in force.',
+        summary: 'Delete a cluster policy, or only stop it from denying',
+        lead: 'Without options, the command deletes the policy that "protect cluster" created, with its exceptions and its violations.',
+        details:
+          'The policies of namespaces and workloads stay in force. --mode monitor also drops a trial, if the policy has one.\n\nOn a terminal, the command asks before it deletes the policy or switches it to monitor mode. It then waits until the change has reached all namespaces.',
         options: [
           RELAX,
-          { flags: '--trial', help: 'keep the policy, and drop only its trial' },
+          { flags: '--trial', help: 'keep the policy, and drop only the new rules that it has on trial' },
           { flags: '--restrict', help: 'keep the policy, and let applications start shells again' },
           NAME,
           YES,
@@ -197,16 +234,17 @@ export const PROTECT_COMMANDS: readonly CommandSpec[] = [
         ],
         mainOptions: ['--mode', '--trial', '--restrict', '--dry-run'],
         examples: [
-          ['unprotect cluster --mode monitor', 'Report instead of denying'],
-          ['unprotect cluster', 'Delete the policy of protect cluster'],
+          ['unprotect cluster --mode monitor', 'Keep the cluster policy, but let it only report violations'],
+          ['unprotect cluster', 'Delete the policy that "protect cluster" created'],
         ],
         load: async () => (await import('../commands/protect.ts')).unprotectCluster,
       },
       {
         name: 'namespace',
-        summary: 'Switch the policy for all pods of some namespaces to monitor mode, or remove it',
+        summary: 'Remove the policy of some namespaces, or only stop it from denying',
+        lead: 'Without options, the command deletes the policy that "protect namespace" created, with its exceptions and its violations. It does not ask first.',
         details:
-          'With --mode, asks on a terminal and waits for the nodes. Without --mode or --for, deletes the policy of protect namespace; other policies only stop applying to all pods. A cluster policy stays in force.',
+          "If you wrote the namespace's policy for all pods yourself, under another name, the command keeps that policy, and only stops it from applying to all pods. It also keeps a policy that pods name in their label.\n\nA cluster policy and the policies of workloads stay in force, except with --for. That option switches every policy of the namespace that you may change to monitor mode, until the time has passed.\n\nWith --mode, the command asks for confirmation on a terminal. With --mode or --for, it waits until the nodes have loaded the change.",
         operands: [{ ...NAMESPACE, repeated: true }],
         options: [
           RELAX,
@@ -214,7 +252,7 @@ export const PROTECT_COMMANDS: readonly CommandSpec[] = [
           OPEN_REASON,
           YES,
           ...WAIT,
-          { flags: '--wait', help: 'wait also without --mode' },
+          { flags: '--wait', help: 'wait until the change takes effect (default with --mode or --for)' },
           DRY_RUN,
         ],
         mainOptions: ['--mode', '--for', '--reason', '--dry-run'],
@@ -223,16 +261,20 @@ export const PROTECT_COMMANDS: readonly CommandSpec[] = [
             'unprotect namespace shop --for 1h --reason "incident 4711"',
             'Stop denying in a namespace for an hour',
           ],
-          ['unprotect namespace shop --mode monitor', "Let the namespace's policy report instead of denying"],
-          ['unprotect namespace shop', 'Leave each pod with its own policy'],
+          [
+            'unprotect namespace shop --mode monitor',
+            'Keep the policy of the namespace, but let it only report violations',
+          ],
+          ['unprotect namespace shop', 'Delete the policy that "protect namespace shop" created'],
         ],
         load: async () => (await import('../commands/protect.ts')).unprotectNamespaces,
       },
       {
         name: 'workloads',
-        summary: 'Return workloads to monitor mode, and unbind them',
+        summary: 'Unbind workloads from their policies, or only stop the denials',
+        lead: 'Without options, the command removes the policy label from each workload, which replaces the pods. The policy is kept, and is switched to monitor mode. If you name no workload, the command changes every workload of the namespace.',
         details:
-          'Unbinding replaces the pods; --mode monitor and --for replace no pod. The policies are kept. Shows one plan, and asks once. Policies for all pods stay in force.',
+          'The policies of the cluster and of the namespace stay in force, except with --for. That option switches every policy of the workload that you may change to monitor mode, until the time has passed. Neither --for nor --mode monitor replaces a pod.\n\nThe command first shows its plan, and asks for confirmation.',
         operands: [{ ...WORKLOADS, completes: 'boundWorkloads' }],
         options: [RELAX, OPEN_FOR, OPEN_REASON, ...ROLLOUT],
         mainOptions: ['--for', '--reason', '--mode', '--dry-run'],
@@ -242,7 +284,7 @@ export const PROTECT_COMMANDS: readonly CommandSpec[] = [
             'Stop denying in one Deployment for an hour',
           ],
           ['unprotect workloads -A --mode monitor', 'Switch the policy of every workload to monitor mode'],
-          ['unprotect deploy/web', 'Unbind one Deployment'],
+          ['unprotect deploy/web', 'Remove the policy label from a Deployment, which replaces its pods'],
         ],
         load: async () => (await import('../commands/protect-workloads.ts')).unprotectWorkloads,
       },
@@ -253,9 +295,9 @@ export const PROTECT_COMMANDS: readonly CommandSpec[] = [
 export const DEFAULT_POLICY_COMMANDS: readonly CommandSpec[] = [
   {
     name: 'protect-namespace',
-    summary: 'Set a default policy that allows only the files of the images',
+    summary: 'Give a namespace a default policy that allows only the files of each image',
     details:
-      'The label of a pod can weaken it. It creates or updates the policy namespace-default, which applies to every pod that names no policy. It also allows executable ConfigMap, Secret and projected volumes. Waits for the nodes, unless -o is given.',
+      'The command creates or updates the policy namespace-default, which applies to every pod that names no policy in its label. So the author of a pod can avoid this policy by naming a weaker one. The policy also allows the executable files of ConfigMap, Secret and projected volumes. The command waits until the nodes have loaded the policy, unless you give --no-wait or -o.',
     operands: [NAMESPACE],
     options: [
       MODE,
@@ -270,7 +312,8 @@ export const DEFAULT_POLICY_COMMANDS: readonly CommandSpec[] = [
   {
     name: 'unprotect-namespace',
     summary: 'Remove the default policy of a namespace',
-    details: 'Deletes the policy namespace-default. Other policies only stop being the default.',
+    details:
+      'The command deletes the policy namespace-default. If the default policy has another name, that policy is kept, and only stops being the default.',
     operands: [NAMESPACE],
     options: [DRY_RUN],
     load: async () => (await import('../legacy/protect-namespace.ts')).unprotectNamespace,

@@ -19,15 +19,24 @@ import { PROPOSAL_COMMANDS, PROMOTE_COMMAND, PROMOTION_CHOICES } from './proposa
 import { DEFAULT_POLICY_COMMANDS, PROTECT_COMMANDS } from './protect-commands.ts';
 
 const WAIT: readonly OptionSpec[] = [
-  { flags: '--wait', help: 'wait until all pods are new and available' },
+  { flags: '--wait', help: 'wait until all pods have been replaced and are available' },
   { flags: '--timeout <time>', help: 'how long to wait (default 5m)' },
 ];
 
+const WAYS_TO_BEGIN = `There are two ways to begin. Both create a policy in monitor mode, which reports the programs that it does not allow, and denies nothing.
+
+To begin with one workload, review the programs that the agents have learned from it, turn them into a policy, and bind the workload to that policy. Binding replaces the pods:
+  kubectl runtime-enforcer proposal review deploy-web
+  kubectl runtime-enforcer promote deploy-web --deny-drift
+  kubectl runtime-enforcer bind deploy/web deploy-web
+
+To begin with the whole cluster, report every program that is not from its container's image, and every shell that an application starts. No pod restarts:
+  kubectl runtime-enforcer protect cluster --restrict`;
+
 export const ROOT: CommandSpec = {
   name: 'kubectl runtime-enforcer',
-  summary: 'Decide which executables the containers of a cluster may start',
-  details:
-    'The first step reports every program that is not from its image, and every shell that an application starts. It denies nothing:\n  kubectl runtime-enforcer protect cluster --restrict',
+  summary: 'Decide which programs the containers of a cluster may start',
+  details: WAYS_TO_BEGIN,
   subcommands: [
     ...PROTECT_COMMANDS,
     ...DEFAULT_POLICY_COMMANDS,
@@ -37,66 +46,74 @@ export const ROOT: CommandSpec = {
     ...IMAGE_COMMANDS,
     {
       name: 'violations',
-      summary: 'List policy violations',
+      summary: 'List the execs that policies reported or denied',
+      details:
+        'A violation stays in the list until you allow its program with "policy allow", or acknowledge it with "policy ack".\n\nThe origin of a violation shows where its process came from. "entrypoint" is the entrypoint of the container, and everything that it starts. "exec" is kubectl exec, a probe or a hook. "snapshot" is a program that the agent found already running. --origin also accepts "probe", but no violation has that origin.',
       operands: [{ name: 'POLICY', optional: true, completes: 'policies' }],
       options: [
-        { flags: '-w, --watch', help: 'watch for new violations after listing' },
+        { flags: '-w, --watch', help: 'after the list, keep printing new violations' },
         ...VIOLATION_FILTERS,
-        { flags: '--policy <policy>', help: 'only the violations of a policy', completes: 'policies' },
-        { flags: '--acknowledged', help: 'list acknowledged violations with their reasons' },
+        { flags: '--policy <policy>', help: 'only the violations of this policy', completes: 'policies' },
+        { flags: '--acknowledged', help: 'list the acknowledged violations instead, with their reasons' },
         ALL_NAMESPACES,
         outputOption('table', 'wide', 'json', 'yaml', 'jsonpath=TEMPLATE'),
         NO_HEADERS,
       ],
       mainOptions: ['--watch', '--all-namespaces', '--workload', '--since', '--output'],
       examples: [
-        ['violations -A', 'List the active violations of all namespaces'],
+        ['violations -A', 'List the violations of all namespaces'],
         ['violations -w', 'Watch for new violations'],
         [
           'violations -A --action protect --origin exec',
-          'List what was denied in kubectl exec, probes and hooks',
+          'List the programs that kubectl exec, probes and hooks were denied',
         ],
         [
           'violations --policy deploy-web --since 1h -o wide',
-          'Include reason, origin, parent, node and caller',
+          'Show the last hour of one policy, with the reason, origin, parent process, node and caller of each violation',
         ],
       ],
       load: async () => (await import('../commands/violations.ts')).listViolations,
     },
     {
       name: 'bind',
-      summary: 'Bind a workload to a policy',
+      summary: 'Bind a workload to a policy, which replaces its pods',
       details:
-        'Labels the pod template, which replaces the pods. Says what protection they lose, and asks for confirmation first.',
+        'The command sets the label runtimeenforcer.kubewarden.io/policy in the pod template of the workload, so Kubernetes replaces the pods. The policy keeps its mode. If the new pods would lose some protection, the command warns of that. It asks for confirmation before it changes the workload.',
       operands: [
         { name: 'WORKLOAD', completes: 'workloads' },
         { name: 'POLICY', completes: 'policies' },
       ],
       options: [YES, DRY_RUN, ...WAIT],
-      examples: [['bind deployment/web deploy-web', 'Bind a Deployment']],
+      mainOptions: ['--wait', '--yes', '--dry-run'],
+      examples: [
+        ['bind deployment/web deploy-web', 'Bind the Deployment web to the policy deploy-web'],
+        ['bind deployment/web deploy-web --wait', 'Also wait until the new pods are available'],
+      ],
       load: async () => (await import('../commands/bind.ts')).bind,
     },
     {
       name: 'unbind',
-      summary: 'Unbind a workload from its policy',
+      summary: 'Remove the policy label from a workload, which replaces its pods',
+      details:
+        'The policy itself is kept, and the policies of the cluster and of the namespace still apply to the new pods. The command asks for confirmation first.',
       operands: [{ name: 'WORKLOAD', completes: 'boundWorkloads' }],
       options: [YES, DRY_RUN, ...WAIT],
-      examples: [['unbind deployment/web --yes', 'Return a Deployment to learning']],
+      examples: [['unbind deployment/web --yes', 'Unbind a Deployment without being asked for confirmation']],
       load: async () => (await import('../commands/bind.ts')).bind,
     },
     {
       name: 'migrate',
-      summary: 'Convert objects and labels of the API group security.rancher.io',
+      summary: 'Convert the policies, proposals and labels of the previous API group, security.rancher.io',
       details:
-        'Copies policies and proposals, then relabels pod templates, which replaces the pods. Asks for confirmation first, and keeps the old objects. Exits with 3 if an object needs a manual change.',
+        'The command copies the policies and proposals to the current API group, and keeps the old objects. It then changes the labels in the pod templates, which replaces the pods. It asks for confirmation first. The exit code is 3 if you must change an object by hand.',
       options: [ALL_NAMESPACES, YES, DRY_RUN],
       load: async () => (await import('../legacy/migrate.ts')).migrate,
     },
     {
       name: 'explain',
-      summary: 'Explain whether a container may start an executable',
+      summary: 'Show whether a program would run in a pod, and why',
       details:
-        'The answer is "Runs", "Denied" or "Not confirmed". POD can also be a workload, such as deploy/web. For conditions, the command follows --, as in kubectl exec. Exits with 3 if the exec is a violation.',
+        'The command starts nothing in the pod. Its answer is "Runs" or "Denied", or "Not confirmed" if it is not known which rules the node enforces. POD can also be a workload, such as deploy/web.\n\nSome policies also check who starts a program, and with which arguments. To ask about such a rule, name the caller with --caller, and write the whole command after --, as for kubectl exec.\n\nThe exit code is 3 if the exec would be a violation, in either mode.',
       operands: [
         { name: 'POD', completes: 'pods' },
         { name: 'EXECUTABLE' },
@@ -109,10 +126,10 @@ export const ROOT: CommandSpec = {
           completes: 'podContainers',
         },
         { flags: '--changed', help: 'assume that the file was changed or created in the container' },
-        { flags: '--library', help: 'ask about loading the file as a library' },
+        { flags: '--library', help: 'ask whether the file may be loaded as a library' },
         {
           flags: '--caller <who>',
-          help: 'the path of the calling program, FirstProgram, or Runtime for probes, hooks and kubectl exec',
+          help: 'who starts the program: a path, FirstProgram (the entrypoint) or Runtime (probes, hooks, kubectl exec)',
           completes: ['FirstProgram', 'Runtime'],
         },
         outputOption(...DATA_FORMATS, 'wide'),
@@ -126,25 +143,25 @@ export const ROOT: CommandSpec = {
         ],
         [
           'explain db-0 /usr/bin/dash --caller Runtime -- sh -c pg_isready',
-          'Ask about the command of a probe',
+          'Ask whether a probe may run "sh -c pg_isready"',
         ],
       ],
       load: async () => (await import('../commands/explain.ts')).explain,
     },
     {
       name: 'simulate',
-      summary: 'Evaluate recorded execs against a policy',
+      summary: 'Show how a policy would decide the execs that were recorded earlier',
       details:
-        'The execs come from the violations of the policy (including acknowledged ones), the proposal of the same name, or a violation file written by the agent. Exits with 3 if any exec is a violation.',
+        'By default, the command checks the violations of the policy, including the acknowledged ones. With --recorded, it checks the proposal of the same name, or a file of violations that an agent has written. The exit code is 3 if any of the execs would be a violation.',
       operands: [{ name: 'POLICY', optional: true, completes: 'policies' }],
       options: [
         FILE,
         {
           flags: '--recorded <what>',
-          help: '"violations" (default), "proposal", or a file of JSON lines; - for standard input',
+          help: 'the execs to check: "violations" (default), "proposal", a file of JSON lines, or - for standard input',
           completes: ['violations', 'proposal'],
         },
-        modeOption('override the policy mode'),
+        modeOption('assume that the policy has this mode: "monitor" or "protect"'),
         outputOption(...DATA_FORMATS),
         NO_HEADERS,
       ],
@@ -154,11 +171,11 @@ export const ROOT: CommandSpec = {
       name: 'test',
       summary: 'Run policy tests without a cluster',
       details:
-        'A PolicyTest document names a policy file and the execs that it should allow or deny. Exits with 3 if a test fails.',
+        'The command runs every PolicyTest in DIRECTORY. A PolicyTest is a YAML document that names a policy file, and lists execs that the policy should allow or deny. The exit code is 3 if a test fails.',
       operands: [{ name: 'DIRECTORY', completes: 'files' }],
       options: [
         outputOption('text', 'junit'),
-        { flags: '--junit <file>', help: 'also write a JUnit report', completes: 'files' },
+        { flags: '--junit <file>', help: 'also write a JUnit report to this file', completes: 'files' },
       ],
       examples: [['test policies/ --junit report.xml', 'Run all tests and write a report for CI']],
       load: async () => (await import('../commands/test-policies.ts')).testPolicies,
@@ -167,33 +184,36 @@ export const ROOT: CommandSpec = {
       name: 'export',
       summary: 'Write policies as YAML for a git repository',
       details:
-        'Leaves out the status, defaults and managed policies, and the policies of Argo CD, Flux or Helm that you do not name. With -A it includes cluster policies. It replaces files, and deletes none.',
+        'The YAML has no status, no fields with default values, and no exceptions that were added with --for. With -A, the command also exports cluster policies, but never their copies in the namespaces. A policy that Argo CD, Flux or Helm manages is exported only if you name it.\n\nWith --directory, the command overwrites files of the same name, and deletes no file.',
       operands: [{ name: 'POLICY', optional: true, repeated: true, completes: 'policies' }],
       options: [
         {
           flags: '-d, --directory <path>',
-          help: 'write one file for each policy, instead of printing them',
+          help: 'write one file for each policy into this directory, instead of printing the policies',
           completes: 'files',
         },
         {
           flags: '--proposals',
-          help: 'include proposals, as the policies that promote would create with the same options',
+          help: 'also export each proposal, as the policy that promote would create from it',
         },
         ALL_NAMESPACES,
         ...PROMOTION_CHOICES,
       ],
       mainOptions: ['--directory', '--proposals', '--all-namespaces', '--deny-drift', '--restrict'],
       examples: [
-        ['export -A -d policies/', 'Write all policies of the cluster'],
-        ['export deploy-web --proposals --deny-drift', 'Print a learned policy, for git to create'],
+        ['export -A -d policies/', 'Write all policies of the cluster into a directory'],
+        [
+          'export deploy-web --proposals --deny-drift',
+          'Print a proposal as a policy, so that you can commit it instead of promoting it',
+        ],
       ],
       load: async () => (await import('../commands/export.ts')).exportPolicies,
     },
     {
       name: 'status',
-      summary: 'Summarize components, policies and pods',
+      summary: 'Show the state of the agents, the controller and the policies',
       options: [
-        { flags: '--pods', help: 'list the policy, node and enforcement state of each pod' },
+        { flags: '--pods', help: 'list each pod with its node, its policies, and whether they are enforced' },
         ALL_NAMESPACES,
         outputOption('table', 'wide', 'json', 'yaml', 'jsonpath=TEMPLATE'),
         NO_HEADERS,
@@ -203,13 +223,13 @@ export const ROOT: CommandSpec = {
     },
     {
       name: 'workloads',
-      summary: 'List every workload with its state, policies, violations and next step',
+      summary: 'Show how each workload is protected, and its next step',
       details:
-        'The least protected workloads come first. The next step is a command of this plugin, unless it begins with kubectl.',
+        'The least protected workloads come first. To take the next step of a workload, type "kubectl runtime-enforcer" before it. A step that already begins with kubectl is a complete command.',
       options: [
         {
           flags: '--state <state>',
-          help: `list only these states, separated by commas: ${STATES.join(', ')}`,
+          help: `only these states, separated by commas: ${STATES.join(', ')}`,
           repeated: true,
           completes: STATES,
         },
@@ -218,7 +238,10 @@ export const ROOT: CommandSpec = {
           help: 'list only the workloads that use this policy',
           completes: 'policies',
         },
-        { flags: '--with-violations', help: 'list only the workloads with active violations' },
+        {
+          flags: '--with-violations',
+          help: 'list only the workloads with violations that are neither allowed nor acknowledged',
+        },
         SELECTOR,
         ALL_NAMESPACES,
         outputOption('table', 'wide', 'json', 'yaml', 'csv', 'jsonpath=TEMPLATE'),
@@ -234,8 +257,8 @@ export const ROOT: CommandSpec = {
     },
     {
       name: 'doctor',
-      summary: 'Diagnose problems and suggest repair commands',
-      details: 'Exits with 3 if it finds an error or a warning.',
+      summary: 'Check the installation, and suggest repairs',
+      details: 'The exit code is 3 if the command finds an error or a warning.',
       options: [
         {
           flags: '--nodes',
@@ -248,7 +271,7 @@ export const ROOT: CommandSpec = {
         { flags: '-l, --selector <selector>', help: 'with --nodes: check only the nodes with these labels' },
         {
           flags: '--rollback-to <version>',
-          help: 'only name what this release cannot read, or would deny again',
+          help: 'only check a rollback: list the rules that this earlier version cannot read, and what it would deny',
         },
         outputOption(...DATA_FORMATS, 'wide'),
       ],
@@ -257,17 +280,17 @@ export const ROOT: CommandSpec = {
         ['doctor', 'Check the installation and all bound workloads'],
         ['doctor -o wide', 'Also show whether pods can start before the agent of a new or rebooted node'],
         ['doctor --nodes', 'Check the nodes before the installation'],
-        ['doctor --rollback-to 0.3.0', 'Check the policies before a rollback'],
+        ['doctor --rollback-to 0.3.0', 'Check the policies before you roll back to version 0.3.0'],
       ],
       load: async () => (await import('../commands/doctor.ts')).doctor,
     },
     {
       name: 'ui',
-      summary: 'Review workloads, proposals and violations in a browser',
+      summary: 'Review workloads and violations in a browser',
       details:
-        'Serves a page on 127.0.0.1 that acts with your permissions. Without -n, it shows all namespaces if you may list their policies.',
+        'The command serves a page on 127.0.0.1 with the workloads, their proposals and their violations. The page reads and changes the cluster with your own permissions. Without -n, it shows all namespaces, provided that you may list their policies.',
       options: [
-        { flags: '--no-browser', help: 'only print the address' },
+        { flags: '--no-browser', help: 'print the address of the page, and do not open a browser' },
         { flags: '--port <port>', help: 'the local port (default: a free one)' },
         {
           flags: '--idle-timeout <time>',
@@ -285,13 +308,14 @@ export const ROOT: CommandSpec = {
       name: 'version',
       summary: 'Print the versions of the plugin and the cluster components',
       options: [{ flags: '--client', help: 'print only the plugin version' }, outputOption(...DATA_FORMATS)],
-      examples: [['version --client', 'Print the version without a cluster']],
+      examples: [['version --client', 'Print the version of the plugin, without contacting a cluster']],
       load: async () => (await import('../commands/version.ts')).version,
     },
     {
       name: 'completion',
       summary: 'Print the shell completion script for kubectl',
-      details: 'kubectl looks for it on PATH under the name kubectl_complete-runtime_enforcer.',
+      details:
+        'Save the script as kubectl_complete-runtime_enforcer in a directory on your PATH, and make it executable. kubectl then uses the script to complete the commands of this plugin.',
       examples: [
         [
           'completion > ~/bin/kubectl_complete-runtime_enforcer && chmod +x ~/bin/kubectl_complete-runtime_enforcer',

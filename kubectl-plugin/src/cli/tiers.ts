@@ -9,18 +9,20 @@ export const EVERYDAY: readonly string[] = [
   'policy allow',
   'policy ack',
   'proposal review',
+  'promote',
+  'bind',
   'explain',
   'doctor',
   'ui',
 ];
 
-/** For git and for experts, by purpose. */
+/** The further commands, by their purpose. */
 export const EXPERT: Readonly<Record<string, readonly string[]>> = {
-  'Single steps of protect': ['promote', 'bind', 'unbind'],
   'Policies in git': ['generate', 'check', 'test', 'export', 'policy diff', 'policy handover'],
   'Show objects': ['status', 'policy list', 'policy show', 'policy exceptions', 'proposal list'],
   'Edit a policy': ['policy set', 'policy create', 'policy prune'],
-  'Set its mode': ['policy protect', 'policy monitor', 'policy canary'],
+  "Set a policy's mode": ['policy protect', 'policy monitor', 'policy canary'],
+  'Undo a binding': ['unbind'],
   'Edit a proposal': ['proposal allow', 'proposal deny', 'proposal prune'],
   'This plugin': ['version', 'completion', 'options'],
 };
@@ -41,5 +43,7 @@ export const OLDER: Readonly<Record<string, string | undefined>> = {
 /** For the help and the reference of a command. Undefined unless it is an older one. */
 export function describeOlder(path: string): string | undefined {
   if (!Object.hasOwn(OLDER, path)) return undefined;
-  return OLDER[path] === undefined ? 'An older command.' : `An older command: use ${OLDER[path]}.`;
+  return OLDER[path] === undefined
+    ? 'This is an older command.'
+    : `This is an older command. Use "${OLDER[path]}" instead.`;
 }

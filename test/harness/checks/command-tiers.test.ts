@@ -50,8 +50,8 @@ describe('the everyday commands', () => {
     { page: 'docs/operate/break-glass.md', further: [] },
     // The way to production needs no proposal and no label.
     { page: 'docs/guides/production.md', further: ['policy set', 'export', 'policy exceptions'] },
-    // The README also shows the single steps of `protect`, and an exception for a shell.
-    { page: 'README.md', further: ['promote', 'bind', 'policy set'] },
+    // The README also shows an exception for a shell.
+    { page: 'README.md', further: ['policy set'] },
   ])('suffice for $page', ({ page, further }) => {
     const commands = [...EVERYDAY, ...further];
     // The quick start ends with the output of the README's commands.

@@ -13,8 +13,14 @@ import { draftImage, draftWorkloads } from './draft.ts';
 import { createPainter } from './output.ts';
 
 const SCAN: readonly OptionSpec[] = [
-  { flags: '--include-libraries', help: 'treat shared libraries with an execute bit as executables' },
-  { flags: '--include-unknown', help: 'treat other files with an execute bit as executables' },
+  {
+    flags: '--include-libraries',
+    help: 'also count the shared libraries that have an execute bit as executables',
+  },
+  {
+    flags: '--include-unknown',
+    help: 'also count the files of unknown type that have an execute bit as executables',
+  },
   ...IMAGE_OPTIONS,
 ];
 const DRAFT: readonly OptionSpec[] = [
@@ -22,7 +28,7 @@ const DRAFT: readonly OptionSpec[] = [
   outputOption('yaml', 'json'),
   {
     flags: '--warn-threshold <count>',
-    help: 'warn about containers with more executables; 0 never warns (default 50)',
+    help: 'warn if a container has more executables than this; 0 never warns (default 50)',
   },
   ...SCAN,
 ];
@@ -43,20 +49,24 @@ const COMMANDS = [
   {
     name: 'workload',
     operand: 'FILE',
-    summary: 'Draft such a policy for each workload of a file; - for standard input',
+    summary:
+      'Draft a policy for each workload in FILE that allows every program and script of its images; - reads standard input',
     options: DRAFT,
     run: draftWorkloads,
   },
   {
     name: 'check',
     operand: 'POLICY_FILE',
-    summary: 'Find allowed paths that are not executables of the images',
+    summary: 'List the paths that a policy allows, but that are not executables in the images',
     options: [
-      { flags: '--workload <file>', help: 'a file with one workload; - for standard input' },
-      { flags: '--image <image>', help: 'the image of one container' },
+      {
+        flags: '--workload <file>',
+        help: 'check the images of the workload in this file; - reads standard input',
+      },
+      { flags: '--image <image>', help: 'check this image, which one container of the policy runs' },
       {
         flags: '--container-name <name>',
-        help: 'the container that runs --image, if the policy has several',
+        help: 'the container that runs --image; needed if the policy has several containers',
       },
       { flags: '--list-not-allowed', help: 'also list the executables that the policy does not allow' },
       outputOption('table', 'json'),
@@ -73,7 +83,7 @@ export async function runWpgen(args: readonly string[], terminal: Terminal): Pro
     .description('Draft policies from container images, and compare policies with them.')
     .version(`wpgen version ${PRODUCT_VERSION}`, '-v, --version', 'print the version')
     .addOption(
-      new Option('--color <when>', 'colour the messages')
+      new Option('--color <when>', 'when to colour the messages')
         .choices(['auto', 'always', 'never'])
         .default('auto'),
     )
