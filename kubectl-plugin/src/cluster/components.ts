@@ -2,7 +2,7 @@ import type { V1MutatingWebhookConfiguration, VersionInfo } from '@kubernetes/cl
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import type { Resource } from '@runtime-enforcer/kube/resource-path';
-import { activeCondition, labelsOf, listOf, type Pod, textOf, unchecked } from '../base/kube-types.ts';
+import { activeCondition, isFinished, labelsOf, listOf, type Pod, textOf, unchecked } from '../base/kube-types.ts';
 import { ignoreForbidden, listObjects, PODS } from './objects.ts';
 
 type ComponentName = 'agent' | 'controller' | 'debugger';
@@ -34,7 +34,10 @@ export interface Components extends Readonly<Record<ComponentName, Pod[]>> {
   readonly installedNodes: ReadonlySet<string>;
 }
 
-/** Lists the pods of each component. Throws an ApiError if listing pods in all namespaces is forbidden. */
+/**
+ * Lists the pods of each component, without those that Kubernetes has already replaced. The controller that best shows the
+ * current settings comes first. Throws an ApiError if listing pods in all namespaces is forbidden.
+ */
 export async function findComponents(client: ApiClient): Promise<Components> {
   const [labelled, configurations = []] = await Promise.all([
     listObjects(client, PODS, undefined, PRODUCT_SELECTOR),
@@ -51,7 +54,8 @@ export function toComponents(labelled: readonly Pod[], configurations: readonly 
     ({ metadata }) => homes.length === 0 || homes.includes(metadata.namespace ?? ''),
   );
   const select = (name: ComponentName) => pods.filter((pod) => labelsOf(pod).get(COMPONENT_LABEL) === name);
-  const [agent, controller] = [select('agent'), select('controller')];
+  const agent = withoutReplacedAgents(select('agent'));
+  const controller = select('controller').filter((pod) => !isLeftover(pod)).sort(compareControllers);
   // A controller that runs outside the cluster has neither a pod nor a Service.
   const isExpected = controller.length > 0 || homes.length > 0;
   let outage: string | undefined;
@@ -63,22 +67,61 @@ export function toComponents(labelled: readonly Pod[], configurations: readonly 
   return {
     agent,
     controller,
-    debugger: select('debugger'),
+    debugger: select('debugger').filter((pod) => !isLeftover(pod)),
     outage,
     installedNodes: new Set(agent.map(nodeOf)),
   };
 }
 
-/** The chart's `admission.exemptNamespaces`, from the arguments of the controller. Empty if the user may not see it. */
-export async function findExemptNamespaces(client: ApiClient): Promise<readonly string[]> {
-  const pods = (await findComponents(client).catch(ignoreForbidden))?.controller;
-  const args = (pods?.[0]?.spec?.containers ?? []).flatMap((container) => container.args ?? []);
-  return args.flatMap((arg) => /^--exempt-namespaces=(.+)/.exec(arg)?.[1]?.split(',') ?? []);
+/**
+ * Whether a pod only remains in the API. An evicted pod of a Deployment stays as `Failed` or `Succeeded`, and a deleted pod
+ * stays for as long as its node is unreachable. Both outlast upgrades, with their old image and arguments.
+ */
+function isLeftover(pod: Pod): boolean {
+  return isFinished(pod) || (isTerminating(pod) && !isReady(pod));
+}
+
+/** Keeps an agent that has ended only if it is the newest of its node, because its status then says why no new agent runs. */
+function withoutReplacedAgents(agents: readonly Pod[]): Pod[] {
+  const byNode = Map.groupBy(agents, nodeOf);
+  const isNewest = (pod: Pod): boolean =>
+    (byNode.get(nodeOf(pod)) ?? []).every(
+      (other) => createdMs(other) < createdMs(pod) || (createdMs(other) === createdMs(pod) && isFinished(other)),
+    );
+  return agents.filter((pod) => !isFinished(pod) || isNewest(pod));
+}
+
+/** Sorts the ready pods first, and among equals the newest. */
+function compareControllers(one: Pod, other: Pod): number {
+  return Number(isReady(other)) - Number(isReady(one)) || createdMs(other) - createdMs(one);
+}
+
+function createdMs({ metadata }: Pod): number {
+  return Date.parse(metadata.creationTimestamp ?? '') || 0;
+}
+
+/** The chart's `admission.exemptNamespaces`. During an upgrade, the pods of the controller can have different lists. */
+interface ExemptNamespaces {
+  /** No controller applies a cluster policy in these namespaces. */
+  readonly byAll: readonly string[];
+  /** At least one controller leaves these namespaces out. */
+  readonly byAny: readonly string[];
+}
+
+/** Reads the arguments of the controller. Both lists are empty if the user may not see its pods. */
+export async function findExemptNamespaces(client: ApiClient): Promise<ExemptNamespaces> {
+  const pods = (await findComponents(client).catch(ignoreForbidden))?.controller ?? [];
+  const lists = pods.map(({ spec }) => {
+    const args = (spec?.containers ?? []).flatMap((container) => container.args ?? []);
+    return args.flatMap((arg) => /^--exempt-namespaces=(.+)/.exec(arg)?.[1]?.split(',') ?? []);
+  });
+  const byAny = [...new Set(lists.flat())];
+  return { byAll: byAny.filter((name) => lists.every((list) => list.includes(name))), byAny };
 }
 
 /** Whether the agents run with this argument. False if the user may not see them. */
 export async function hasAgentArgument(client: ApiClient, argument: string): Promise<boolean> {
-  const pods = (await findComponents(client).catch(ignoreForbidden))?.agent ?? [];
+  const pods = ((await findComponents(client).catch(ignoreForbidden))?.agent ?? []).filter((pod) => !isFinished(pod));
   const hasArgument = ({ spec }: Pod) =>
     spec?.containers.some(({ args }) => args?.includes(argument)) === true;
   return pods.length > 0 && pods.every(hasArgument);
@@ -93,7 +136,7 @@ export function componentSelector(component: ComponentName): string {
 }
 
 export function imagesOf(pods: readonly Pod[]): readonly string[] {
-  const images = pods.flatMap(({ spec }) => spec?.containers ?? []).map(({ image = '' }) => image);
+  const images = pods.filter((pod) => !isFinished(pod)).flatMap(({ spec }) => spec?.containers ?? []).map(({ image = '' }) => image);
   return [...new Set(images)].toSorted();
 }
 

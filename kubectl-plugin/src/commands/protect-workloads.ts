@@ -68,7 +68,7 @@ export const protectWorkloads = createWriteCommand(ROLLING, async (context, oper
     namesMonitor: options.text('mode') === 'monitor',
     restricts,
     ignoresGaps: options.flag('ignore-gaps'),
-    spared: where === '-A' ? ['kube-system', ...(await findExemptNamespaces(connection.client))] : [],
+    spared: where === '-A' ? ['kube-system', ...(await findExemptNamespaces(connection.client)).byAny] : [],
   };
   const decide = (workload: WorkloadDetails) => findRequestedStep(workload, request);
   const restrictsDenying = restricts && mode === 'monitor' && workloads.some(isDenying);

@@ -105,8 +105,8 @@ export function itemsOf<T>(fact: Known<readonly T[]>): readonly T[] {
 /** The value of a flag that the chart passes to the controller. */
 export function controllerFlag({ controllers }: ClusterFacts, name: string): string | undefined {
   const prefix = `--${name}=`;
-  return itemsOf(controllers)
-    .flatMap(({ spec }) => spec?.containers ?? [])
+  const [controller] = itemsOf(controllers);
+  return (controller?.spec?.containers ?? [])
     .flatMap(({ args }) => args ?? [])
     .find((arg) => arg.startsWith(prefix) && arg !== prefix)
     ?.slice(prefix.length);

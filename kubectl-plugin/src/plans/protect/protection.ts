@@ -116,7 +116,7 @@ async function readDraft(
   const [objects, namespaceObjects, exempt, stateOf, learnsTexts, initFilesObstacle] = await Promise.all([
     listObjects(client, CLUSTER_POLICIES, undefined),
     listObjects(client, NAMESPACES, undefined),
-    findExemptNamespaces(client),
+    findExemptNamespaces(client).then(({ byAll }) => byAll),
     readNamespaces(connection, undefined),
     hasAgentArgument(client, '--learn-commands'),
     findInitFilesObstacle(client),
