@@ -11,7 +11,11 @@ const READY = { status: { phase: 'Running', conditions: [toReadyCondition('True'
 const ROUND = 'protect cluster --mode protect --ready-after 5s --yes';
 
 /** The name sorts before that of the cluster's own pod. */
-function putOldPod(cluster: MemoryCluster, component: string, state: { status: object; metadata?: object }): void {
+function putOldPod(
+  cluster: MemoryCluster,
+  component: string,
+  state: { status: object; metadata?: object },
+): void {
   const labels = { [PRODUCT_LABEL]: PRODUCT, 'app.kubernetes.io/component': component };
   const container = { name: component, image: 'example.org/old:0.7.0', args: ['--exempt-namespaces=legacy'] };
   cluster.api.put(objectPath({ resource: PODS, namespace: PRODUCT, name: `${PRODUCT}-${component}-5f6c7` }), {
@@ -23,7 +27,8 @@ function putOldPod(cluster: MemoryCluster, component: string, state: { status: o
   });
 }
 
-const exemptIn = async (cluster: MemoryCluster) => await cluster.finish(findExemptNamespaces(cluster.api.client));
+const exemptIn = async (cluster: MemoryCluster) =>
+  await cluster.finish(findExemptNamespaces(cluster.api.client));
 
 async function startLegacy(): Promise<MemoryCluster> {
   const cluster = await startCluster();
@@ -39,15 +44,17 @@ it.each([
   ['controller', { status: { phase: 'Failed', reason: 'Evicted' } }],
   [
     'controller',
-    { status: { phase: 'Running' }, metadata: { deletionTimestamp: '2020-01-02T00:00:00Z', finalizers: ['a/b'] } },
+    {
+      status: { phase: 'Running' },
+      metadata: { deletionTimestamp: '2020-01-02T00:00:00Z', finalizers: ['a/b'] },
+    },
   ],
   ['agent', { status: { phase: 'Failed', reason: 'Evicted' } }],
 ])('answers as without an old pod of the %s that has %j', async (component, state) => {
   const cluster = await startLegacy();
   async function answers(): Promise<string[]> {
     const outputs: string[] = [];
-    for (const line of ['version', 'doctor'])
-      outputs.push(JSON.stringify(await cluster.tryRun(line)));
+    for (const line of ['version', 'doctor']) outputs.push(JSON.stringify(await cluster.tryRun(line)));
     const { agents, controllers } = JSON.parse(await cluster.run('status -o json')) as Record<string, object>;
     return [...outputs, JSON.stringify([agents, controllers, await exemptIn(cluster)])];
   }

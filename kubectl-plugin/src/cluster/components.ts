@@ -2,7 +2,15 @@ import type { V1MutatingWebhookConfiguration, VersionInfo } from '@kubernetes/cl
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import type { Resource } from '@runtime-enforcer/kube/resource-path';
-import { activeCondition, isFinished, labelsOf, listOf, type Pod, textOf, unchecked } from '../base/kube-types.ts';
+import {
+  activeCondition,
+  isFinished,
+  labelsOf,
+  listOf,
+  type Pod,
+  textOf,
+  unchecked,
+} from '../base/kube-types.ts';
 import { ignoreForbidden, listObjects, PODS } from './objects.ts';
 
 type ComponentName = 'agent' | 'controller' | 'debugger';
@@ -55,7 +63,9 @@ export function toComponents(labelled: readonly Pod[], configurations: readonly 
   );
   const select = (name: ComponentName) => pods.filter((pod) => labelsOf(pod).get(COMPONENT_LABEL) === name);
   const agent = withoutReplacedAgents(select('agent'));
-  const controller = select('controller').filter((pod) => !isLeftover(pod)).sort(compareControllers);
+  const controller = select('controller')
+    .filter((pod) => !isLeftover(pod))
+    .sort(compareControllers);
   // A controller that runs outside the cluster has neither a pod nor a Service.
   const isExpected = controller.length > 0 || homes.length > 0;
   let outage: string | undefined;
@@ -86,7 +96,8 @@ function withoutReplacedAgents(agents: readonly Pod[]): Pod[] {
   const byNode = Map.groupBy(agents, nodeOf);
   const isNewest = (pod: Pod): boolean =>
     (byNode.get(nodeOf(pod)) ?? []).every(
-      (other) => createdMs(other) < createdMs(pod) || (createdMs(other) === createdMs(pod) && isFinished(other)),
+      (other) =>
+        createdMs(other) < createdMs(pod) || (createdMs(other) === createdMs(pod) && isFinished(other)),
     );
   return agents.filter((pod) => !isFinished(pod) || isNewest(pod));
 }
@@ -121,7 +132,9 @@ export async function findExemptNamespaces(client: ApiClient): Promise<ExemptNam
 
 /** Whether the agents run with this argument. False if the user may not see them. */
 export async function hasAgentArgument(client: ApiClient, argument: string): Promise<boolean> {
-  const pods = ((await findComponents(client).catch(ignoreForbidden))?.agent ?? []).filter((pod) => !isFinished(pod));
+  const pods = ((await findComponents(client).catch(ignoreForbidden))?.agent ?? []).filter(
+    (pod) => !isFinished(pod),
+  );
   const hasArgument = ({ spec }: Pod) =>
     spec?.containers.some(({ args }) => args?.includes(argument)) === true;
   return pods.length > 0 && pods.every(hasArgument);
@@ -136,7 +149,10 @@ export function componentSelector(component: ComponentName): string {
 }
 
 export function imagesOf(pods: readonly Pod[]): readonly string[] {
-  const images = pods.filter((pod) => !isFinished(pod)).flatMap(({ spec }) => spec?.containers ?? []).map(({ image = '' }) => image);
+  const images = pods
+    .filter((pod) => !isFinished(pod))
+    .flatMap(({ spec }) => spec?.containers ?? [])
+    .map(({ image = '' }) => image);
   return [...new Set(images)].toSorted();
 }
 

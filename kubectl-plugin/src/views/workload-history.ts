@@ -1,7 +1,10 @@
 // Converts the objects that a workload has left into the times and pods that lib/api's `observeWorkload` reads.
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import type { WorkloadPolicyProposal } from '@runtime-enforcer/api/resources/workload-policy-proposal';
-import { findEnforcementProblem } from '@runtime-enforcer/api/status/nodes/confirmation';
+import {
+  findEnforcementProblem,
+  lacksOnlyUnreachableNodes,
+} from '@runtime-enforcer/api/status/nodes/confirmation';
 import type {
   ObservedPod,
   PodProblem,
@@ -20,6 +23,11 @@ import type { WorkloadFacts } from './workload-rows.ts';
 const UNKNOWN_NODE: PodProblem = {
   kind: 'notConfirmed',
   note: 'the node of its last run is not known, and not every node has confirmed the rules',
+};
+const UNREACHABLE_NODE: PodProblem = {
+  kind: 'notConfirmed',
+  note: 'the last Job may have run on a node that is now unreachable',
+  isUnreachable: true,
 };
 
 interface HistorySources {
@@ -42,7 +50,10 @@ export function toHistory(traces: WorkloadTraces, sources: HistorySources): Work
       sources.proposal?.metadata.creationTimestamp,
     ];
   }
-  const problem = sources.witness?.status?.phase === 'Ready' ? undefined : UNKNOWN_NODE;
+  const status = sources.witness?.status;
+  let problem: PodProblem | undefined;
+  if (status?.phase !== 'Ready')
+    problem = lacksOnlyUnreachableNodes(status) ? UNREACHABLE_NODE : UNKNOWN_NODE;
   return {
     workload,
     knownAtMs: times.filter((time) => time !== undefined).map(toMs),

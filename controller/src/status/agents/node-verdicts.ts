@@ -10,6 +10,7 @@ import {
   nodeVerdict,
   type PolicyFacts,
   UNREACHABLE,
+  withUnreachableCause,
 } from '@runtime-enforcer/api/status/nodes/node-status';
 import type { WorkloadPolicySpec } from '@runtime-enforcer/api/resources/workload-policy';
 import { reasonOf, type WorkloadPolicyStatus } from '@runtime-enforcer/api/resources/workload-policy-status';
@@ -85,11 +86,10 @@ export function judgeNodes(
   }
 
   const verdictOn = (nodeName: string, agent: AgentStream | undefined): NamedVerdict => {
-    const isLost =
-      agent?.isReporting() !== true &&
-      context.exclusions.isUnreachable(nodeName) &&
-      pods.every((pod) => pod.nodeName !== nodeName || pod.isDeleting);
-    return { nodeName, ...(isLost ? UNREACHABLE : judge.verdictOn(nodeName, agent)) };
+    if (agent?.isReporting() === true || !context.exclusions.isUnreachable(nodeName))
+      return { nodeName, ...judge.verdictOn(nodeName, agent) };
+    const isLost = pods.every((pod) => pod.nodeName !== nodeName || pod.isDeleting);
+    return { nodeName, ...(isLost ? UNREACHABLE : withUnreachableCause(judge.verdictOn(nodeName, agent))) };
   };
   const passing: NamedVerdict[] = [];
   for (const { nodeName, agent } of others) {

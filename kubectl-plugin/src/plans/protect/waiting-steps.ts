@@ -31,6 +31,8 @@ const PROTECT_CAUSES: Readonly<Record<ProtectCause, string>> = {
   noStart: 'Nothing shows a start, so no round can judge it.',
   youngRun: 'Each of its pods is young, so a round can judge it only once they have succeeded or grown old.',
   runUnderWay: 'Its finished Jobs are deleted, so a round can judge it only between two runs.',
+  unreachableNode:
+    'A node is unreachable, and may hold violations of this workload that were never reported. The workload cannot become ready until you start that node again or delete it; "doctor" names the node.',
   notEnforced: 'Its node does not check it, so no round can judge it.',
 };
 

@@ -10,9 +10,14 @@ import {
 import { workloadOfProposal } from '../../resources/workload.ts';
 import type { WorkloadPolicy } from '../../resources/workload-policy.ts';
 import type { ExceptionSubject } from '../../policy/exceptions/exceptions.ts';
-import { countTransitioning, listedExclusion, omitsExcludedNodes } from './excluded-nodes.ts';
+import {
+  countTransitioning,
+  listedExclusion,
+  listTransitioning,
+  omitsExcludedNodes,
+} from './excluded-nodes.ts';
 import { isUntouchedByEdit, isUntouchedOnLateNode } from './observed-rules.ts';
-import { countLost, MORE_NODES, type NodeVerdict } from './node-status.ts';
+import { countLost, MORE_NODES, type NodeVerdict, UNREACHABLE } from './node-status.ts';
 import { predatesPodsOn } from './pod-nodes.ts';
 import { isReadable, mayBindAnyPod } from '../../resources/policy-outline.ts';
 
@@ -60,6 +65,8 @@ const PROBLEM_KINDS = [
 export interface EnforcementProblem {
   readonly kind: (typeof PROBLEM_KINDS)[number];
   readonly note: string;
+  /** The cause is an unreachable node, so the problem lasts until somebody starts or deletes that node. */
+  readonly isUnreachable?: true;
 }
 
 /** Undefined if the node has confirmed each of the policies as it is now. Every statement about a pod rests on this. */
@@ -88,7 +95,15 @@ function findReportedProblem(
   if (outage !== undefined) return notConfirmed(outage);
   const excluded = findExclusionProblem(facts, policies);
   if (excluded !== undefined) return excluded;
-  if (node?.hasReadyAgent === false) return notConfirmed('no agent is ready on the node');
+  if (node !== undefined && node.hasReadyAgent !== true && isListedAsUnreachable(node.name, policies))
+    return { ...notConfirmed(UNREACHABLE.message), isUnreachable: true };
+  if (node?.hasReadyAgent === false) {
+    // A status names only a limited number of nodes.
+    const cause = policies
+      .map(({ status }) => findTruncationProblem(status))
+      .find((each) => each?.isUnreachable);
+    return cause ?? notConfirmed('no agent is ready on the node');
+  }
   const problems = policies.flatMap((policy) => {
     const problem = findPolicyProblem(policy, node, subjects);
     if (problem === undefined) return [];
@@ -162,6 +177,18 @@ export function issueOnNode({ status }: WorkloadPolicy, nodeName: string | undef
   );
 }
 
+function isListedAsUnreachable(nodeName: string, policies: readonly WorkloadPolicy[]): boolean {
+  return policies.some((policy) => issueOnNode(policy, nodeName)?.reason === UNREACHABLE.reason);
+}
+
+/** Whether the status names nodes that have not confirmed the policy, and all of these nodes are unreachable. */
+export function lacksOnlyUnreachableNodes(status: WorkloadPolicyStatus | undefined): boolean {
+  if (status === undefined) return false;
+  const failed = Array.from(status.nodesWithIssues, ([nodeName, issue]) => ({ nodeName, ...issue }));
+  const late = [...failed, ...listTransitioning(status)].filter(({ nodeName }) => nodeName !== MORE_NODES);
+  return late.length > 0 && late.every(({ reason }) => reason === UNREACHABLE.reason);
+}
+
 export function overrideOf(issue: NodeIssue): 'overrideOff' | 'overrideMonitor' | undefined {
   const reason = reasonOf(issue);
   if (reason === 'OverrideOff') return 'overrideOff';
@@ -202,13 +229,20 @@ function problemFromIssue(
 
 /** A node without an issue counts as ready only if the lists of the status are complete, and current for that node. */
 function problemFromNodeLists(status: WorkloadPolicyStatus, node: PodNode): EnforcementProblem | undefined {
-  if (Math.max(status.failedNodes, countTransitioning(status)) >= MAX_STATUS_NODES)
-    return notConfirmed('more nodes have an issue than its status can name');
+  const truncation = findTruncationProblem(status);
+  if (truncation !== undefined) return truncation;
   if (listedExclusion(status, node.name) !== undefined)
     return notConfirmed('the new agent of the node has not reported the policy yet');
   if (omitsExcludedNodes(status) && node.hasReadyAgent !== true)
     return notConfirmed('more nodes cannot have an agent than its status can name');
   return undefined;
+}
+
+function findTruncationProblem(status: WorkloadPolicyStatus | undefined): EnforcementProblem | undefined {
+  if (status === undefined || Math.max(status.failedNodes, countTransitioning(status)) < MAX_STATUS_NODES)
+    return undefined;
+  const problem = notConfirmed('more nodes have an issue than its status can name');
+  return lacksOnlyUnreachableNodes(status) ? { ...problem, isUnreachable: true } : problem;
 }
 
 function notConfirmed(note: string): EnforcementProblem {

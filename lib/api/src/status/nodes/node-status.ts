@@ -68,6 +68,16 @@ export const UNREACHABLE: NodeVerdict = {
   reason: 'Unreachable',
   message: 'the node is unreachable',
 };
+
+/**
+ * Gives the cause to the verdict on an unreachable node that is not lost, for example because it has a pod of a DaemonSet.
+ * The code stays, because such a node may still run its pods. The verdict gets the reason only once the node is `Missing`,
+ * because a transitioning node with that reason counts as lost.
+ */
+export function withUnreachableCause({ code }: NodeVerdict): NodeVerdict {
+  return code === 'Missing' ? { ...UNREACHABLE, code } : { code, message: UNREACHABLE.message };
+}
+
 const DETACHED: NodeVerdict = {
   code: 'Failed',
   reason: 'Detached',

@@ -13,6 +13,7 @@ const LEAST_START_MS = 600_000;
  * - `noStart`: nothing shows a start, and no command causes one. `youngRun`: each run may end before its time has passed.
  * - `runUnderWay`: a CronJob's active run hides when its last successful one began.
  * - `notEnforced`: its node does not check it.
+ * - `unreachableNode`: the workload has or had a pod on a node that Kubernetes cannot reach.
  */
 export type ProtectCause =
   | 'acknowledged'
@@ -23,7 +24,8 @@ export type ProtectCause =
   | 'noStart'
   | 'youngRun'
   | 'runUnderWay'
-  | 'notEnforced';
+  | 'notEnforced'
+  | 'unreachableNode';
 
 /** `start`: one is under way, or scheduled. `check`: a node or the controller has yet to confirm the rules. */
 export type WaitingStep =
@@ -54,6 +56,7 @@ export function chooseStep(readiness: Readiness, facts: StepFacts): WaitingStep 
   const { denied, problem, observation } = readiness;
   const { gap, sinceMs, lastStartMs } = observation;
   if (denied.length > 0) return chooseForDenials(readiness, facts);
+  if (dependsOnUnreachableNode(readiness)) return { kind: 'protect', cause: 'unreachableNode' };
   if (problem?.kind === 'startedUnchecked') return chooseStart(readiness, facts);
   if (problem?.kind === 'unsupported' || problem?.kind === 'deselected')
     return { kind: 'protect', cause: 'notEnforced' };
@@ -93,7 +96,15 @@ function chooseForDenials(readiness: Readiness, facts: StepFacts): WaitingStep {
     : { kind: 'protect', cause: 'notRepeated' };
 }
 
-function chooseStart({ observation }: Readiness, facts: StepFacts): WaitingStep {
+/** A pod on an unreachable node keeps the phase `Running` until the node returns or is deleted, so a restart does not help. */
+function dependsOnUnreachableNode({ problem, observation }: Readiness): boolean {
+  const problems = [problem, ...observation.pods.filter(isRunning).map((pod) => pod.problem)];
+  return problems.some((each) => each?.kind === 'notConfirmed' && each.isUnreachable === true);
+}
+
+function chooseStart(readiness: Readiness, facts: StepFacts): WaitingStep {
+  if (dependsOnUnreachableNode(readiness)) return { kind: 'protect', cause: 'unreachableNode' };
+  const { observation } = readiness;
   const { pods, newPods, sinceMs, lastStartMs } = observation;
   const { kind, naming, leastObservedMs, nowMs } = facts;
   const awaitFrom = (fromMs: number, cause: ProtectCause = 'noStart'): WaitingStep =>
