@@ -41,17 +41,25 @@ const NO_PLACEHOLDER =
   'No plain entry can have a placeholder for the token, so pass a credential by the environment or a file.';
 const AS_CONSTANT = 'If the value is no credential, allow the constant instead:';
 
-type GrantFacts = NamespaceWorkloads & Pick<WorkloadFacts, 'name' | 'policies' | 'proposals'>;
+type GrantFacts = NamespaceWorkloads &
+  Pick<WorkloadFacts, 'name' | 'policies' | 'proposals' | 'areProposalsHidden'>;
 
 /** What the bulk grant does with the active violations of a policy. @param policy one of `facts.policies` */
-export function listBulkGrants(facts: GrantFacts, policy: WorkloadPolicy): BulkGrant[] {
+export function listBulkGrants(
+  facts: GrantFacts,
+  policy: WorkloadPolicy,
+  { omitsSignedEntries = false } = {},
+): BulkGrant[] {
   const origins = new WorkloadOrigins(facts);
   const execs = (policy.status?.violations ?? [])
     .filter(({ executablePath }) => hasShellName(executablePath, 'restricted'))
     .map((record) => origins.place(record));
   if (execs.length === 0) return [];
   const workloads = toWorkloadEvidence(facts, policy);
-  return findBulkGrants({ policy, policies: facts.policies, workloads, nowMs: clusterNowMs() }, execs);
+  return findBulkGrants(
+    { policy, policies: facts.policies, workloads, omitsSignedEntries, nowMs: clusterNowMs() },
+    execs,
+  );
 }
 
 /** A command for each entry that needs a decision of its own. */
@@ -96,5 +104,14 @@ function toWorkloadEvidence(facts: GrantFacts, policy: WorkloadPolicy): Workload
     const specs = object === undefined ? pods : [object.template, ...pods];
     return facts.pods !== undefined && !findEntered(specs).has(exec.containerName);
   };
-  return { learned, isEnteredOnlyBySessions };
+  const listCreationTimes: WorkloadEvidence['listCreationTimes'] = ({ kind, name }) => {
+    const key = `${kind}/${name}`;
+    const { object, pods = [] } = tracesOf(key) ?? {};
+    if (object === undefined || facts.pods === undefined || facts.areProposalsHidden === true)
+      return undefined;
+    const proposals = facts.proposals.filter((proposal) => workloadKeyOf(proposal) === key);
+    const others = [...pods, ...proposals].map(({ metadata }) => metadata.creationTimestamp);
+    return [object.creationTimestamp, ...others];
+  };
+  return { learned, isEnteredOnlyBySessions, listCreationTimes };
 }

@@ -181,6 +181,7 @@ export async function fetchWorkloadFacts(
         name,
         policies: policiesIn.get(name) ?? [],
         proposals: proposalsIn?.get(name) ?? [],
+        areProposalsHidden: proposalsIn === undefined,
         containerEvents: eventsIn === undefined ? undefined : (eventsIn.get(name) ?? []),
       })),
   };

@@ -35,6 +35,8 @@ export interface WorkloadFacts extends NamespaceWorkloads, Omit<ProtectionFacts,
   readonly name: string;
   readonly policies: readonly WorkloadPolicy[];
   readonly proposals: readonly WorkloadPolicyProposal[];
+  /** The user may not list proposals, so `proposals` is empty. */
+  readonly areProposalsHidden?: boolean;
 }
 
 export function workloadKeyOf({ metadata }: WorkloadPolicyProposal): WorkloadKey {

@@ -466,6 +466,9 @@ spec:
                         type: string
                         format: date-time
                         description: The time of the latest loss.
+                      shellsUnaffected:
+                        type: boolean
+                        description: True if the entry only notes a stricter rule that has nothing to do with shells, so that no shell command was lost. If the field is absent, shell commands may have been lost.
                 acknowledgedViolations:
                   type: array
                   description: Acknowledged violations, most recently acknowledged first.

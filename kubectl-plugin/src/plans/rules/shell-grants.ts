@@ -3,6 +3,8 @@
 import { isDeepStrictEqual } from 'node:util';
 import { type BulkGrant, type LeftCause, toException } from '@runtime-enforcer/api/advice/bulk-grants';
 import { isTrial, managerOf } from '@runtime-enforcer/api/policy/applied-policies';
+import type { Room } from '@runtime-enforcer/api/policy/shell-offer/command-offer';
+import { hasRoomForSignedEntries } from '@runtime-enforcer/api/policy/shell-offer/signed-entries';
 import { toOperand } from '@runtime-enforcer/api/resources/shell-commands';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { quote } from '@runtime-enforcer/api/schema/field-error';
@@ -62,9 +64,14 @@ export async function planShellGrants(
       `${target.title} does not apply in namespace ${quote(namespace)}`,
       `${pluginPrefix()} policy list -A`,
     );
-  const all = namespaces.flatMap((facts) =>
-    facts.policies.filter(isCopy).flatMap((policy) => listBulkGrants(facts, policy)),
-  );
+  const listAll = (room: Room): BulkGrant[] =>
+    namespaces.flatMap((facts) =>
+      facts.policies.filter(isCopy).flatMap((policy) => listBulkGrants(facts, policy, room)),
+    );
+  let all = listAll({});
+  // The exceptions of all namespaces share the limits of the one cluster policy.
+  if (!hasRoomForSignedEntries(source.spec, source.spec.trial ?? {}, { exceptions: all.map(toException) }))
+    all = listAll({ omitsSignedEntries: true });
   const grants = all.filter(({ entries }) => entries.length > 0);
   notes.push(
     ...describeSeparate(all, reason),

@@ -7,6 +7,7 @@ import { recordsOf } from '../policy/links.ts';
 import { isInScope, type NarrowScope } from '../policy/exceptions/narrow-scope.ts';
 import { mayBeDropped, toCallFacts } from '../policy/recorded-exec.ts';
 import { describeChange, describeCosts } from '../policy/setting-texts.ts';
+import { hasRoomForSignedEntries } from '../policy/shell-offer/signed-entries.ts';
 import { isReadable } from '../resources/policy-outline.ts';
 import { isEnabled, joinSettings, type Settings } from '../resources/rule-settings.ts';
 import { isConditionReason, type ViolationRecord } from '../resources/violation.ts';
@@ -109,8 +110,10 @@ function findEntries(cases: readonly Case[]): ReadonlyMap<AdvisedExec, OfferedEn
       (each) => !ids.has(each.id) && isShellLike(each) && isInScope(each, scope),
     );
     const execs = new Map([...asked, ...peers].map((exec) => [toStart(exec, own), exec]));
+    const omitsSignedEntries =
+      first.omitsSignedEntries === true || !hasRoomForSignedEntries(first.policy.spec);
     const findAddition = (start: ShellStart) => findInjection(start, all, restricted.executables);
-    for (const entry of findShellOffer(restricted, [...execs.keys()], findAddition)) {
+    for (const entry of findShellOffer(restricted, [...execs.keys()], findAddition, { omitsSignedEntries })) {
       for (const exec of entry.starts.flatMap((start) => execs.get(start) ?? []))
         if (asked.includes(exec)) entries.set(exec, entry);
     }

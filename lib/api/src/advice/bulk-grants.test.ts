@@ -40,7 +40,9 @@ interface Scene {
   readonly exceptions?: readonly object[];
   readonly learned?: AdvisedExec;
   readonly hasProbe?: boolean;
-  readonly imageReason?: 'revision';
+  readonly imageReason?: 'revision' | 'injected';
+  /** Of the workload's object, its pods and its proposal. */
+  readonly created?: readonly (string | undefined)[];
 }
 
 function shell(text: string): AdvisedExec {
@@ -58,6 +60,7 @@ function judge({
   learned,
   hasProbe = false,
   imageReason,
+  created,
 }: Scene): string | undefined {
   const common = {
     nodeName: 'node-1',
@@ -80,7 +83,7 @@ function judge({
     },
     status: {
       violations: [shell(text), ...records].map((record, id) => ({ ...common, ...record, ...place, id })),
-      lostEvidence: loss && [{ ...loss, lostAt: TIME }],
+      lostEvidence: loss && [{ lostAt: TIME, ...loss }],
     },
   });
   if (!parsed.ok) throw new Error(JSON.stringify(parsed));
@@ -88,6 +91,7 @@ function judge({
   const workloads = {
     learned: learned ? [{ ...learned, isLearned: true } as const] : [],
     isEnteredOnlyBySessions: () => !hasProbe,
+    listCreationTimes: () => created,
   };
   const execs = (policy.status?.violations ?? []).slice(0, 1).map((record) => ({ ...record, imageReason }));
   const [grant] = findBulkGrants({ policy, policies: [policy], workloads, nowMs: Date.parse(TIME) }, execs);
@@ -203,4 +207,57 @@ it.each<[string, string, Scene]>([
   ],
 ])('beside %s, a pipe is %s', (_, expected, scene) => {
   expect(judge(scene)).toBe(expected);
+});
+
+const [BEFORE_LOSS, LOSS, AFTER_LOSS] = [
+  '2026-12-01T00:00:00Z',
+  '2026-12-02T00:00:00Z',
+  '2026-12-03T00:00:00Z',
+];
+
+it.each<[string, string, Scene]>([
+  ['a StatefulSet', 'served', {}],
+  ['a CronJob', 'served', { place: { workloadKind: 'CronJob' } }],
+  ['a ReplicaSet', 'served', { place: { workloadKind: 'ReplicaSet' } }],
+  ['a workload whose age is unknown', 'afterLoss', { created: [undefined] }],
+  ['a workload from the second of the loss', 'afterLoss', { created: [LOSS] }],
+  ['a workload with an older pod or proposal', 'afterLoss', { created: [AFTER_LOSS, BEFORE_LOSS] }],
+  [
+    'a workload with an older record',
+    'afterLoss',
+    { records: [{ ...shell('uptime'), containerName: 'proxy', firstObservedTimestamp: BEFORE_LOSS }] },
+  ],
+  ['a Job', 'afterLoss', { place: { workloadKind: 'Job' } }],
+  ['a custom kind', 'afterLoss', { place: { workloadKind: 'Rollout' } }],
+  ['an injected sidecar, which is named by its image', 'afterLoss', { imageReason: 'injected' }],
+  [
+    'a generated Deployment whose image has no name',
+    'afterLoss',
+    { imageReason: 'revision', place: { workloadKind: 'Deployment', image: 'a'.repeat(64) } },
+  ],
+  [
+    'a workload that the loss names',
+    'afterLoss',
+    { loss: { workload: { kind: 'StatefulSet', name: 'web' }, lostAt: LOSS } },
+  ],
+  ['an image that the loss names', 'afterLoss', { loss: { image: IMAGE, lostAt: LOSS } }],
+  [
+    'a namespace with an exception that still hides commands',
+    'afterLoss',
+    {
+      exceptions: [
+        { reason: 'test', until: '2027-02-01T00:00:00Z', executables: { shellCallers: ['/app/worker'] } },
+      ],
+    },
+  ],
+])('a pipe of %s that was created after a loss is %s', (_, expected, scene) => {
+  expect(judge({ loss: { lostAt: LOSS }, created: [AFTER_LOSS], ...scene })).toBe(expected);
+});
+
+it.each([
+  [true, 'served'],
+  [false, 'afterLoss'],
+  [undefined, 'afterLoss'],
+])('after a loss with shellsUnaffected: %s, a pipe is %s', (shellsUnaffected, expected) => {
+  expect(judge({ loss: shellsUnaffected === undefined ? {} : { shellsUnaffected } })).toBe(expected);
 });

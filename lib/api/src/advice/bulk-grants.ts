@@ -14,8 +14,9 @@ import { joinSettings, type Settings } from '../resources/rule-settings.ts';
 import type { WorkloadPolicy } from '../resources/workload-policy.ts';
 import { type Advice, advise } from './adviser.ts';
 import type { AdvisedExec, Question, WorkloadEvidence } from './case.ts';
-import { addsToAny, hasLostCommands, hasOperator } from './hidden-additions.ts';
+import { addsToAny, hasOperator } from './hidden-additions.ts';
 import { listKnownExecs } from './intrusions.ts';
+import { hasLostCommands } from './lost-commands.ts';
 import { findApplied } from './places.ts';
 import { isAllowedBy, type OfferedEntry } from './start-offer.ts';
 import { offerWithoutTokens, type TokenOffer } from './token-offer.ts';
@@ -91,6 +92,8 @@ export function findBulkGrants(question: Question, execs: readonly AdvisedExec[]
   const groups = Map.groupBy(shells, ({ exec, scope }) => JSON.stringify([exec.containerName, scope]));
   const wanted = [...groups.values()].flatMap((steps) => findBulkGrant(steps, known) ?? []);
   if (isWithinLimits(question.policy, wanted)) return wanted;
+  if (question.omitsSignedEntries !== true)
+    return findBulkGrants({ ...question, omitsSignedEntries: true }, execs);
 
   // A workload with too many entries must not block the others.
   const grants: BulkGrant[] = [];
@@ -169,9 +172,10 @@ function toSeparate(
 
 function findDoubt(
   { starts }: OfferedEntry,
-  { policy, scope, exec: first }: Advice,
+  step: Advice,
   covered: readonly AdvisedExec[],
 ): SeparateCause | undefined {
+  const { policy, exec: first } = step;
   const isDroppedCaller = (exec: AdvisedExec): boolean =>
     exec.executablePath === starts[0]?.caller &&
     mayBeDropped(exec) &&
@@ -180,7 +184,7 @@ function findDoubt(
   if (!starts.some(hasOperator)) return undefined;
   const { executables } = rulesForRecord(policy.spec, first, AFTER_ALL_ENDS);
   if (starts.some((start) => addsToAny(start, covered, executables))) return 'addition';
-  return hasLostCommands(policy, scope, covered) ? 'afterLoss' : undefined;
+  return hasLostCommands(step, covered) ? 'afterLoss' : undefined;
 }
 
 function findLeftCause({ options }: Advice, entry: OfferedEntry): LeftCause {

@@ -4,6 +4,7 @@ import { type NarrowScope, type PlacedContainer, scopeFor } from '../policy/exce
 import { asViolation, decideRecorded } from '../policy/recorded-exec.ts';
 import { isEnabled, type Settings, toMarked } from '../resources/rule-settings.ts';
 import type { ViolationRecord } from '../resources/violation.ts';
+import type { WorkloadReference } from '../resources/workload.ts';
 import type { WorkloadPolicy } from '../resources/workload-policy.ts';
 import { isShell } from '../shell/known-programs.ts';
 import { causeOf } from '../status/violations/violation-alerts.ts';
@@ -25,6 +26,11 @@ export interface WorkloadEvidence {
   readonly learned: readonly AdvisedExec[];
   /** See `judgeSession`. */
   readonly isEnteredOnlyBySessions: (exec: AdvisedExec) => boolean;
+  /**
+   * When the object of a workload, its pods and its proposals were created. Undefined if the object is missing, or if the
+   * user may not list all of them.
+   */
+  readonly listCreationTimes: (workload: WorkloadReference) => readonly (string | undefined)[] | undefined;
 }
 
 export interface Question {
@@ -34,6 +40,8 @@ export interface Question {
   readonly policies: readonly WorkloadPolicy[];
   /** Without it, only violations show an intruder, and only a matched user shows a session. */
   readonly workloads?: WorkloadEvidence;
+  /** The policy has no room for the extra entries that let a credential begin with a sign, so none are suggested. */
+  readonly omitsSignedEntries?: boolean;
   readonly nowMs: number;
 }
 

@@ -3,7 +3,13 @@
 import type { ShellStart } from '../learning/shell-starts.ts';
 import { type EffectiveRules, withSettings } from '../policy/effective-rules.ts';
 import { asViolation, decideRecorded, type RecordedExec } from '../policy/recorded-exec.ts';
-import { type Answer, listedTexts, offerCommands, showCommand } from '../policy/shell-offer/command-offer.ts';
+import {
+  type Answer,
+  listedTexts,
+  offerCommands,
+  type Room,
+  showCommand,
+} from '../policy/shell-offer/command-offer.ts';
 import { programsOf, structureOf, toShellCommand } from '../policy/shell-offer/text-structure.ts';
 import { isEnabled, type Settings, toMarked } from '../resources/rule-settings.ts';
 import { earlier, later } from '../schema/timestamp.ts';
@@ -50,6 +56,7 @@ export function findShellOffer(
   rules: EffectiveRules,
   starts: readonly ShellStart[],
   findAddition: (start: ShellStart) => string | undefined,
+  room: Room = {},
 ): OfferedEntry[] {
   const denied = starts.filter((start) => findLastResort(rules, start) !== undefined);
   const entries: OfferedEntry[] = [];
@@ -61,7 +68,7 @@ export function findShellOffer(
     const { regular = [], added = [] } = Object.groupBy(seen, ({ why }) =>
       why === undefined ? 'regular' : 'added',
     );
-    const offers = offerCommands(regular, rules.executables);
+    const offers = offerCommands(regular, rules.executables, room);
     for (const equal of Map.groupBy(added, showCommand).values())
       offers.push({ kind: 'leftOut', why: equal[0]?.why ?? '', seen: equal });
     const isBesideInjection = offers.some(({ kind }) => kind === 'leftOut');

@@ -17,7 +17,7 @@ const LOOKUP_COST = 20;
 const REMEMBERED_LISTS = 128;
 
 /** The different entries of one object, which are counted before the parser reads them. */
-const MAX_OBJECT_CHARACTERS = 128 * 1024;
+export const MAX_OBJECT_CHARACTERS = 128 * 1024;
 
 const JSON_STRING = /^"(?:[^"\\\p{Cc}]|\\["\\/bfnrt]|\\u[\da-fA-F]{4})*"$/u;
 

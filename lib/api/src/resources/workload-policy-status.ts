@@ -8,6 +8,7 @@ import {
 } from './limits.ts';
 import { mergePositions } from './merge-position.ts';
 import {
+  flag,
   list,
   mapOf,
   object,
@@ -115,7 +116,13 @@ export const MAX_LOST_EVIDENCE = 500;
 /** Without a workload and an image, it concerns the whole namespace. The limits are those of a violation record. */
 const lostEvidence = object(
   { lostAt: timestamp },
-  { workload, image: text({ max: 1024 }), container: text({ max: 253 }) },
+  {
+    workload,
+    image: text({ max: 1024 }),
+    container: text({ max: 253 }),
+    /** True if the entry only notes stricter rules that cannot have hidden a shell command. */
+    shellsUnaffected: flag,
+  },
 );
 
 const DEFAULTS = {

@@ -8,13 +8,21 @@ import {
   findMissing,
   hasConditions,
   isEnabled,
+  type SettingName,
   SETTINGS,
   type Settings,
   SWITCH_NAMES,
   withoutServerDefault,
 } from '../../resources/rule-settings.ts';
 import { fromExceptedWorkload, toExceptedWorkload } from '../../resources/workload.ts';
-import { AFTER_ALL_ENDS, resolveInSteps, withSettings, type WrittenRules } from '../effective-rules.ts';
+import { hasShellName } from '../../shell/known-programs.ts';
+import {
+  AFTER_ALL_ENDS,
+  type EffectiveRules,
+  resolveInSteps,
+  withSettings,
+  type WrittenRules,
+} from '../effective-rules.ts';
 import type { ExceptionScope } from '../exceptions/exceptions.ts';
 import { findChangedExceptions, listScopes } from './compared-scopes.ts';
 import { createRestrictionTest } from './losses.ts';
@@ -30,8 +38,28 @@ const EXEMPTING_LISTS: ReadonlySet<string> = new Set([
   'shellCallers',
 ]);
 
+/** These settings decide which code a process may load, and not which programs it may start. */
+const LOAD_SETTINGS: ReadonlySet<SettingName> = new Set(['libraries', 'memoryFiles', 'allowedLibraries']);
+/** These settings decide which files may run. `shells: Deny` reports a shell command whatever they say of the shell's file. */
+const FILE_SETTINGS: ReadonlySet<SettingName> = new Set([
+  'allowed',
+  'allowedPatterns',
+  'allowedDrift',
+  'imageFiles',
+  'readOnlyVolumes',
+  'initFiles',
+]);
+
 /** Without any field, it covers every container. */
-export type NarrowedScope = Omit<ExceptionScope, 'namespace'>;
+type Scope = Omit<ExceptionScope, 'namespace'>;
+
+export interface NarrowedScope extends Scope {
+  /** Set if the earlier rules already reported every shell command that the later rules report. */
+  readonly shellsUnaffected?: true;
+}
+
+/** What has become stricter in one container. */
+type Narrowing = 'nothing' | 'notShells' | 'shells';
 
 /**
  * The scopes in which the lasting rules of `after` may forbid an exec that those of `before` allowed. It can name too
@@ -43,18 +71,21 @@ export function* findNarrowedScopes(before: WrittenRules, after: WrittenRules): 
   let comparisons = 0;
   const containers = listContainers(before, after);
   for (const scope of listEditedScopes(before, after)) {
+    const byContainer = new Map<string, Narrowing>();
     for (const container of scope.container === undefined ? containers : [scope.container]) {
       if (++comparisons > MAX_COMPARISONS) return [{}];
       const earlier = yield* resolveIn(before, scope, container);
       const later = yield* resolveIn(after, scope, container);
-      if (!later.isRestricted) continue;
-      if (earlier.isRestricted && !isStricter(earlier.executables, later.executables)) continue;
-      if (container === OTHER_CONTAINERS) {
-        narrowed.push(scope);
-        break;
-      }
-      narrowed.push({ ...scope, container });
+      const narrowing = compareRules(earlier, later);
+      if (narrowing !== 'nothing') byContainer.set(container, narrowing);
+      if (narrowing === 'shells' && byContainer.has(OTHER_CONTAINERS)) break;
     }
+    if (byContainer.has(OTHER_CONTAINERS)) {
+      narrowed.push(toNarrowedScope(scope, [...byContainer.values()]));
+      continue;
+    }
+    for (const [container, narrowing] of byContainer)
+      narrowed.push(toNarrowedScope({ ...scope, container }, [narrowing]));
   }
   return narrowed;
 }
@@ -69,19 +100,27 @@ export function* findHidingGrants(
   for (const exception of exceptions) {
     const { until, container, executables } = exception;
     if (until === undefined || executables === undefined) continue;
+    const narrowings: Narrowing[] = [];
     for (const name of container === undefined ? listContainers(spec) : [container]) {
       const lasting = yield* resolveIn(spec, exception, name);
       const granted = withSettings(lasting, withoutServerDefault(executables));
-      if (++comparisons > MAX_COMPARISONS || isStricter(granted.executables, lasting.executables)) {
-        hiding.push({ ...scopeOf(exception), until });
-        break;
-      }
+      const narrowing =
+        ++comparisons > MAX_COMPARISONS
+          ? 'shells'
+          : compareSettings(granted.executables, lasting.executables);
+      if (narrowing !== 'nothing') narrowings.push(narrowing);
+      if (narrowing === 'shells') break;
     }
+    if (narrowings.length > 0) hiding.push({ ...toNarrowedScope(scopeOf(exception), narrowings), until });
   }
   return hiding;
 }
 
-function* listEditedScopes(before: WrittenRules, after: WrittenRules): Generator<NarrowedScope> {
+function toNarrowedScope(scope: Scope, narrowings: readonly Narrowing[]): NarrowedScope {
+  return narrowings.includes('shells') ? scope : { ...scope, shellsUnaffected: true };
+}
+
+function* listEditedScopes(before: WrittenRules, after: WrittenRules): Generator<Scope> {
   const [earlier, later] = [listLastingRules(before), listLastingRules(after)];
   const [earlierOrdered, laterOrdered] = [earlier.filter(canRestrict), later.filter(canRestrict)];
   const ordered = [...earlierOrdered, ...laterOrdered];
@@ -125,34 +164,55 @@ function listContainers(...specs: readonly WrittenRules[]): ReadonlySet<string> 
 }
 
 function scopeOf(source: {
-  readonly [Field in keyof NarrowedScope]: NarrowedScope[Field] | undefined;
-}): NarrowedScope {
+  readonly [Field in keyof Scope]: Scope[Field] | undefined;
+}): Scope {
   const { workload, image, container } = source;
   return Object.fromEntries(
     Object.entries({ workload, image, container }).filter(([, value]) => value !== undefined),
   );
 }
 
-function* resolveIn(spec: WrittenRules, { workload, image }: NarrowedScope, container: string) {
+function* resolveIn(spec: WrittenRules, { workload, image }: Scope, container: string) {
   yield;
   const subject = { container, image, workload: workload && fromExceptedWorkload(workload) };
   return yield* resolveInSteps(spec, subject, AFTER_ALL_ENDS);
 }
 
-function isStricter(before: Settings = {}, after: Settings = {}): boolean {
-  for (const name of DECIDING_SWITCHES) {
+function compareRules(earlier: EffectiveRules, later: EffectiveRules): Narrowing {
+  if (!later.isRestricted) return 'nothing';
+  return earlier.isRestricted ? compareSettings(earlier.executables, later.executables) : 'shells';
+}
+
+/** A stricter setting affects shells unless it is known not to, so that a new setting errs on the safe side. */
+function compareSettings(before: Settings = {}, after: Settings = {}): Narrowing {
+  const stricter = listStricterSettings(before, after);
+  if (stricter.length === 0) return 'nothing';
+  const affectsShells = (name: SettingName): boolean => {
+    if (name === 'denied')
+      return (findMissing(before, after).denied ?? []).some((entry) => hasShellName(entry, 'restricted'));
+    if (FILE_SETTINGS.has(name)) return !isEnabled(before, 'shells');
+    return !LOAD_SETTINGS.has(name);
+  };
+  return stricter.some(affectsShells) ? 'shells' : 'notShells';
+}
+
+function listStricterSettings(before: Settings, after: Settings): SettingName[] {
+  const stricter: SettingName[] = DECIDING_SWITCHES.filter((name) => {
     const strictState = SETTINGS[name].effect === 'restricts';
-    if (isEnabled(before, name) !== strictState && isEnabled(after, name) === strictState) return true;
-  }
+    return isEnabled(before, name) !== strictState && isEnabled(after, name) === strictState;
+  });
   const [added, removed] = [findMissing(before, after), findMissing(after, before)];
   // Only a written `memoryFiles: Deny` also denies shared mappings.
-  if (added.memoryFiles === 'Deny' || added.denied !== undefined) return true;
+  if (added.memoryFiles === 'Deny') stricter.push('memoryFiles');
+  if (added.denied !== undefined) stricter.push('denied');
   // `allowedInScripts` restricts a file that is allowed otherwise, and permits any other.
-  if (added.allowedInScripts?.every(createRestrictionTest(before)) === false) return true;
+  if (added.allowedInScripts?.every(createRestrictionTest(before)) === false)
+    stricter.push('allowedInScripts');
   const allowed = new Set<string>(after.allowed);
-  if (removed.allowedInScripts?.some((entry) => !allowed.has(entry))) return true;
-  return ALL_LIST_NAMES.some((name) => {
-    if (removed[name] === undefined || SETTINGS[name].effect !== 'permits') return false;
-    return hasConditions(after) || !EXEMPTING_LISTS.has(name);
-  });
+  if (removed.allowedInScripts?.some((entry) => !allowed.has(entry))) stricter.push('allowedInScripts');
+  for (const name of ALL_LIST_NAMES) {
+    if (removed[name] === undefined || SETTINGS[name].effect !== 'permits') continue;
+    if (hasConditions(after) || !EXEMPTING_LISTS.has(name)) stricter.push(name);
+  }
+  return stricter;
 }

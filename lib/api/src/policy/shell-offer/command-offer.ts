@@ -68,6 +68,11 @@ export type Answer =
 
 export type CommandOffer<Seen extends SeenCommand> = Answer & { readonly seen: readonly Seen[] };
 
+export interface Room {
+  /** The policy is too full for the extra entries that let a credential begin with a sign. */
+  readonly omitsSignedEntries?: boolean;
+}
+
 /** With so many different numbers of arguments, the application passes a list. */
 const LIST_LENGTHS = 3;
 const ANY_PLACEHOLDER = /(?:-\?)?(?:\{\})+\??/g;
@@ -96,11 +101,12 @@ interface Evidence {
 export function offerCommands<Seen extends SeenCommand>(
   seen: readonly Seen[],
   rules?: Settings,
+  room: Room = {},
 ): CommandOffer<Seen>[] {
   const byShape = Map.groupBy(seen, (each) => structureOf(each).shape);
   const evidence = collectEvidence(seen, rules);
   const offers = [...byShape.values()].flatMap((similar) => offerShape(similar, evidence));
-  return withCosts(withinRoom(offers, rules), rules).toSorted(
+  return withCosts(withinRoom(offers, rules, room), rules).toSorted(
     (one, other) => Number(one.kind === 'leftOut') - Number(other.kind === 'leftOut'),
   );
 }
@@ -223,6 +229,7 @@ function withCosts<Seen extends SeenCommand>(
 function withinRoom<Seen extends SeenCommand>(
   offers: readonly CommandOffer<Seen>[],
   rules: Settings | undefined,
+  { omitsSignedEntries = false }: Room = {},
 ): CommandOffer<Seen>[] {
   const texts = offers.flatMap((offer) =>
     offer.kind === 'listed' ? (offer.settings.allowedShellCommands?.[0] ?? []) : [],
@@ -231,13 +238,17 @@ function withinRoom<Seen extends SeenCommand>(
   return offers.map((offer) => {
     if (offer.kind !== 'listed') return offer;
     const wanted = new Set([...taken, ...(offer.settings.allowedShellCommands ?? [])]);
-    if (wanted.size === taken.size || !fitAll([offer.text], offer.seen) || leavesRoom(wanted)) {
+    if (
+      wanted.size === taken.size ||
+      !fitAll([offer.text], offer.seen) ||
+      (!omitsSignedEntries && leavesRoom(wanted))
+    ) {
       taken = wanted;
       return offer;
     }
     const caveats = offer.caveats.map((caveat) =>
       caveat.startsWith(SIGN_FITS)
-        ? `the container has no room for further entries, so ${SIGN_IS_DENIED}`
+        ? `the ${omitsSignedEntries ? 'policy' : 'container'} has no room for further entries, so ${SIGN_IS_DENIED}`
         : caveat,
     );
     return { ...offer, settings: { allowedShellCommands: [offer.text] }, caveats };

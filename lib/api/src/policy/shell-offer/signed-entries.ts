@@ -1,14 +1,18 @@
 // No placeholder takes a sign at the start of a value, and a generated password can begin with one. So an offer has
 // further entries with each sign as a constant, as `PGPASSWORD=-{}{}? pg_dump`.
 import { MAX_COMMANDS_PER_CONTAINER } from '../../resources/limits.ts';
+import { MAX_OBJECT_CHARACTERS } from '../../resources/shell-commands.ts';
+import type { LimitedSpec } from '../../resources/table-limits.ts';
 import { MAY_BE_EMPTY, WIDE_PLACEHOLDER } from '../../shell/placeholders.ts';
 import { findEntryProblem, MAX_SIGNED_VALUES } from '../../shell/shell-entry.ts';
 import { MAX_TRANSITIONS } from '../../shell/shell-table.ts';
 import { SIGNS } from '../../shell/symbols.ts';
 import { compileShellCommands } from '../../shell/table-compiler.ts';
 
-/** Of a container's limits. The rest is left for shell commands that have not been seen yet. */
+/** Of the limits of a container and of a policy. The rest is left for shell commands that have not been seen yet. */
 const USABLE_SHARE = 0.75;
+/** The entries of a policy with all their repetitions. Kubernetes stores at most 1.5 MiB for an object. */
+const MAX_REPEATED_CHARACTERS = 1024 * 1024;
 
 export const SIGN_IS_DENIED = 'a new credential that begins with one of -+@= will be denied';
 export const SIGN_FITS = 'further entries let the credential of a variable begin with one of -+@=';
@@ -36,4 +40,23 @@ export function leavesRoom(entries: ReadonlySet<string>): boolean {
   if (entries.size > MAX_COMMANDS_PER_CONTAINER * USABLE_SHARE) return false;
   const table = compileShellCommands([...entries]);
   return table !== undefined && table.transitions.length <= MAX_TRANSITIONS * USABLE_SHARE;
+}
+
+/** Whether a policy with these rules still has room for other shell commands. A cluster policy passes its trial too. */
+export function hasRoomForSignedEntries(...parts: readonly Partial<LimitedSpec>[]): boolean {
+  const entries = parts
+    .flatMap(({ defaultRules, rulesByContainer, exceptions = [] }) => [
+      defaultRules,
+      ...(rulesByContainer?.values() ?? []),
+      ...exceptions,
+    ])
+    .flatMap((holder) => holder?.executables?.allowedShellCommands ?? []);
+  return (
+    countCharacters([...new Set(entries)]) <= MAX_OBJECT_CHARACTERS * USABLE_SHARE &&
+    countCharacters(entries) <= MAX_REPEATED_CHARACTERS * USABLE_SHARE
+  );
+}
+
+function countCharacters(entries: readonly string[]): number {
+  return entries.reduce((sum, { length }) => sum + length, 0);
 }

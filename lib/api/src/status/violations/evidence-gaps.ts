@@ -82,9 +82,14 @@ export class EvidenceGaps {
       .sort((one, other) => other.lostMs - one.lostMs);
   }
 
+  /** The entries of `lostEvidence`, and one for each exception with an end that hides violations. */
+  listLosses(): LostEvidence[] {
+    return this.#losses.filter(({ record }) => record === undefined).map(({ loss }) => loss);
+  }
+
   /** The workloads and runs that a loss names. They may have left neither a pod nor a record. */
   listLostScopes(): LostScope[] {
-    const losses = this.#losses.filter(({ record }) => record === undefined).map(({ loss }) => loss);
+    const losses = this.listLosses();
     const wholeImages = new Set(
       losses.flatMap(({ image, container }) => (container === undefined ? (image ?? []) : [])),
     );
@@ -116,14 +121,14 @@ export function describeGap({ cause, lostMs }: EvidenceGap): string {
   return `${GAP_DESCRIPTIONS[cause]} at ${new Date(lostMs).toISOString().slice(0, 19)}Z`;
 }
 
+/** Either name can be one that was derived from a pod's name, and so cut short. */
+export function mayBeSameWorkload(one: PodWorkload, other: PodWorkload): boolean {
+  return isSameWorkload(one, other) || isSameWorkload(other, one);
+}
+
 function concerns(loss: LostEvidence, { workload, relatives = [], images }: EvidenceSubject): boolean {
   const { workload: named, image, container } = loss;
-  if (named !== undefined) {
-    // Either name can be one that was derived from a pod's name, and so cut short.
-    const isNamed = (each: PodWorkload): boolean =>
-      isSameWorkload(named, each) || isSameWorkload(each, named);
-    return isNamed(workload) || relatives.some(isNamed);
-  }
+  if (named !== undefined) return [workload, ...relatives].some((each) => mayBeSameWorkload(named, each));
   if (image !== undefined && container !== undefined && !isPerRunKind(workload.kind)) return false;
   return images.some(
     ([name, own]) => (container ?? name) === name && (image === undefined || repositoryOf(own) === image),

@@ -8,6 +8,7 @@ import {
 } from '../../resources/workload-policy-status.ts';
 import { policyWith } from '../../testing/rules-example.ts';
 import { describeGap, EvidenceGaps, type EvidenceSubject } from './evidence-gaps.ts';
+import { addLosses } from './lost-evidence.ts';
 import { MAX_LOST_EVIDENCE_BYTES } from './violation-status.ts';
 import { policyStatus } from '../merge-status.ts';
 import { readStoredStatus } from '../stored-status.ts';
@@ -247,5 +248,34 @@ describe('an incomplete record', () => {
       executables: { allowedShellCommands: ['uname -s'], shellCallers: ['/app/server'] },
     });
     expect(new EvidenceGaps(write(NO_STATUS, [SHELL]), spec).of(subject())).toEqual([]);
+  });
+});
+
+describe('merging a loss of shell commands with a stricter rule that left shells alone', () => {
+  const ofCommands = (second: number, scope = {}) => ({ ...scope, lostAt: at(second) });
+  const ofRule = (second: number, scope = {}) => ({ ...ofCommands(second, scope), shellsUnaffected: true });
+  const web = { workload: WEB };
+
+  it.each([
+    ['two rules', ofRule(1, web), ofRule(2, web), [ofRule(2, web)]],
+    ['a later rule', ofCommands(1, web), ofRule(2, web), [ofCommands(2, web)]],
+    ['an earlier rule', ofRule(1, web), ofCommands(2, web), [ofCommands(2, web)]],
+    ['two rules of the namespace', ofRule(1), ofRule(2), [ofRule(2)]],
+    ['a later rule of the namespace', ofCommands(1), ofRule(2), [ofRule(2), ofCommands(1)]],
+    ['an earlier rule of the namespace', ofRule(1), ofCommands(2), [ofCommands(2)]],
+    ['an entry from which an older CRD has removed the field', ofCommands(1), ofRule(1), [ofCommands(1)]],
+  ])('hides no loss with %s', (_, one, other, merged) => {
+    expect(addLosses([one], [other])).toEqual(merged);
+    expect(addLosses([other], [one])).toEqual(merged);
+    expect(addLosses(merged, [one, other])).toEqual(merged);
+  });
+
+  it('keeps the loss of a workload for which there is no room', () => {
+    expect(addLosses([ofCommands(1, web)], [ofRule(2)], 0)).toEqual([ofRule(2), ofCommands(1)]);
+  });
+
+  it('stays within the length that the CRD allows', () => {
+    const many = Array.from({ length: 600 }, (_, index) => ofCommands(1, { container: `c${index}` }));
+    expect(addLosses(many, [ofRule(2)])).toHaveLength(MAX_LOST_EVIDENCE);
   });
 });

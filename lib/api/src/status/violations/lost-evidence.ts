@@ -23,6 +23,8 @@ import {
   withinBytes,
 } from './violation-status.ts';
 
+const MAX_NAMESPACE_ENTRIES = 2;
+
 /** What one write takes from a status. */
 interface Removal {
   readonly before: WorkloadPolicyStatus;
@@ -66,7 +68,24 @@ export function isOfNamespace({ workload, image, container }: LostEvidence): boo
   return workload === undefined && image === undefined && container === undefined;
 }
 
-/** Keeps the latest loss of each workload, the latest first. Those without room become one loss of the namespace. */
+/** An entry without `shellsUnaffected` counts, because earlier controllers omit the field and earlier CRDs remove it. */
+export function mayHideShellCommands(loss: LostEvidence): boolean {
+  return loss.shellsUnaffected !== true;
+}
+
+export function asLossOfShellCommands({ shellsUnaffected: _removed, ...loss }: LostEvidence): LostEvidence {
+  return loss;
+}
+
+/** Equal for the entries that concern the same containers. */
+export function toScopeKey({ workload, image, container }: LostEvidence): string {
+  return JSON.stringify([workload?.kind, workload?.name, image, container]);
+}
+
+/**
+ * Merges losses into one entry for each workload, image or container, the latest first. An entry keeps `shellsUnaffected`
+ * only if every loss that it stands for has the field. Entries without room become a loss of the whole namespace.
+ */
 export function addLosses(
   known: readonly LostEvidence[],
   added: readonly LostEvidence[],
@@ -75,14 +94,29 @@ export function addLosses(
   const all = [...added, ...known].sort((one, other) => Date.parse(other.lostAt) - Date.parse(one.lostAt));
   const byScope = new Map<string, LostEvidence>();
   for (const loss of all) {
-    const key = JSON.stringify([loss.workload?.kind, loss.workload?.name, loss.image, loss.container]);
-    if (!byScope.has(key)) byScope.set(key, loss);
+    if (isOfNamespace(loss)) continue;
+    const key = toScopeKey(loss);
+    const latest = byScope.get(key) ?? loss;
+    byScope.set(key, mayHideShellCommands(loss) ? asLossOfShellCommands(latest) : latest);
   }
-  const latest = [...byScope.values()];
-  const named = latest.filter((loss) => !isOfNamespace(loss)).slice(0, MAX_LOST_EVIDENCE - 1);
-  const kept = new Set(withinBytes(named, maxBytes));
-  const unnamed = latest.find((loss) => !kept.has(loss));
-  return unnamed === undefined ? [...kept] : [...kept, { lostAt: unnamed.lostAt }];
+  const named = [...byScope.values()].slice(0, MAX_LOST_EVIDENCE - MAX_NAMESPACE_ENTRIES);
+  const kept = withinBytes(named, maxBytes);
+  const keptScopes = new Set(kept.map(toScopeKey));
+  return [...kept, ...toNamespaceEntries(all.filter((loss) => !keptScopes.has(toScopeKey(loss))))];
+}
+
+/**
+ * The time at which a namespace lost shell commands decides which workloads are too new to be affected, so a later loss
+ * that left shells alone gets an entry of its own. Controllers up to 0.8.0 merge the two into one without the field.
+ * @param losses the latest first
+ */
+function toNamespaceEntries(losses: readonly LostEvidence[]): LostEvidence[] {
+  const [latest] = losses;
+  if (latest === undefined) return [];
+  const ofLatest = { lostAt: latest.lostAt, shellsUnaffected: true };
+  const lostAt = losses.find(mayHideShellCommands)?.lostAt;
+  if (lostAt === undefined) return [ofLatest];
+  return Date.parse(lostAt) < Date.parse(latest.lostAt) ? [ofLatest, { lostAt }] : [{ lostAt }];
 }
 
 /** A person has started a program of the image. That record is no evidence of what the workload needs. */

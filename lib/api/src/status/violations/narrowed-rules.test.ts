@@ -10,6 +10,7 @@ const API = { workload: { kind: 'Deployment', name: 'api' } };
 const IMAGE = { image: 'example.org/proxy' };
 const APP = { container: 'app' };
 const ALL = {};
+const NOT_SHELLS = { shellsUnaffected: true };
 
 function rules(executables: object, ...exceptions: object[]) {
   const defaultRules = { executables: { imageFiles: 'All', drift: 'Deny', shells: 'Deny', ...executables } };
@@ -25,13 +26,42 @@ const PLAIN = rules({});
 const OPEN = { shells: 'Allow' };
 const TOOL = ['/bin/tool'];
 const TEMPORARY = grant({ ...WEB, until: FUTURE }, 'date');
+const ENDED = { ...TEMPORARY, until: PAST };
 type Spec = typeof PLAIN;
 
 it.each<[string, Spec | undefined, Spec, object[]]>([
   ['a restricting switch', rules(OPEN), PLAIN, [ALL]],
-  ['the end of a permitting switch', rules({ initFiles: 'Allow' }), PLAIN, [ALL]],
-  ['a written memoryFiles', PLAIN, rules({ memoryFiles: 'Deny' }), [ALL]],
-  ['a denied file', PLAIN, rules({ denied: TOOL }), [ALL]],
+  ['the end of a permitting switch', rules({ initFiles: 'Allow' }), PLAIN, [NOT_SHELLS]],
+  ['that end while shells were allowed', rules({ ...OPEN, initFiles: 'Allow' }), rules(OPEN), [ALL]],
+  ['a written memoryFiles', PLAIN, rules({ memoryFiles: 'Deny' }), [NOT_SHELLS]],
+  ['a denied file', PLAIN, rules({ denied: TOOL }), [NOT_SHELLS]],
+  ['a denied shell', PLAIN, rules({ denied: ['/bin/bash'] }), [ALL]],
+  [
+    'a denied file with one shell command less',
+    rules({ allowedShellCommands: ['id'] }),
+    rules({ denied: TOOL }),
+    [ALL],
+  ],
+  [
+    'a denied file while one container loses its shell',
+    except(shells(APP, 'Allow')),
+    rules({ denied: TOOL }),
+    [ALL],
+  ],
+  ['a caller of shells less', rules({ shellCallers: TOOL }), PLAIN, [ALL]],
+  ['the end of drift, which changed callers had used', rules({ drift: 'Allow' }), PLAIN, [ALL]],
+  [
+    'the withdrawal of a file that was allowed for a time',
+    except({ ...WEB, until: FUTURE, executables: { allowedDrift: TOOL } }),
+    PLAIN,
+    [{ ...WEB, ...NOT_SHELLS }],
+  ],
+  [
+    'a denied file beside shell commands that were allowed for a time',
+    except(ENDED),
+    except(ENDED, { ...WEB, executables: { denied: TOOL } }),
+    [WEB],
+  ],
   ['a removed path', rules({ ...OPEN, allowed: TOOL }), rules(OPEN), [ALL]],
   ['a file that only scripts may still start', PLAIN, rules({ allowedInScripts: TOOL }), [ALL]],
   ['a file that scripts may no longer start', rules({ allowedInScripts: TOOL }), PLAIN, [ALL]],
@@ -48,7 +78,12 @@ it.each<[string, Spec | undefined, Spec, object[]]>([
   ['a grant less for an image', except(grant(IMAGE, 'id')), PLAIN, [IMAGE]],
   ['a grant less for runs', except(grant({ ...IMAGE, ...APP }, 'id')), PLAIN, [IMAGE, { ...IMAGE, ...APP }]],
   ['a switch less for a container', except(shells(APP, 'Allow')), PLAIN, [APP]],
-  ['a denied file for a workload', PLAIN, except({ ...WEB, executables: { denied: TOOL } }), [WEB]],
+  [
+    'a denied file for a workload',
+    PLAIN,
+    except({ ...WEB, executables: { denied: TOOL } }),
+    [{ ...WEB, ...NOT_SHELLS }],
+  ],
   [
     'a restricted file for a workload',
     PLAIN,

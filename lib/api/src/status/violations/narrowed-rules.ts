@@ -7,6 +7,7 @@ import type { WorkloadPolicy, WorkloadPolicySpec } from '../../resources/workloa
 import type { LostEvidence, WorkloadPolicyStatus } from '../../resources/workload-policy-status.ts';
 import { repositoryOf } from '../../schema/image-reference.ts';
 import { earlier } from '../../schema/timestamp.ts';
+import { asLossOfShellCommands, isOfNamespace, mayHideShellCommands, toScopeKey } from './lost-evidence.ts';
 
 /**
  * The entries of `lostEvidence` for an edit of a policy for all pods. A grant with an end counts once it is removed:
@@ -25,7 +26,28 @@ export function* findLossesOfEdit(
   const removed = (before.exceptions ?? []).filter((each) => !kept.has(exceptionKey(each)));
   for (const grant of yield* findHidingGrants(removed, after))
     losses.push(...toLosses(grant, earlier(grant.until, now)));
-  return losses;
+  return yield* withEndedGrants(losses, after, now);
+}
+
+/**
+ * Takes `shellsUnaffected` from the entries whose scope also has an exception that has ended and has hidden shell commands.
+ * Controllers up to 0.8.0 keep only the latest entry of a scope. When that exception is removed after a rollback, they
+ * would drop its older entry in favour of one that says that no shell command was lost.
+ */
+function* withEndedGrants(
+  losses: readonly LostEvidence[],
+  spec: WorkloadPolicySpec,
+  now: string,
+): Steps<LostEvidence[]> {
+  if (losses.every(mayHideShellCommands)) return [...losses];
+  const ended = (spec.exceptions ?? []).filter(
+    ({ until }) => until !== undefined && Date.parse(until) <= Date.parse(now),
+  );
+  const hidden = (yield* findHidingGrants(ended, spec)).flatMap((grant) => toLosses(grant, now));
+  const scopes = new Set(
+    hidden.filter((loss) => mayHideShellCommands(loss) && !isOfNamespace(loss)).map(toScopeKey),
+  );
+  return losses.map((loss) => (scopes.has(toScopeKey(loss)) ? asLossOfShellCommands(loss) : loss));
 }
 
 /** Whether the policy has had a version that neither its spec nor its status shows. */
@@ -36,9 +58,11 @@ export function hasUnseenEdit({ metadata, spec }: WorkloadPolicy, status: Worklo
 }
 
 /** An entry with an image and a container concerns only runs, so the other workloads get one with the image alone. */
-export function toLosses({ workload, image, container }: NarrowedScope, lostAt: string): LostEvidence[] {
-  if (workload !== undefined) return [{ workload, lostAt }];
-  if (image === undefined) return [container === undefined ? { lostAt } : { container, lostAt }];
-  const ofImage = { image: repositoryOf(image), lostAt };
+export function toLosses(scope: NarrowedScope, lostAt: string): LostEvidence[] {
+  const { workload, image, container, shellsUnaffected } = scope;
+  const loss = shellsUnaffected ? { lostAt, shellsUnaffected } : { lostAt };
+  if (workload !== undefined) return [{ workload, ...loss }];
+  if (image === undefined) return [container === undefined ? loss : { container, ...loss }];
+  const ofImage = { image: repositoryOf(image), ...loss };
   return container === undefined ? [ofImage] : [ofImage, { ...ofImage, container }];
 }
