@@ -60,6 +60,8 @@ export interface ClusterFacts {
   /** The pods without a policy label, in the namespaces that have a policy with `autoBind`. */
   readonly unlabelledPods: Known<readonly Pod[]>;
   readonly workloads: Known<readonly KnownWorkload[]>;
+  /** The ReplicaSets and ControllerRevisions with a policy label. They are read only if a check needs them. */
+  readonly labelledRevisions?: readonly KubeObject[];
   /** The workloads that `protect --ready-after` has left in monitor mode. */
   readonly waiting?: Known<readonly NamedReadiness[]>;
   readonly leftoverWaiting?: Known<readonly LeftoverWaiting[]>;

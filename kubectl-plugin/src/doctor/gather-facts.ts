@@ -50,6 +50,7 @@ import {
   type Monitoring,
   type Secret,
 } from './facts.ts';
+import { listLabelledRevisions } from './lost-protection.ts';
 import { portOf, PRIVILEGED_LABEL } from './platform-checks.ts';
 import { fetchLeftoverWaiting, fetchWaiting } from './waiting-check.ts';
 import { readStream } from '../base/input-file.ts';
@@ -151,6 +152,9 @@ export async function gatherFacts({ client }: Connection): Promise<ClusterFacts>
     ),
     unlabelledPods,
     workloads,
+    labelledRevisions: itemsOf(
+      await known(listLabelledRevisions(client, [...policies.values()], itemsOf(workloads))),
+    ),
     leftoverWaiting: await known(fetchLeftoverWaiting(client, itemsOf(clusterPolicies))),
     waiting: await known(fetchWaiting(client, [...policies.values()])),
   });

@@ -22,6 +22,7 @@ import {
   type KnownWorkload,
   targetOf,
 } from './facts.ts';
+import { findLostProtection } from './lost-protection.ts';
 import type { JudgedPod } from '../views/pod-protection.ts';
 import { aboutPolicy, checkClusterPolicies } from './rollout-checks.ts';
 import { checkPods, checkRequiredPlugins } from './pod-checks.ts';
@@ -98,7 +99,8 @@ function checkSecondOwners({ policyObjects, clusterPolicies }: ClusterFacts): re
 }
 
 /** Finds superseded and unused policies. */
-function checkPolicies({ policies, pods, workloads }: ClusterFacts): readonly Finding[] {
+function checkPolicies(facts: ClusterFacts): readonly Finding[] {
+  const { policies, pods, workloads } = facts;
   const used = pods.ok && workloads.ok ? namedPolicies(pods.value, workloads.value) : undefined;
   return itemsOf(policies).flatMap((policy): readonly Finding[] => {
     const { metadata, spec, status } = policy;
@@ -107,6 +109,8 @@ function checkPolicies({ policies, pods, workloads }: ClusterFacts): readonly Fi
       (each) => ['NamespaceDefault', 'AllPods'].includes(each.type) && each.status === 'False',
     );
     if (superseded) findings.push({ ...aboutPolicy(policy, superseded.message), severity: 'warning' });
+    const lostProtection = findLostProtection(policy, facts);
+    if (lostProtection !== undefined) return [...findings, lostProtection];
     const key = `${metadata.namespace}/${metadata.name}`;
     const bindsItself = spec.binding.autoBind || isImplicit(policy);
     if (used?.has(key) === false && !bindsItself) {

@@ -1,0 +1,108 @@
+// Finds a policy in protect mode whose workload no longer has the policy label. That happens, for example, when a
+// Deployment is created again from a file without the label, or when `kubectl rollout undo` restores an older template.
+//
+// A workload also lacks the label between `promote` and `bind`. Scripts run `doctor` there and expect the exit code 0, so
+// a workload that is older than its policy is reported only if something shows that the policy has been in use.
+
+import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
+import { isImplicit } from '@runtime-enforcer/api/policy/applied-policies';
+import { workloadOfProposal } from '@runtime-enforcer/api/resources/workload';
+import { builtInType } from '@runtime-enforcer/api/resources/workload-type';
+import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
+import type { ApiClient } from '@runtime-enforcer/kube/api-client';
+import { ignoreUnreadable } from '@runtime-enforcer/kube/api-error';
+import { type KubeObject, objectKey } from '@runtime-enforcer/kube/kube-object';
+import { pluginPrefix } from '../base/programs.ts';
+import { findTool } from '../cluster/git-managers.ts';
+import { listObjects } from '../cluster/objects.ts';
+import { CONTROLLER_REVISIONS, templatePolicy } from '../cluster/workloads.ts';
+import { findBindingStep } from '../views/binding-step.ts';
+import { type ClusterFacts, type Finding, itemsOf, type KnownWorkload } from './facts.ts';
+
+/** Lists the ReplicaSets and ControllerRevisions with a policy label, which show the earlier pod templates of workloads. */
+export async function listLabelledRevisions(
+  client: ApiClient,
+  policies: readonly WorkloadPolicy[],
+  workloads: readonly KnownWorkload[],
+): Promise<KubeObject[]> {
+  if (policies.every((policy) => findUnboundWorkload(policy, workloads) === undefined)) return [];
+  const revisions: KubeObject[] = [];
+  for (const resource of [builtInType('ReplicaSet'), CONTROLLER_REVISIONS]) {
+    const listed = await listObjects(client, resource, undefined, POLICY_LABEL).catch(ignoreUnreadable);
+    for (const revision of listed ?? []) revisions.push(revision);
+  }
+  return revisions;
+}
+
+/** Returns a warning if the policy is in protect mode, and its workload has lost the label that binds it to the policy. */
+export function findLostProtection(policy: WorkloadPolicy, facts: ClusterFacts): Finding | undefined {
+  const workload = findUnboundWorkload(policy, itemsOf(facts.workloads));
+  if (workload === undefined) return undefined;
+  const { name, namespace } = policy.metadata;
+  const { resource, object } = workload;
+  const otherName = templatePolicy(object, resource);
+  const other = itemsOf(facts.policies).find(
+    ({ metadata }) => metadata.namespace === namespace && metadata.name === otherName,
+  );
+  if (other?.spec.mode === 'protect') return undefined;
+  if (createdAtMs(object) <= createdAtMs(policy) && !hasBeenUsed(policy, facts)) return undefined;
+
+  const operand = `${resource.singular}/${object.metadata.name}`;
+  const { command, inGit } = findBindingStep({ operand, tool: findTool(object) }, policy.metadata);
+  const problem = `The policy is in protect mode, but it denies nothing in ${resource.kind} ${object.metadata.name}, because the pod template does not have the label ${POLICY_LABEL}=${name}.`;
+  const remedy =
+    inGit === undefined
+      ? 'Otherwise bind the workload to the policy:'
+      : `Otherwise restore the label: ${inGit}`;
+  return {
+    check: 'lost-protection',
+    severity: 'warning',
+    subject: `WorkloadPolicy ${namespace}/${name}`,
+    message: `${problem} If that is intended, delete the policy or switch it to monitor mode. ${remedy}`,
+    repair: `${pluginPrefix()} ${command.join(' ')}`,
+  };
+}
+
+/** Returns the workload for which a policy in protect mode was made, if that workload starts its pods without the policy. */
+function findUnboundWorkload(
+  policy: WorkloadPolicy,
+  workloads: readonly KnownWorkload[],
+): KnownWorkload | undefined {
+  const { metadata, spec } = policy;
+  // These policies need no label in the pod template.
+  if (spec.mode !== 'protect' || spec.binding.autoBind || isImplicit(policy)) return undefined;
+  if (metadata.deletionTimestamp !== undefined) return undefined;
+  const target = spec.binding.workload ?? workloadOfProposal(metadata.name);
+  const key = `${metadata.namespace}/${target?.name ?? metadata.name}`;
+  const candidates = workloads.filter(
+    ({ resource, object }) => objectKey(object) === key && resource.kind === (target?.kind ?? resource.kind),
+  );
+  if (candidates.some(({ resource, object }) => templatePolicy(object, resource) === metadata.name))
+    return undefined;
+  return candidates.find(startsPods);
+}
+
+/** A Job does not count, because its pod template cannot be changed and it ends by itself. */
+function startsPods({ resource, object }: KnownWorkload): boolean {
+  if (resource.kind === 'Job' || object.metadata.deletionTimestamp !== undefined) return false;
+  return object.spec?.replicas !== 0 && object.spec?.suspend !== true;
+}
+
+/** Whether the policy has had a violation, or a pod template has named the policy since the policy was created. */
+function hasBeenUsed(policy: WorkloadPolicy, facts: ClusterFacts): boolean {
+  const { name, namespace } = policy.metadata;
+  if ((policy.status?.violationCount ?? 0) > 0) return true;
+  const revisions = (facts.labelledRevisions ?? []).filter(
+    ({ metadata }) => metadata.labels?.[POLICY_LABEL] === name,
+  );
+  const jobs = itemsOf(facts.workloads)
+    .filter(({ resource, object }) => resource.kind === 'Job' && templatePolicy(object, resource) === name)
+    .map(({ object }) => object);
+  return [...revisions, ...jobs].some(
+    (object) => object.metadata.namespace === namespace && createdAtMs(object) >= createdAtMs(policy),
+  );
+}
+
+function createdAtMs({ metadata }: KubeObject | WorkloadPolicy): number {
+  return Date.parse(String(metadata.creationTimestamp)) || 0;
+}
