@@ -195,14 +195,18 @@ groups:
           description: >-
             Bound containers stay enforced. New containers start unchecked, unless the container runtime requires the
             agent.
-      # The controller names the nodes that cannot have an agent. A kubelet reports its own operating system, so that
-      # counts only while no controller is scraped.
-      - alert: RuntimeEnforcerNodeWithoutAgent
+      # 1 for a reachable node that should have an agent and has no ready agent pod.
+      # The controller names the nodes that cannot have an agent. A kubelet can report any operating system, so a node
+      # is left out for running Windows only while no controller is scraped.
+      - record: runtime_enforcer:node_without_ready_agent:bool
         expr: |
           max by (cluster, node) (kube_node_info)
           unless on (cluster) runtime_enforcer:cluster_without_product:bool
-          unless on (cluster, node)
-          max by (cluster, node) (kube_pod_info{namespace="RELEASE-NAMESPACE", created_by_kind="DaemonSet", created_by_name="AGENT-DAEMONSET"})
+          unless on (cluster, node) (
+            kube_pod_info{namespace="RELEASE-NAMESPACE", created_by_kind="DaemonSet", created_by_name="AGENT-DAEMONSET"}
+            and on (cluster, namespace, pod) kube_pod_status_ready{namespace="RELEASE-NAMESPACE", condition="true"} == 1
+          )
+          unless on (cluster, node) kube_node_status_condition{condition="Ready", status="unknown"} == 1
           unless on (cluster, node)
           label_replace(last_over_time(runtime_enforcer_controller_excluded_node[5m]), "node", "$1", "node_name", "(.*)")
           unless on (node) (
@@ -217,7 +221,14 @@ groups:
               and on () (kube_node_info{cluster=""} or last_over_time(runtime_enforcer_controller_leader{cluster=""}[5m]))
             )
           )
-        for: 10m
+      # The alert follows the node, because a DaemonSet replaces a rejected or evicted pod under a new name. It counts
+      # minutes instead of using `for`, which an agent that is briefly ready between two crashes would reset.
+      # A node that RuntimeEnforcerAgentDown already reports does not page twice.
+      - alert: RuntimeEnforcerNodeWithoutAgent
+        expr: |
+          runtime_enforcer:node_without_ready_agent:bool
+          and count_over_time(runtime_enforcer:node_without_ready_agent:bool[15m:1m]) > 10
+          unless on (cluster, node) ALERTS{alertname="RuntimeEnforcerAgentDown", alertstate="firing"}
         keep_firing_for: 5m
         labels:
           severity: critical
@@ -381,26 +392,36 @@ groups:
           description: >-
             Their policy is in protect mode, but the agent's {{ if eq $labels.reason "Affinity" }}affinity{{ else }}nodeSelector{{ end }} excludes their node.
             To find them, run: kubectl runtime-enforcer workloads -n {{ $labels.k8s_namespace_name }}
+      # 1 for each protection that a running workload had within the last hour, but not within the last five minutes.
+      # The label policy_name is missing where the workload as a whole is no longer protected.
+      - record: runtime_enforcer:workload_lost_protection:bool
+        expr: |
+          group by (cluster, k8s_namespace_name, workload_kind, workload, policy_name) (max_over_time(runtime_enforcer_workload_protection[1h]) == 1)
+          unless on (cluster, k8s_namespace_name, workload_kind, workload, policy_name) max_over_time(runtime_enforcer_workload_protection[5m]) == 1
+          and on (cluster, k8s_namespace_name, workload_kind, workload) runtime_enforcer_workload_protection
+      # The controller's own count also covers the workloads that have no series of their own.
       - alert: RuntimeEnforcerWorkloadLostProtection
-        # A deleted workload changes only the first count, and a new one only the second.
-        expr: >-
-          (
-            max by (cluster, k8s_namespace_name) (max_over_time(runtime_enforcer_workloads{state="protected"}[1h]))
-            - max by (cluster, k8s_namespace_name) (runtime_enforcer_workloads{state="protected"})
-          ) > 0
-          and on (cluster, k8s_namespace_name)
-          (
-            max by (cluster, k8s_namespace_name, state) (runtime_enforcer_workloads{state=~"monitored|withoutPolicy|notEnforceable"})
-            > min by (cluster, k8s_namespace_name, state) (min_over_time(runtime_enforcer_workloads[1h]))
+        expr: |
+          group by (cluster, k8s_namespace_name) (
+            runtime_enforcer:workload_lost_protection:bool
+            or runtime_enforcer_workloads_lost_protection > 0
           )
-        for: 10m
+        for: 5m
         keep_firing_for: 5m
         labels:
           severity: warning
           namespace: '{{ $labels.k8s_namespace_name }}'
         annotations:
           summary: 'A workload in namespace {{ $labels.k8s_namespace_name }} has lost its protection'
-          description: Fewer workloads are protected than within the last hour, and more are monitored, without a policy or not enforceable.
+          description: >-
+            A running workload is no longer protected by a policy that protected it within the last hour, so programs that
+            this policy denied may now run.
+            {{- range printf "topk by (cluster) (10, runtime_enforcer:workload_lost_protection:bool{cluster=%q, k8s_namespace_name=%q})"
+            $labels.cluster $labels.k8s_namespace_name | query | sortByLabel "policy_name" | sortByLabel "workload" }}
+            {{ .Labels.workload_kind }} {{ .Labels.workload }}
+            {{ with .Labels.policy_name }}is no longer protected by policy {{ . }}{{ else }}no longer has the state "protected"{{ end }}.
+            {{- end }}
+            To see the state and the policies of each workload, run: kubectl runtime-enforcer workloads -n {{ $labels.k8s_namespace_name }}
 
   - name: runtime-enforcer.controller
     rules:

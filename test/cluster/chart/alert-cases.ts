@@ -49,8 +49,12 @@ export function violation(labels: Readonly<Record<string, string>> = {}): string
   return `runtime_enforcer_violation_last_timestamp_seconds{${pairs.join(', ')}}`;
 }
 const certificate = `runtime_enforcer_certificate_end_timestamp_seconds{certificate="grpc", ${AGENT}}`;
-const workloads = (state: string, namespace = 'shop', pod = 'c1') =>
-  `runtime_enforcer_workloads{k8s_namespace_name="${namespace}", state="${state}", pod="${pod}"}`;
+/** Without a policy, the series of the workload as a whole. */
+function protection(workload: string, policy = '', { namespace = 'shop', pod = 'c1' } = {}): string {
+  const ofPolicy = policy === '' ? '' : `, policy_name="${policy}"`;
+  return `runtime_enforcer_workload_protection{k8s_namespace_name="${namespace}", workload_kind="Deployment", workload="${workload}", pod="${pod}"${ofPolicy}}`;
+}
+const LOST_WORKLOADS = 'runtime_enforcer_workloads_lost_protection{k8s_namespace_name="shop"}';
 const startupTaint = (node: string) => `runtime_enforcer_controller_startup_taint{node_name="${node}"}`;
 const exceptionEnd = (announced: boolean) =>
   `runtime_enforcer_exception_end_timestamp_seconds{${POLICY}, covers="every container", announced="${announced}"}`;
@@ -63,6 +67,12 @@ const STARTED = `runtime_enforcer_start_time_seconds{${AGENT}}`;
 const HOUR_SECONDS = 3_600;
 const DAY_SECONDS = 86_400;
 const OLD_AGENT = { [STARTED]: `${-DAY_SECONDS}` };
+/** A node and the pod of its agent, whose readiness has these samples. */
+const nodeWithAgent = (readiness: string): SeriesValues => ({
+  'kube_node_info{node="n1"}': '1',
+  [`kube_pod_info{${AGENT_POD}, node="n1", pod="AGENT-DAEMONSET-a"}`]: '1',
+  [agentReady('AGENT-DAEMONSET-a')]: readiness,
+});
 const NOT_READY = {
   [agentReady('AGENT-DAEMONSET-a')]: '0',
   [`kube_pod_info{${AGENT_POD}, node="n1", pod="AGENT-DAEMONSET-a"}`]: '1',
@@ -187,22 +197,34 @@ export const ALERT_CASES: readonly AlertCase[] = [
     alert: 'RuntimeEnforcerNodeWithoutAgent',
     atMinute: 15,
     fires: {
-      'kube_node_info{node="n1"}': '1+0x20',
+      ...nodeWithAgent('1'),
       // A kubelet can report any operating system.
       'kube_node_info{node="n2", os_image="Windows Server 2022 Datacenter"}': '1+0x20',
       runtime_enforcer_controller_leader: '1+0x20',
-      [`kube_pod_info{${AGENT_POD}, node="n1"}`]: '1+0x20',
       'kube_pod_info{namespace="other", created_by_kind="DaemonSet", created_by_name="AGENT-DAEMONSET", node="n2"}':
         '1+0x20',
     },
     quiet: [
-      { 'kube_node_info{node="n1"}': '1+0x20', [`kube_pod_info{${AGENT_POD}, node="n1"}`]: '1+0x20' },
+      nodeWithAgent('1'),
       { 'kube_node_info{node="n3", os_image="Windows Server 2022 Datacenter"}': '1+0x20' },
       {
         'kube_node_info{node="fargate-1"}': '1+0x20',
         'runtime_enforcer_controller_excluded_node{node="n1", node_name="fargate-1", reason="Fargate"}':
           '1+0x20',
       },
+    ],
+  },
+  {
+    // The agent is ready for a minute between its crashes.
+    alert: 'RuntimeEnforcerNodeWithoutAgent',
+    atMinute: 15,
+    fires: { ...nodeWithAgent('1 0x3 1 0x3 1 0x3 1 0x3 1'), [UNAVAILABLE]: '1' },
+    quiet: [
+      // The node joins slowly, or is unreachable.
+      nodeWithAgent('_x5 0x3 1'),
+      { ...nodeWithAgent('0'), [UNREACHABLE]: '1' },
+      // The kubelet rejects the next agent, while the previous one still runs.
+      { ...nodeWithAgent('1'), [`kube_pod_info{${AGENT_POD}, node="n1", pod="AGENT-DAEMONSET-b"}`]: '1' },
     ],
   },
   {
@@ -319,36 +341,40 @@ export const ALERT_CASES: readonly AlertCase[] = [
       { 'runtime_enforcer_cluster_policy_namespaces{policy_name="images", state="overridden"}': '3+0x20' },
     ],
   },
-  ...['monitored', 'withoutPolicy', 'notEnforceable'].map((state) => ({
+  {
+    // Another workload gains its protection at the same time.
     alert: 'RuntimeEnforcerWorkloadLostProtection',
     atMinute: 30,
-    fires: { [workloads('protected')]: '1+0x10 0+0x30', [workloads(state)]: '2+0x10 3+0x30' },
+    fires: { [protection('web')]: '1x10 0', [protection('cart')]: '0x10 1' },
     quiet: [
-      // Deleted, created, on a node that does not report, protected again, and in two namespaces.
-      { [workloads('protected')]: '1+0x10 0+0x30', [workloads(state)]: '2+0x40' },
-      { [workloads('protected')]: '1+0x40', [workloads(state)]: '2+0x10 3+0x30' },
-      { [workloads('protected')]: '1+0x10 0+0x30', [workloads('unknown')]: '0+0x10 1+0x30' },
-      { [workloads('protected')]: '1+0x10 0+0x4 1+0x30', [workloads(state)]: '2+0x10 3+0x4 2+0x30' },
-      { [workloads('protected')]: '1+0x10 0+0x30', [workloads(state, 'other')]: '2+0x10 3+0x30' },
+      // The workload is deleted, or its node does not report, while an unprotected workload starts.
+      { [protection('web')]: '1x10 stale', [protection('cart')]: '_x11 0' },
+      { [protection('web')]: '1x10 stale', [protection('web', '', { namespace: 'other' })]: '_x11 0' },
+      // The workload is protected again after a few minutes.
+      { [protection('web')]: '1x10 0x6 1' },
+      { [protection('web')]: '0' },
     ],
-  })),
+  },
+  {
+    // Another policy keeps the workload protected.
+    alert: 'RuntimeEnforcerWorkloadLostProtection',
+    atMinute: 30,
+    fires: { [protection('web')]: '1', [protection('web', 'deploy-web')]: '1x10 stale' },
+    quiet: [{ [protection('web')]: '1x10 stale', [protection('web', 'deploy-web')]: '1x10 stale' }],
+  },
   {
     // The leader changes at the same time.
     alert: 'RuntimeEnforcerWorkloadLostProtection',
     atMinute: 30,
-    fires: {
-      [workloads('protected')]: '1+0x10 stale',
-      [workloads('monitored')]: '0+0x10 stale',
-      [workloads('protected', 'shop', 'c2')]: '_x11 0+0x30',
-      [workloads('monitored', 'shop', 'c2')]: '_x11 1+0x30',
-    },
-    quiet: [
-      {
-        [workloads('protected')]: '1+0x10 stale',
-        [workloads('protected', 'shop', 'c2')]: '_x11 1+0x30',
-        [workloads('monitored', 'shop', 'c2')]: '_x11 1+0x30',
-      },
-    ],
+    fires: { [protection('web')]: '1x10 stale', [protection('web', '', { pod: 'c2' })]: '_x11 0' },
+    quiet: [{ [protection('web')]: '1x10 stale', [protection('web', '', { pod: 'c2' })]: '_x11 1' }],
+  },
+  {
+    // The workload has no series of its own.
+    alert: 'RuntimeEnforcerWorkloadLostProtection',
+    atMinute: 30,
+    fires: { [LOST_WORKLOADS]: '0x15 1' },
+    quiet: [{ [LOST_WORKLOADS]: '0' }, { [LOST_WORKLOADS]: '0x15 1x2 0' }],
   },
   ...['NodeSelector', 'Affinity'].map((reason) => ({
     alert: 'RuntimeEnforcerPodOnExcludedNode',

@@ -2,7 +2,7 @@
 import { AGENT, AGENT_POD, agentReady, DAEMON_SET, type SeriesValues } from './alert-cases.ts';
 
 /** `_` is a missing sample, and `stale` the mark that Prometheus writes when a series ends or a scrape fails. */
-type Sample = number | '_' | 'stale';
+export type Sample = number | '_' | 'stale';
 export type Samples = ReadonlyMap<string, readonly Sample[]>;
 
 export interface History {

@@ -1,10 +1,7 @@
-import { randomUUID } from 'node:crypto';
-import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { ALERT_WINDOW_MS } from '@runtime-enforcer/api/status/violations/violation-alerts';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { parse } from 'yaml';
+import { describe, expect, it } from 'vitest';
 import { promtoolBinary } from '../../harness/telemetry/promtool-binary.ts';
 import { helmBinary } from '../../../tools/host/helm-binary.ts';
 import { runHostCommand } from '../../../tools/host/host-command.ts';
@@ -19,9 +16,19 @@ import {
   violation,
 } from './alert-cases.ts';
 import { HISTORIES, type Samples, toSamples } from './alert-histories.ts';
+import {
+  ALERTS,
+  EVER_FIRED,
+  FIRING,
+  readRuleFile,
+  type Rule,
+  type RuleFile,
+  rulesBehind,
+  runTests,
+  testOf,
+} from './alert-rules.ts';
 import { renderChart } from '../../harness/chart/render-chart.ts';
 
-const ALERTS = join(CHART, 'files/alerts.yaml');
 const DENIED = 'RuntimeEnforcerExecutableDenied';
 const LEADER = 'runtime_enforcer_controller_leader{pod="witness"}';
 const NODE = 'kube_node_info{node="witness"}';
@@ -29,51 +36,19 @@ const AGENTS = `kube_daemonset_status_number_unavailable{${DAEMON_SET}}`;
 /** How long an alert is watched after an event has begun. */
 const WATCHED_MINUTES = 5;
 
-interface Rule {
-  /** Undefined for a recording rule. */
-  readonly alert?: string;
-  readonly record?: string;
-  readonly expr: string;
-  readonly labels?: Readonly<Record<string, string>>;
-  readonly annotations?: Readonly<Record<string, string>>;
-}
-
-interface RuleFile {
-  readonly groups: readonly { readonly name: string; readonly rules: readonly Rule[] }[];
-}
-
-let promtool: string;
-let directory: string;
-let file: RuleFile;
-let alerts: readonly (string | undefined)[];
-beforeAll(async () => {
-  promtool = await promtoolBinary(printProgress);
-  directory = await mkdtemp(join(tmpdir(), 'runtime-enforcer-alerts-'));
-  file = parse(await readFile(ALERTS, 'utf8')) as RuleFile;
-  alerts = alertsOf(file).map(({ alert }) => alert);
-});
-afterAll(async () => await rm(directory, { recursive: true }));
+const file = readRuleFile();
+const alerts = alertsOf(file).map(({ alert }) => alert);
 
 function alertsOf({ groups }: RuleFile): Rule[] {
   return groups.flatMap(({ rules }) => rules).filter(({ alert }) => alert !== undefined);
 }
 
-/** A promtool test of the value of each expression at a minute. 0 stands for no result. */
-function testOf(name: string, samples: Samples, minute: number, expected: Readonly<Record<string, number>>) {
-  return {
-    name,
-    interval: '1m',
-    input_series: Array.from(samples, ([series, values]) => ({ series, values: values.join(' ') })),
-    promql_expr_test: Object.entries(expected).map(([expr, value]) => ({
-      expr,
-      eval_time: `${minute}m`,
-      exp_samples: value === 0 ? [] : [{ labels: '{}', value }],
-    })),
-  };
+/** The expression of an alert, followed by those of the recording rules that it reads. */
+function expressionsOf(alert: string): string {
+  return rulesBehind(file, [alert])
+    .map(({ expr }) => expr)
+    .join('\n');
 }
-
-const FIRING = 'ALERTS{alertstate="firing"}';
-const EVER_FIRED = `count(count_over_time(${FIRING}[1d]))`;
 
 function samplesOf({ atMinute }: AlertCase, series: SeriesValues): Samples {
   return toSamples(series, atMinute + WATCHED_MINUTES + 1);
@@ -89,28 +64,9 @@ function inCluster(cluster: string, series: SeriesValues, names = /^/): SeriesVa
   return Object.fromEntries(entries);
 }
 
-/** Runs tests with some alerts, and the recording rules of the groups that they read from. */
-async function runTests(
-  tested: string | readonly string[],
-  tests: readonly object[],
-  interval = '1m',
-): Promise<void> {
-  const own = alertsOf(file).filter(({ alert = '' }) => [tested].flat().includes(alert));
-  const isRead = ({ record }: Rule) => record !== undefined && own.some(({ expr }) => expr.includes(record));
-  const records = file.groups
-    .filter(({ rules }) => rules.some(isRead))
-    .flatMap(({ rules }) => rules.filter(({ record }) => record !== undefined));
-  const name = join(directory, randomUUID());
-  await writeFile(`${name}.rules`, JSON.stringify({ groups: [{ name, rules: [...records, ...own] }] }));
-  await writeFile(
-    name,
-    JSON.stringify({ rule_files: [`${name}.rules`], evaluation_interval: interval, tests }),
-  );
-  await runHostCommand([promtool, 'test', 'rules', name]);
-}
-
 describe('the alerts', () => {
   it('are valid Prometheus rules', async () => {
+    const promtool = await promtoolBinary(printProgress);
     expect(
       await runHostCommand([promtool, 'check', 'rules', '--lint=all', '--lint-fatal', ALERTS]),
     ).toContain(`${file.groups.flatMap(({ rules }) => rules).length} rules found`);
@@ -201,7 +157,18 @@ describe('the alerts', () => {
       test('23 hours after its removal', removed, 23 * 60, { [inDev]: ofAbsence.length }),
       test('26 hours after its removal', removed, 26 * 60, { [`count(${FIRING})`]: 0 }),
     ];
-    await runTests(tested, afterRemoval, '1h');
+    await runTests(tested, afterRemoval, '5m');
+  });
+
+  it('page only once for an agent whose pod stays unready', async () => {
+    const [down = expect.fail('there is no case')] = ALERT_CASES.filter(
+      ({ alert }) => alert === 'RuntimeEnforcerAgentDown',
+    );
+    const samples = toSamples({ ...down.fires, 'kube_node_info{node="n1"}': '1' }, 31);
+    await runTests(
+      [down.alert, 'RuntimeEnforcerNodeWithoutAgent'],
+      [testOf('unready', samples, 30, { [EVER_FIRED]: 1 })],
+    );
   });
 
   it('keep the label cluster in every aggregation and every match', () => {
@@ -217,7 +184,9 @@ describe('the alerts', () => {
   it.each(['kube_', '(?!kube_)'])('are the same if only the series ^%s have a cluster', async (prefix) => {
     const labelled = (series: SeriesValues): SeriesValues =>
       inCluster('prod', series, new RegExp(`^${prefix}`));
-    for (const { alert = '' } of alertsOf(file).filter(({ expr }) => expr.includes('kube_'))) {
+    for (const { alert = '' } of alertsOf(file).filter(({ alert = '' }) =>
+      expressionsOf(alert).includes('kube_'),
+    )) {
       const tests = ALERT_CASES.filter((each) => each.alert === alert).flatMap((each) => {
         const { atMinute, fires, quiet } = each;
         const others = {

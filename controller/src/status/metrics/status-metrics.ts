@@ -10,6 +10,7 @@ import {
 } from '@runtime-enforcer/api/status/workloads/workload-state';
 import { Counter, Gauge, Histogram, type Registry } from '@prometheus-io/client';
 import type { Rejection } from '../agents/pending-entries.ts';
+import { observeProtection, type WorkloadProtection } from './protection-metrics.ts';
 import { observeViolations, type ReadPolicies } from './violation-metrics.ts';
 
 /** The workloads of a namespace by their state, and by whether their application can start a shell. */
@@ -18,6 +19,8 @@ export interface StateCounts {
   readonly shell: ReadonlyMap<PodShell, number>;
   /** The pods that an excluded node takes out of protect mode, by the reason of the exclusion. */
   readonly excludedPods: ReadonlyMap<ExclusionReason, number>;
+  /** One entry for each workload that has a pod whose state is known. */
+  readonly protections: readonly WorkloadProtection[];
 }
 
 const MS_PER_SECOND = 1_000;
@@ -88,6 +91,7 @@ export function createStatusMetrics(
     },
   });
   observeViolations(registry, () => gauges()?.knownPolicies(), clusterPolicies);
+  observeProtection(registry, () => gauges()?.workloads());
   new Gauge({
     name: 'runtime_enforcer_active_violations',
     help: 'Violations in the status of a policy that are neither acknowledged nor allowed.',

@@ -17,6 +17,10 @@ import {
   isContainerEvent,
   toContainerEvents,
 } from '@runtime-enforcer/api/status/workloads/pod-containers';
+import {
+  addPodProtection,
+  type Protection,
+} from '@runtime-enforcer/api/status/workloads/workload-protection';
 import type { JudgedWorkload } from '@runtime-enforcer/api/status/workloads/workload-reports';
 import {
   judgePod,
@@ -41,6 +45,7 @@ const EVENT_WATCH_SECONDS = 60;
 interface CountedWorkload extends JudgedWorkload, Pick<PodVerdict, 'shell'> {
   /** One entry for each pod that an excluded node takes out of protect mode. */
   readonly excludedPods: ExclusionReason[];
+  readonly protection: Protection | undefined;
 }
 
 export interface WorkloadIndex {
@@ -138,7 +143,8 @@ export function createWorkloadIndex(
       const exclusion = exclusions.reasonOf(pod.nodeName);
       if (exclusion !== undefined && losesProtection(kind, verdict.mode)) excludedPods.push(exclusion);
       const podUid = oldestPods.get(key)?.uid;
-      workloads.set(key, { kind, name, state, note, policies, shell, excludedPods, podUid });
+      const protection = addPodProtection(known?.protection, verdict);
+      workloads.set(key, { kind, name, state, note, policies, shell, excludedPods, protection, podUid });
     }
     return [...workloads.values()];
   }
@@ -155,6 +161,9 @@ export function createWorkloadIndex(
       state: countEach(workloads.map(({ state }) => state)),
       shell: countEach(workloads.map(({ shell }) => shell)),
       excludedPods: countEach(workloads.flatMap(({ excludedPods }) => excludedPods)),
+      protections: workloads.flatMap(({ kind, name, protection }) =>
+        protection === undefined ? [] : [{ kind, name, ...protection }],
+      ),
     }));
     cache.set(namespace, { counts, untilMs: Math.min(...windowEnds.filter((endMs) => endMs > nowMs)) });
     return counts;
