@@ -59,6 +59,7 @@ it.each([
   const { cluster } = await startLearnedWorkload();
   await cluster.run(`promote deploy-web --mode ${mode}`);
   await cluster.run('bind deploy/web deploy-web --yes');
+  await cluster.untilQuiet();
   await cluster.request({
     method: 'PATCH',
     path: '/apis/apps/v1/namespaces/shop/deployments/web',
