@@ -6,10 +6,10 @@ uses no other action than `include "runtime-enforcer.schema.NAME" . | nindent N`
 {{- define "runtime-enforcer.schema.path" -}}
 type: string
 description: >-
-  An absolute path of 2 to 4,095 bytes from the container's root, with symbolic links
-  resolved. Write bytes that are not printable UTF-8 as \xHH and a backslash as \\; do not
-  escape other printable ASCII. The path must not contain "//" or a "." or ".." component.
-  The schema counts characters; the agent also rejects paths over 4,095 bytes.
+  The absolute path of a file in the container, with all symbolic links resolved. On Debian, for example, write
+  /usr/bin/dash instead of /bin/sh. A path has 2 to 4,095 bytes, and must not contain "//" or a "." or ".." component.
+  Write a backslash as \\, and a byte that is not printable UTF-8 as \xHH. Do not escape any other printable ASCII
+  character. The schema can only count characters, so the agent also checks the number of bytes.
 maxLength: 16380
 # Patterns are used because a CEL rule would exceed the API server's cost limit.
 pattern: '^(/([^./]|\.[^./]|\.\.[^/])[^/]*)+$'
@@ -32,30 +32,37 @@ x-kubernetes-validations:
 
 {{- define "runtime-enforcer.schema.executables" -}}
 type: object
+description: The rules that decide which programs a container may start.
 properties:
   allowed:
     type: array
-    description: The executables that may be started, besides those that other fields allow, such as imageFiles.
+    description: >-
+      The exact paths of programs that the container may start. Other fields, such as allowedPatterns and imageFiles,
+      can allow further programs.
     maxItems: 1000
     x-kubernetes-list-type: set
     items: {{- include "runtime-enforcer.schema.path" . | nindent 6 }}
   allowedPatterns:
     type: array
-    description: Patterns for further executables that may be started.
+    description: >-
+      Patterns for programs that the container may start, such as /opt/engine-*/run. A pattern allows every file whose
+      path matches it. So if the container can write to a matching path, an attacker can put any program there and run
+      it, unless drift forbids that file.
     maxItems: 1000
     x-kubernetes-list-type: set
     items:
       type: string
       description: >-
-        A path of at most 505 bytes with one or two wildcards. "*" matches any characters within
-        one component, and a final "/**" matches everything below a directory. The controller's
-        webhook checks the limits.
+        A path of at most 505 bytes with one or two wildcards. "*" matches any characters except "/", and a final "/**"
+        matches everything below a directory. The controller's webhook refuses a pattern that exceeds the limits.
       maxLength: 2020
   denied:
     type: array
     description: >-
-      Paths and patterns of at most 240 bytes that never run as a program or interpreter, whatever else allows
-      them. Symbolic links are resolved first, so an entry cannot pick an applet of busybox.
+      Programs that are forbidden even if another field allows them, such as /usr/bin/apt*. They are also forbidden as
+      the interpreter of a script. Set drift to Deny too, or a copy of the program can run under another allowed path.
+      Symbolic links are resolved first, so you cannot forbid a single applet of busybox. Each entry is a path or a
+      pattern of at most 240 bytes.
     maxItems: 1000
     x-kubernetes-list-type: set
     items:
@@ -64,9 +71,10 @@ properties:
   allowedInScripts:
     type: array
     description: >-
-      Paths and patterns of at most 240 bytes that start only as the container's first program, from another
-      program of this list, or with a command of allowedCommands. This overrides allowed, allowedPatterns and
-      imageFiles.
+      Programs that are reserved for start-up scripts and probes, such as a shell. Such a program may start only as the
+      container's entrypoint, from another program of this list, or with a command that allowedCommands or
+      allowedShellCommands lists. This limit holds even if allowed, allowedPatterns or imageFiles covers the program.
+      Each entry is a path or a pattern of at most 240 bytes.
     maxItems: 1000
     x-kubernetes-list-type: set
     items:
@@ -75,8 +83,9 @@ properties:
   allowedCommands:
     type: array
     description: >-
-      Commands that may start a program of allowedInScripts, a shell although shells is Deny, or any allowed program
-      although unlistedCommands is Deny. A command does not allow a path.
+      Whole commands, with their arguments, that may run although allowedInScripts, shells or unlistedCommands would
+      forbid them. List the commands of your probes and hooks here. A command does not allow the program's file, so
+      another field must allow that file.
     maxItems: 100
     x-kubernetes-list-type: atomic
     items:
@@ -87,8 +96,9 @@ properties:
         command:
           type: array
           description: >-
-            The program and its arguments as in the pod's spec, compared byte for byte. At most 1,018 bytes, with
-            one more for each argument; 506 before Linux 5.11.
+            The program and its arguments, written as in the pod's spec, such as [sh, -c, pg_isready]. They are compared
+            byte for byte. Together they may have 1,018 bytes, or 506 bytes before Linux 5.11, where each argument
+            counts one extra byte.
           minItems: 1
           maxItems: 32
           x-kubernetes-list-type: atomic
@@ -98,20 +108,23 @@ properties:
         startedBy:
           type: string
           description: >-
-            Runtime stands for probes, hooks and kubectl exec. Anyone adds the programs of the container. Missing
-            means Runtime.
+            Who may run the command. Runtime, the default, means probes, hooks and kubectl exec. Anyone also includes
+            the programs of the container.
           enum:
             - Runtime
             - Anyone
         moreArguments:
           type: boolean
-          description: Whether further arguments may follow. Such a command has at most 4 arguments.
+          description: >-
+            If true, further arguments may follow the listed ones. The field command may then have at most 4 items.
   allowedShellCommands:
     type: array
     description: >-
-      Commands that the application may give to a POSIX shell with -c, although shells is Deny or the shell is in
-      allowedInScripts. "{}" stands for a value that is no shell syntax, no further argument and no option. "{}{}" stands
-      for such a value with quotes or escapes. A shell command has at most 1,000 bytes. The controller's webhook checks where a placeholder stands.
+      Shell commands that the application may run with "sh -c", although shells is Deny or the shell is in
+      allowedInScripts. For example, "gzip /data/{}" allows "gzip /data/a.csv". The placeholder "{}" stands for one
+      value, which cannot be shell syntax, a further argument or an option. "{}{}" also accepts a value that is quoted
+      or escaped. A shell command has at most 1,000 bytes. The controller's webhook refuses a placeholder in an unsafe
+      position.
     maxItems: 100
     x-kubernetes-list-type: set
     items:
@@ -121,14 +134,18 @@ properties:
   shells:
     type: string
     description: >-
-      Deny lets shells, wrappers such as env, and the dynamic loader start only as the first program, from a probe, a
-      hook or kubectl exec, or from a shell or wrapper. They are known by their file names. Missing means Allow.
+      Deny forbids the application to start a shell, which stops injected shell commands. The same holds for the dynamic
+      loader, and for wrappers such as env that start another program. The entrypoint, probes, hooks and kubectl exec
+      may still start these programs, and so may another shell or wrapper. They are recognized by their file names. The
+      default is Allow.
     enum:
       - Allow
       - Deny
   shellCallers:
     type: array
-    description: Paths and patterns of at most 240 bytes of programs that may start shells although shells is Deny.
+    description: >-
+      Programs that may start a shell with any command, although shells is Deny. To allow only certain commands, use
+      allowedShellCommands instead. Each entry is a path or a pattern of at most 240 bytes.
     maxItems: 1000
     x-kubernetes-list-type: set
     items:
@@ -137,45 +154,51 @@ properties:
   unlistedCommands:
     type: string
     description: >-
-      Deny lets probes, hooks and kubectl exec start only the commands of allowedCommands. Missing means Allow.
+      With Deny, probes, hooks and kubectl exec may run only the commands in allowedCommands. With Allow, the default,
+      allowedCommands does not limit them.
     enum:
       - Allow
       - Deny
   violationArguments:
     type: string
     description: >-
-      Record adds the arguments of an exec to its violation. They can hold secrets. Missing means Omit.
+      With Record, each violation also stores the arguments of the exec. Arguments can contain secrets, and everybody
+      who can read the policy sees them. The agent redacts the credentials that it recognizes, but can miss some. The
+      default is Omit.
     enum:
       - Omit
       - Record
   readOnlyVolumes:
     type: string
     description: >-
-      Allow treats files on a volume that the container cannot write like unchanged files of the image. Missing
-      means Deny.
+      With Allow, a file on a volume that the container cannot write, such as a ConfigMap, counts as an unchanged file
+      of the image. With Deny, the default, such a file must be listed.
     enum:
       - Allow
       - Deny
   initFiles:
     type: string
     description: >-
-      Allow treats a file that an init container left on an emptyDir on disk like an unchanged file of the image,
-      until another container changes it. Missing means Deny.
+      With Allow, a file that an init container left on an emptyDir counts as an unchanged file of the image, until
+      another container changes the file. The emptyDir must be on disk, not in memory. With Deny, the default, such a
+      file must be listed.
     enum:
       - Allow
       - Deny
   drift:
     type: string
     description: >-
-      Deny forbids files that were changed or created in the container, even if they are
-      listed. Missing means Allow.
+      Deny forbids every file that was changed or created in the container, even if its path is allowed. Without that,
+      an attacker can overwrite an allowed program and run it. The default is Allow.
     enum:
       - Allow
       - Deny
   allowedDrift:
     type: array
     description: >-
-      Paths and patterns of at most 240 bytes that drift does not forbid. Another list must allow them.
+      Programs that may run after they were changed or created in the container, although drift is Deny. Their paths
+      must also be allowed, for example in allowed. The container can run whatever it writes to these paths. Each entry
+      is a path or a pattern of at most 240 bytes.
     maxItems: 1000
     x-kubernetes-list-type: set
     items:
@@ -184,21 +207,24 @@ properties:
   imageFiles:
     type: string
     description: >-
-      All permits every unchanged file of the image without listing it. Missing means Listed.
+      With All, the container may start every unchanged file of its image. With Listed, the default, a file of the image
+      must be listed like any other file.
     enum:
       - Listed
       - All
   libraries:
     type: string
     description: >-
-      Deny forbids mapping a file as executable unless it is from the image, is a listed file
-      on a volume, or matches allowedLibraries. Missing means the value of drift.
+      Deny forbids loading a library, which means mapping a file as executable, unless the file counts as an unchanged
+      file of the image, is on a volume and is listed, or matches allowedLibraries. The default is the value of drift.
     enum:
       - Allow
       - Deny
   allowedLibraries:
     type: array
-    description: Paths and patterns of at most 240 bytes that may be mapped although libraries is Deny.
+    description: >-
+      Libraries that the container may load although libraries is Deny, such as /tmp/libnetty_*.so. Each entry is a path
+      or a pattern of at most 240 bytes.
     maxItems: 1000
     x-kubernetes-list-type: set
     items:
@@ -207,25 +233,26 @@ properties:
   memoryFiles:
     type: string
     description: >-
-      Deny forbids mapping a memfd file as executable. Missing means the value of libraries, except that a shared
-      mapping, as a compiler at run time makes it, is allowed.
+      Deny forbids loading code from a file that exists only in memory (memfd). If this field is not set, the value of
+      libraries applies, but shared mappings stay allowed, because runtimes such as .NET and Erlang keep their compiled
+      code in them. Starting such a file as a program is a violation with either value.
     enum:
       - Allow
       - Deny
   foreignRoot:
     type: string
     description: >-
-      Allow permits every file of the host, started through /proc/1/root or in the host's mount
-      namespace. Missing means Deny.
+      Allow lets the container run every program of the node, through /proc/1/root or in the node's mount namespace, as
+      nsenter does. That gives up most of the protection. The default is Deny.
     enum:
       - Allow
       - Deny
   otherMountNamespaces:
     type: string
     description: >-
-      How to treat an exec outside the container's mount namespace, where any file can appear
-      under any path. deny treats it as a violation regardless of its path; unchecked skips the
-      check.
+      What happens when a process starts a program outside the container's mount namespace. There, any file can be
+      mounted at any path, so the path proves nothing. With deny, every such exec is a violation. With unchecked, such
+      execs are not checked.
     enum:
       - deny
       - unchecked
@@ -235,7 +262,7 @@ properties:
 {{- define "runtime-enforcer.schema.containerRules" -}}
 mode:
   type: string
-  description: Overrides the mode of the policy for this container.
+  description: The mode for the containers that these rules apply to. If it is not set, the mode of the policy applies.
   enum:
     - monitor
     - protect
@@ -245,7 +272,8 @@ executables: {{- include "runtime-enforcer.schema.executables" . | nindent 2 }}
 {{- define "runtime-enforcer.schema.rulesByContainer" -}}
 type: object
 description: >-
-  Allow-lists by container name. Applies to init, sidecar, regular and ephemeral containers.
+  The rules for each container. The key is the name of the container, which can be a regular, init, sidecar or ephemeral
+  container.
 maxProperties: 64
 x-kubernetes-validations:
   - rule: self.all(name, name.size() <= 63 && name.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?$'))
@@ -258,8 +286,9 @@ additionalProperties:
     extendsDefault:
       type: boolean
       description: >-
-        Whether the entry adds to defaultRules instead of replacing them. Lists are joined, within the same limits;
-        its mode and other settings override, except otherMountNamespaces: deny.
+        If true, the container gets defaultRules plus the rules that are written here. Otherwise these rules replace
+        defaultRules. The lists are joined, and must together stay within the limits of one list. The mode and the other
+        settings override those of defaultRules, but cannot take back otherMountNamespaces: unchecked.
 {{- end }}
 
 {{- /* The API server would drop a null, and the exception would cover more. An admission policy refuses it. */}}
@@ -267,24 +296,30 @@ additionalProperties:
 workload:
   type: object
   nullable: true
-  description: Limits the exception to the pods of this workload, as the command workloads lists it.
+  description: >-
+    Limits the exception to the pods of one workload. Write its kind and name as "kubectl runtime-enforcer workloads"
+    shows them.
   required:
     - kind
     - name
   properties:
     kind:
       type: string
-      description: The kind of the workload, without its group, such as Deployment, Rollout or Pod.
+      description: The kind of the workload, without its API group, such as Deployment, Rollout or Pod.
       maxLength: 63
       pattern: '^[A-Z][A-Za-z0-9]{0,62}$'
     name:
       type: string
-      description: The name of the workload. With the kind Pod, KIND/NAME stands for the pods of that workload.
+      description: >-
+        The name of the workload. The plugin writes a workload of a custom kind as the kind Pod with a name such as
+        Rollout/checkout, which means all pods of that workload.
       maxLength: 253
 image:
   type: string
   nullable: true
-  description: Limits the exception to the containers whose pod spec names an image of this repository, written without tag or digest.
+  description: >-
+    Limits the exception to the containers with this image, as the pod's spec names it. Write the repository without a
+    tag or digest, such as docker.io/istio/proxyv2.
   maxLength: 255
   pattern: '^([-A-Za-z0-9._:]+/)*[-a-z0-9._]+$'
 container:
@@ -297,14 +332,14 @@ until:
   type: string
   nullable: true
   format: date-time
-  description: From this time on, the exception has no effect. Missing means that it does not end.
+  description: The time at which the exception ends. If it is not set, the exception does not end.
 reason:
   type: string
-  description: Why the exception exists. It has no effect.
+  description: Why the exception is needed, as a note for other people. It allows and forbids nothing.
   maxLength: 1024
 mode:
   type: string
-  description: Overrides the mode of the policy.
+  description: The mode for the containers that the exception covers, instead of the mode of the policy.
   enum:
     - monitor
     - protect
@@ -314,7 +349,9 @@ executables: {{- include "runtime-enforcer.schema.executables" . | nindent 2 }}
 {{- define "runtime-enforcer.schema.clusterExceptions" -}}
 type: array
 description: >-
-  Additions to the rules of the containers that fit all fields of an entry. Lists are joined, and other settings replaced.
+  Exceptions change the rules for some containers only. An exception covers the containers that match all of its fields
+  namespace, workload, image and container, and must set one of the first three. Its lists are added to the lists of the
+  policy, and its other settings replace those of the policy.
 maxItems: 1000
 x-kubernetes-list-type: atomic
 items:
@@ -326,7 +363,9 @@ items:
     namespace:
       type: string
       nullable: true
-      description: The namespace to which the exception applies. Missing means all, and needs a workload or an image.
+      description: >-
+        Limits the exception to this namespace. If it is not set, the exception applies in all namespaces, and must name a
+        workload or an image.
       maxLength: 63
       pattern: '^[a-z0-9]([-a-z0-9]*[a-z0-9])?$'
 {{- end }}
@@ -334,9 +373,9 @@ items:
 {{- define "runtime-enforcer.schema.initFile" -}}
 type: string
 description: >-
-  For a file on an emptyDir that init containers fill. Left means that an init container left it, so initFiles can
-  allow it. Changed means that another container could write the volume at its last change. Unknown means that the
-  node cannot decide.
+  Set only for a file on an emptyDir that init containers fill. Left means that an init container left the file, so the
+  setting initFiles can allow it. Changed means that the file was last changed while another container could write to
+  the volume. Unknown means that the node cannot find out which is the case.
 enum:
   - Left
   - Changed
@@ -346,8 +385,10 @@ enum:
 {{- define "runtime-enforcer.schema.fileState" -}}
 type: string
 description: >-
-  How the file relates to the image. Modified includes chmod and chown, unless the overlay
-  uses metacopy.
+  How the file differs from the container's image. Image means that the file is unchanged, Volume that it is on a
+  volume, and Created that the container created it. Modified means that the container changed it, which includes chmod
+  and chown. Metadata means that only its permissions, owner or path changed; a node can detect that only if overlayfs
+  has the option metacopy or redirect_dir.
 enum:
   - Image
   - Volume
@@ -358,6 +399,8 @@ enum:
 
 {{- define "runtime-enforcer.schema.violation" -}}
 type: object
+description: >-
+  One record of an exec that the policy does not allow. Repeats in the same container of a pod share the record.
 required:
   - id
   - lastObservedTimestamp
@@ -370,13 +413,16 @@ properties:
   id:
     type: integer
     format: int64
-    description: The ID of the violation, unique within the policy.
+    description: >-
+      The ID of the violation, which is unique within the policy. "kubectl runtime-enforcer policy ack" takes this ID.
     minimum: 0
   lastObservedTimestamp:
     type: string
+    description: When the violation last occurred.
     format: date-time
   firstObservedTimestamp:
     type: string
+    description: When the violation first occurred.
     format: date-time
   occurrences:
     type: integer
@@ -386,28 +432,39 @@ properties:
     default: 1
   podName:
     type: string
+    description: The name of the pod in which the violation occurred.
     maxLength: 253
   containerName:
     type: string
+    description: The name of the container in which the violation occurred.
     maxLength: 253
   executablePath:
     type: string
     description: >-
-      The path in display form. It can be "/memfd:NAME" or "PATH (deleted)", which cannot be
-      allowed.
+      The path of the program, with unprintable bytes written as \xHH. A file that exists only in memory appears as
+      "/memfd:NAME", and a deleted file as "PATH (deleted)". Neither can be allowed as a path.
     maxLength: 16396
   nodeName:
     type: string
+    description: The name of the node on which the violation occurred.
     maxLength: 253
   action:
     type: string
-    description: monitor means that the executable ran, protect that it was denied.
+    description: >-
+      protect means that this policy denied the exec. monitor means that this policy only reported the exec, although
+      another policy of the pod may have denied it.
     enum:
       - monitor
       - protect
   reason:
     type: string
-    description: The reason why the exec is a violation.
+    description: >-
+      Why the exec is a violation. Unlisted: no rule allows the path. Changed: the file was changed or created in the
+      container. Denied: the list denied has the path. Caller: the calling program may not start this program. Command:
+      a probe, a hook or kubectl exec ran a command that is not listed. UnlistedContainer: the policy has no rules for
+      the container. ForeignMount: the file belongs to the node. OtherMountNamespace: the exec was outside the
+      container's mount namespace. Unlinked: the file was deleted. Memfd: the file exists only in memory. Unresolved and
+      TooLong: the kernel found no usable path. NoScratch and NoPolicy: the kernel could not make a decision.
     enum:
       - Unlisted
       - UnlistedContainer
@@ -426,17 +483,20 @@ properties:
   caller:
     type: string
     description: >-
-      The path of the program that made the call. FirstProgram and Runtime stand for the container runtime, when it
-      starts the container and when it runs a probe, a hook or kubectl exec. A longer path is cut and ends with "…".
+      Who started the program. This is usually the path of the calling program. FirstProgram means that the container
+      runtime started it as the entrypoint. Runtime means that it was started as a probe, a hook or by kubectl exec. A
+      path that is too long is cut, and ends with "…".
     maxLength: 512
   callerChanged:
     type: boolean
-    description: The file of the caller was changed in the container, so allowedInScripts did not count for it.
+    description: >-
+      True if the file of the calling program was changed in the container. Such a caller loses the right to start the
+      programs of allowedInScripts.
   arguments:
     type: array
     description: >-
-      The program's name and arguments, escaped like a path, if violationArguments is
-      Record. The workload controls these values.
+      The program's name and its arguments, if violationArguments is Record. Unprintable bytes are written as \xHH. The
+      workload chooses these values, so an attacker can forge them.
     maxItems: 32
     x-kubernetes-list-type: atomic
     items:
@@ -444,20 +504,24 @@ properties:
       maxLength: 4096
   argumentsTruncated:
     type: boolean
-    description: The exec had more arguments, or the last one was longer.
+    description: True if the recorded arguments are incomplete, because there were too many or they were too long.
   readOnlyVolume:
     type: boolean
     description: >-
-      The file is on a volume that the container cannot write, which readOnlyVolumes can allow.
+      True if the file is on a volume that the container cannot write. The setting readOnlyVolumes can allow such files.
   initFile: {{- include "runtime-enforcer.schema.initFile" . | nindent 4 }}
   sharedMapping:
     type: boolean
-    description: A memfd file is mapped with MAP_SHARED, which only a written memoryFiles forbids.
+    description: >-
+      True if the container mapped a memfd file with MAP_SHARED. That is a violation only if memoryFiles is explicitly
+      set to Deny.
   fileState: {{- include "runtime-enforcer.schema.fileState" . | nindent 4 }}
   loadedAs:
     type: string
     description: >-
-      How the file was executed.
+      How the file was used. Program: it was started. Interpreter: the first line of a script names it. Library: it was
+      mapped as executable. Script: it was passed to an interpreter such as sh or python, which is reported but never
+      denied.
     enum:
       - Program
       - Interpreter
@@ -465,12 +529,13 @@ properties:
       - Script
   foreignRoot:
     type: boolean
-    description: The executable is a file of the host.
+    description: True if the program is a file of the node, and not of the container.
   origin:
     type: string
     description: >-
-      The origin of the latest occurrence: entrypoint for the container's process tree, or exec for
-      kubectl exec, a probe or a lifecycle hook. No agent reports a violation with the origin probe.
+      Where the process of the latest occurrence came from. entrypoint is the container's entrypoint and everything that
+      it starts. exec is kubectl exec, a probe or a hook. snapshot is a program that the agent found already running.
+      Agents never report the value probe for a violation.
     enum:
       - entrypoint
       - exec
@@ -479,9 +544,11 @@ properties:
       - unknown
   workloadName:
     type: string
+    description: The name of the workload that the pod belongs to.
     maxLength: 253
   workloadKind:
     type: string
+    description: The kind of the workload that the pod belongs to, such as Deployment.
     maxLength: 63
   pid:
     type: integer
@@ -497,13 +564,14 @@ properties:
     maximum: 4294967295
   parentName:
     type: string
-    description: The command name of the parent process. The workload controls this value.
+    description: >-
+      The command name of the parent process. A process can choose its own name, so an attacker can forge this value.
     maxLength: 64
   matchedUsers:
     type: array
     description: >-
-      Kubernetes users whose kubectl exec or kubectl debug fits an occurrence by pod, container and time, most recent
-      first. This is a match, not proof.
+      The Kubernetes users who ran kubectl exec or kubectl debug in this container around the time of the violation,
+      most recent first. This is a hint, and does not prove who caused the violation.
     maxItems: 3
     x-kubernetes-list-type: atomic
     items:
@@ -511,14 +579,17 @@ properties:
       maxLength: 253
   containerId:
     type: string
+    description: The ID that the container runtime gave the container.
     maxLength: 253
   image:
     type: string
+    description: The image of the container.
     maxLength: 1024
 {{- end }}
 
 {{- define "runtime-enforcer.schema.conditions" -}}
 type: array
+description: The standard Kubernetes conditions of this object.
 maxItems: 16
 x-kubernetes-list-type: map
 x-kubernetes-list-map-keys:
@@ -534,26 +605,32 @@ items:
   properties:
     type:
       type: string
+      description: The aspect of the object that the condition describes.
       maxLength: 316
       pattern: '^[A-Za-z]([A-Za-z0-9_.-]*[A-Za-z0-9])?$'
     status:
       type: string
+      description: Whether the condition holds.
       enum:
         - 'True'
         - 'False'
         - Unknown
     reason:
       type: string
+      description: The cause of the current status, as one word for programs.
       maxLength: 256
       pattern: '^[A-Za-z]([A-Za-z0-9_,:]*[A-Za-z0-9_])?$'
     message:
       type: string
+      description: The cause of the current status, in words for people.
       maxLength: 1024
     lastTransitionTime:
       type: string
+      description: When the status of the condition last changed.
       format: date-time
     observedGeneration:
       type: integer
+      description: The metadata.generation of the object that the condition describes.
       format: int64
       minimum: 0
 {{- end }}
@@ -561,7 +638,8 @@ items:
 {{- define "runtime-enforcer.schema.mergedFrom" -}}
 type: array
 description: >-
-  For each agent, the cursor of the last entry that this status includes. Internal to the controller.
+  For the controller's own use. It records how far the controller has read the reports of each agent, so that no report
+  is counted twice.
 maxItems: 5000
 x-kubernetes-list-type: atomic
 items:
@@ -573,12 +651,15 @@ items:
   properties:
     nodeName:
       type: string
+      description: The node of the agent.
       maxLength: 253
     incarnation:
       type: string
+      description: Identifies the series of reports within which sequence counts.
       maxLength: 128
     sequence:
       type: integer
+      description: The number of the last report that this status includes.
       format: int64
       minimum: 0
 {{- end }}

@@ -47,8 +47,10 @@ spec:
         openAPIV3Schema:
           type: object
           description: >-
-            A ClusterWorkloadPolicy applies to every container in the namespaces that it selects, in addition to their
-            own policies. The controller keeps a managed WorkloadPolicy in each of them.
+            A ClusterWorkloadPolicy decides which programs may start in every container of the namespaces that it
+            selects. It applies in addition to the policies of those namespaces and their workloads. The controller
+            copies it into each selected namespace, as the WorkloadPolicy cluster-policy, and the violations are in the
+            status of those copies.
           required:
             - spec
           x-kubernetes-validations:
@@ -63,21 +65,26 @@ spec:
               type: object
             spec:
               type: object
+              description: The rules of the policy, and the namespaces that it applies to.
               required:
                 - mode
                 - executables
               properties:
                 mode:
                   type: string
-                  description: monitor reports executables that are not allowed; protect also denies them with EPERM.
+                  description: >-
+                    In monitor mode, the policy reports the execs that it does not allow, and lets them run. In protect
+                    mode, it also denies them, by default with the error EPERM. A change applies to the next exec,
+                    restarts no pod, and stops no running program.
                   enum:
                     - monitor
                     - protect
                 namespaceSelector:
                   type: object
                   description: >-
-                    Selects namespaces by their labels. Empty or missing means all. kube-system and the chart's
-                    admission.exemptNamespaces are selected only if the selector lists them under
+                    Selects the namespaces by their labels. If the selector is empty or not set, it selects all
+                    namespaces. The exceptions are kube-system and the namespaces in the chart value
+                    admission.exemptNamespaces. To select one of those, list its name under the label
                     kubernetes.io/metadata.name.
                   x-kubernetes-map-type: atomic
                   properties:
@@ -96,7 +103,7 @@ spec:
                         pattern: '^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$'
                     matchExpressions:
                       type: array
-                      description: Conditions that must all hold.
+                      description: Requirements on the labels of the namespace, which must all be met.
                       maxItems: 64
                       x-kubernetes-list-type: atomic
                       items:
@@ -130,7 +137,9 @@ spec:
                 priority:
                   type: integer
                   format: int32
-                  description: Of several policies that select a namespace, the highest applies, then the first by name.
+                  description: >-
+                    Only one cluster policy applies in a namespace. If several select the namespace, the policy with the
+                    highest priority applies. If their priorities are equal, the first by name applies.
                   minimum: -1000
                   maximum: 1000
                   default: 0
@@ -139,8 +148,9 @@ spec:
                 trial:
                   type: object
                   description: >-
-                    Additions to executables and exceptions that are checked beside the enforced rules, and only report.
-                    Their violations are those of the managed policy cluster-policy-trial.
+                    New rules to try out while the present rules stay enforced. They are added to executables and
+                    exceptions, and only report. Their violations are in the WorkloadPolicy cluster-policy-trial of each
+                    namespace. To enforce the new rules, run "kubectl runtime-enforcer protect cluster --mode protect".
                   required:
                     - executables
                   properties:
@@ -148,27 +158,34 @@ spec:
                     exceptions: {{- include "runtime-enforcer.schema.clusterExceptions" . | nindent 22 }}
             status:
               type: object
+              description: The state of the policy, summed up over its namespaces. The controller writes it.
               x-kubernetes-map-type: atomic
               properties:
                 observedGeneration:
                   type: integer
                   format: int64
-                  description: The generation of the spec that this status describes.
+                  description: >-
+                    The metadata.generation of the policy that this status describes. If it is lower than the current
+                    generation, the status does not include the latest edit yet.
                   minimum: 0
                 observedTemporaryExceptions:
                   type: string
-                  description: The digest of the temporary exceptions that this status describes. They change no generation.
+                  description: >-
+                    A hash of the temporary exceptions that this status describes. They are stored in an annotation, so
+                    observedGeneration does not show whether the status includes their latest change.
                   maxLength: 63
                 phase:
                   type: string
-                  description: Failed if a namespace has failed, Transitioning while one is changing, otherwise Ready.
+                  description: >-
+                    Failed if the policy has failed in any namespace. Otherwise Transitioning while a change has not
+                    reached every namespace and node, and then Ready.
                   enum:
                     - Ready
                     - Failed
                     - Transitioning
                 state:
                   type: string
-                  description: The phase, or Unused if the phase is Ready and no pod uses the policy.
+                  description: The same as phase, except that a Ready policy that no pod uses is Unused.
                   enum:
                     - Ready
                     - Failed
@@ -177,36 +194,46 @@ spec:
                 pods:
                   type: integer
                   format: int32
-                  description: The sum of the pods of its managed policies.
+                  description: The number of pods that the policy applies to, in all namespaces together.
                   minimum: 0
                 selectedNamespaces:
                   type: integer
                   format: int32
-                  description: The namespaces that the policy selects. The next four fields add up to it.
+                  description: >-
+                    The number of namespaces that the policy selects. It is the sum of readyNamespaces,
+                    transitioningNamespaces, failedNamespaces and overriddenNamespaces.
                   minimum: 0
                 readyNamespaces:
                   type: integer
                   format: int32
-                  description: Namespaces whose managed policy is current and enforced by every node.
+                  description: >-
+                    The number of namespaces in which the copy of the policy is up to date, and every node has confirmed
+                    it.
                   minimum: 0
                 transitioningNamespaces:
                   type: integer
                   format: int32
-                  description: Namespaces whose managed policy has not reached every node yet.
+                  description: The number of namespaces in which the current rules have not reached every node yet.
                   minimum: 0
                 failedNamespaces:
                   type: integer
                   format: int32
-                  description: Namespaces whose managed policy cannot be written, or fails on a node.
+                  description: >-
+                    The number of namespaces in which the controller cannot write the copy of the policy, or in which
+                    the copy has failed on a node.
                   minimum: 0
                 overriddenNamespaces:
                   type: integer
                   format: int32
-                  description: Namespaces in which another cluster policy applies.
+                  description: >-
+                    The number of selected namespaces in which another cluster policy applies instead. See
+                    spec.priority.
                   minimum: 0
                 namespacesWithIssues:
                   type: array
-                  description: The first 20 of the failed namespaces, followed by the overridden ones.
+                  description: >-
+                    The namespaces in which the policy has failed, followed by those in which another cluster policy
+                    applies. Only the first 20 are listed.
                   maxItems: 20
                   x-kubernetes-list-type: atomic
                   items:
@@ -222,27 +249,29 @@ spec:
                         maxLength: 63
                       code:
                         type: string
-                        description: The state of the namespace.
+                        description: >-
+                          Failed if the policy has failed in the namespace, or Overridden if another cluster policy
+                          applies there.
                         enum:
                           - Failed
                           - Overridden
                       message:
                         type: string
-                        description: The cause.
+                        description: Why the policy has failed, or is overridden, in the namespace.
                         maxLength: 1024
                 violationCount: &violationCount
                   type: integer
                   format: int64
-                  description: The total number of reported occurrences.
+                  description: How often violations have occurred in total, including repeats.
                   minimum: 0
                 activeViolationCount: &activeViolationCount
                   type: integer
                   format: int32
-                  description: Violations that are neither acknowledged nor allowed.
+                  description: The number of violations that are neither acknowledged nor allowed.
                   minimum: 0
                 topNamespaces:
                   type: array
-                  description: The 20 namespaces with the most active violations.
+                  description: The 20 namespaces with the most violations that are neither acknowledged nor allowed.
                   maxItems: 20
                   x-kubernetes-list-type: atomic
                   items:

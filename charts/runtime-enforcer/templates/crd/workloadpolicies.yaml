@@ -88,7 +88,10 @@ spec:
       schema:
         openAPIV3Schema:
           type: object
-          description: A WorkloadPolicy defines the executables that the containers of bound pods may run.
+          description: >-
+            A WorkloadPolicy decides which programs the containers of some pods in its namespace may start. It applies
+            to the pods that name it in the label runtimeenforcer.kubewarden.io/policy. With spec.binding, it can also
+            apply to other pods.
           required:
             - spec
           x-kubernetes-validations:
@@ -103,22 +106,26 @@ spec:
               type: object
             spec:
               type: object
+              description: The rules of the policy, and the pods that it applies to.
               required:
                 - mode
               properties:
                 mode:
                   type: string
                   description: >-
-                    monitor reports executables that are not on the allow-list; protect also denies them with EPERM. A
-                    change applies to the next exec, without a restart.
+                    In monitor mode, the policy reports the execs that it does not allow, and lets them run. In protect
+                    mode, it also denies them, by default with the error EPERM. A change applies to the next exec,
+                    restarts no pod, and stops no running program.
                   enum:
                     - monitor
                     - protect
                 unlistedContainers:
                   type: string
                   description: >-
-                    How to treat containers that are not in rulesByContainer, such as ephemeral containers. allow
-                    leaves them to the namespace default and to policies for all pods; deny permits no executable.
+                    What applies to a container that is not in rulesByContainer, such as one from kubectl debug. With
+                    deny, the container may start no program. With allow, this policy does not restrict the container,
+                    but the default policy of the namespace and the policies for all pods still do. This field has no
+                    effect if defaultRules is set.
                   enum:
                     - allow
                     - deny
@@ -127,54 +134,73 @@ spec:
                   type: string
                   format: date-time
                   description: >-
-                    Until this time, pods with the label runtimeenforcer.kubewarden.io/mode=monitor are in monitor mode.
-                    It has no effect with binding.allPods.
+                    Until this time, the pods with the label runtimeenforcer.kubewarden.io/mode=monitor run in monitor
+                    mode, while the other pods stay protected. Use it to try a new image in a canary pod. It has no
+                    effect if binding.allPods is true.
                 binding:
                   type: object
-                  description: How the policy reaches pods that do not name it.
+                  description: >-
+                    Applies the policy to pods whose manifest does not have the label
+                    runtimeenforcer.kubewarden.io/policy.
                   properties:
                     workload:
                       type: object
-                      description: The workload that autoBind binds. Missing means the one that the policy is named after.
+                      description: >-
+                        The workload whose pods autoBind labels. If it is not set, the name of the policy decides. For
+                        example, the policy deploy-web belongs to the Deployment web.
                       required:
                         - kind
                         - name
                       properties:
                         kind:
                           type: string
-                          description: A kind of Kubernetes, or a custom kind with its group, such as Rollout.argoproj.io.
+                          description: >-
+                            The kind of the workload, such as Deployment. Write a custom kind with its API group, such
+                            as Rollout.argoproj.io.
                           maxLength: 317
                           pattern: '^(Deployment|ReplicaSet|DaemonSet|StatefulSet|CronJob|Job|[A-Z][A-Za-z0-9]*([.][a-z0-9-]+){2,})$'
                         name:
                           type: string
+                          description: The name of the workload.
                           maxLength: 253
                     autoBind:
                       type: boolean
-                      description: Whether to add the policy label to new pods of the workload.
+                      description: >-
+                        If true, each new pod of the workload gets the policy label automatically, unless it already has
+                        that label. Pods that already exist are not changed. The cluster must support
+                        MutatingAdmissionPolicies.
                       default: false
                     allPods:
                       type: boolean
                       description: >-
-                        Whether the policy applies to every pod of its namespace, in addition to the pod's own policy or
-                        the namespace default. No label of a pod weakens it. Of several such policies, the oldest applies.
+                        If true, the policy applies to every pod of its namespace, in addition to the pod's other
+                        policies. No label on a pod can weaken it. If several policies of a namespace set this field,
+                        only the oldest applies. The copy of a cluster policy does not count among them.
                     trial:
                       type: boolean
-                      description: Set by the controller in the managed policy that holds the trial of a cluster policy.
+                      description: >-
+                        The controller sets this field in the WorkloadPolicy cluster-policy-trial, which holds the trial
+                        of a cluster policy. Do not set it yourself.
                     namespaceDefault:
                       type: boolean
                       description: >-
-                        Whether the policy applies to the pods of its namespace that name no policy, and to containers
-                        for which their pod's policy has no rules. Of several such policies, the oldest applies.
+                        If true, the policy applies to the pods of its namespace that name no policy, and to the
+                        containers for which the pod's own policy has no rules. The author of a pod can avoid it by
+                        naming a weaker policy, so prefer allPods. If several policies of a namespace set this field,
+                        only the oldest applies.
                 rulesByContainer: {{- include "runtime-enforcer.schema.rulesByContainer" . | nindent 18 }}
                 defaultRules:
                   type: object
-                  description: The rules of containers that are not in rulesByContainer. Overrides unlistedContainers.
+                  description: >-
+                    The rules for every container that is not in rulesByContainer. If this field is set,
+                    unlistedContainers has no effect.
                   properties: {{- include "runtime-enforcer.schema.containerRules" . | nindent 20 }}
                 exceptions:
                   type: array
                   description: >-
-                    Additions to the rules of the containers that fit all fields of an entry. Lists are joined, and other
-                    settings replaced.
+                    Exceptions change the rules for some containers only. An exception covers the containers that match
+                    all of its fields workload, image and container. Its lists are added to the lists of the container,
+                    and its other settings replace those of the container.
                   maxItems: 1000
                   x-kubernetes-list-type: atomic
                   items:
@@ -182,17 +208,23 @@ spec:
                     properties: {{- include "runtime-enforcer.schema.exceptionFields" . | nindent 22 }}
             status:
               type: object
+              description: The state of the policy on the nodes, and its violations. The controller writes it.
               # The controller is the only writer, so per-field ownership is not tracked.
               x-kubernetes-map-type: atomic
               properties:
                 observedGeneration:
                   type: integer
-                  description: The generation of the policy that this status describes.
+                  description: >-
+                    The metadata.generation of the policy that this status describes. If it is lower than the current
+                    generation, the status does not include the latest edit yet.
                   format: int64
                   minimum: 0
                 observedRules:
                   type: object
-                  description: A summary of the rules that this status describes. With it, an edit of one exception leaves other workloads confirmed.
+                  description: >-
+                    A summary of the rules that this status describes, for the controller and the plugin. After an edit
+                    of one exception, it shows them that the rules of all other workloads are unchanged, and so are
+                    still confirmed.
                   x-kubernetes-map-type: atomic
                   required:
                     - generation
@@ -201,15 +233,17 @@ spec:
                   properties:
                     generation:
                       type: integer
+                      description: The metadata.generation of the policy that the summary describes.
                       format: int64
                       minimum: 0
                     digest:
                       type: string
-                      description: Covers the spec without its exceptions.
+                      description: A hash of the spec without its exceptions.
                       maxLength: 63
                     exceptions:
                       type: array
-                      description: The digest and the scope of each exception, in order.
+                      description: >-
+                        The exceptions of the policy in their order, each with a hash and the containers that it covers.
                       maxItems: 100
                       x-kubernetes-list-type: atomic
                       items: &observedException
@@ -219,45 +253,57 @@ spec:
                         properties:
                           digest:
                             type: string
+                            description: A hash of the exception.
                             maxLength: 63
                           workload:
                             type: object
+                            description: The workload that the exception is limited to.
                             required:
                               - kind
                               - name
                             properties:
                               kind:
                                 type: string
+                                description: The kind of the workload.
                                 maxLength: 63
                               name:
                                 type: string
+                                description: The name of the workload.
                                 maxLength: 253
                           image:
                             type: string
+                            description: The image that the exception is limited to.
                             maxLength: 255
                           container:
                             type: string
+                            description: The name of the container that the exception is limited to.
                             maxLength: 63
                     previousExceptions:
                       type: array
-                      description: The exceptions that nodes with the reason PreviousExceptions still have.
+                      description: >-
+                        The earlier exceptions that some nodes still enforce. nodesTransitioning lists those nodes with
+                        the reason PreviousExceptions.
                       maxItems: 100
                       x-kubernetes-list-type: atomic
                       items: *observedException
                 observedTemporaryExceptions:
                   type: string
-                  description: The digest of the temporary exceptions that this status describes. They change no generation.
+                  description: >-
+                    A hash of the temporary exceptions that this status describes. They are stored in an annotation, so
+                    observedGeneration does not show whether the status includes their latest change.
                   maxLength: 63
                 phase:
                   type: string
-                  description: Failed if a node has failed, Transitioning while one has other rules or there is no node, and otherwise Ready.
+                  description: >-
+                    Failed if any node has the code Failed or Missing. Otherwise Transitioning while a node has not
+                    confirmed the current rules, or while there is no node, and then Ready.
                   enum:
                     - Ready
                     - Failed
                     - Transitioning
                 state:
                   type: string
-                  description: The phase, or Unused if the phase is Ready and no pod uses the policy.
+                  description: The same as phase, except that a Ready policy that no pod uses is Unused.
                   enum:
                     - Ready
                     - Failed
@@ -266,31 +312,37 @@ spec:
                 pods:
                   type: integer
                   format: int32
-                  description: Unfinished pods on nodes that name the policy, or to which it applies.
+                  description: >-
+                    The number of pods that name the policy or that it applies to. Pods that have finished, or that have
+                    no node yet, are not counted.
                   minimum: 0
                 totalNodes:
                   type: integer
-                  description: The nodes with an agent, or with pods of the policy.
+                  description: The number of nodes that have an agent, or that run pods of the policy.
                   format: int32
                   minimum: 0
                 successfulNodes:
                   type: integer
-                  description: The nodes whose kernel holds the current rules and mode.
+                  description: The number of nodes that have confirmed the current rules and the current mode.
                   format: int32
                   minimum: 0
                 failedNodes:
                   type: integer
-                  description: The nodes with the code Failed or Missing.
+                  description: The number of nodes with the code Failed or Missing. nodesWithIssues has the causes.
                   format: int32
                   minimum: 0
                 transitioningNodes:
                   type: integer
-                  description: The nodes that still hold other rules or another mode. At least 20 if nodesTransitioning is truncated.
+                  description: >-
+                    The number of nodes that have not confirmed the current rules and the current mode yet. If
+                    nodesTransitioning is cut short, this number is at least 20.
                   format: int32
                   minimum: 0
                 nodesWithIssues:
                   type: object
-                  description: Nodes with issues, by name. If the map is truncated, its 20th entry is "...".
+                  description: >-
+                    The nodes that have a problem with the policy, by node name. If there are too many, the 20th entry
+                    is "...".
                   maxProperties: 20
                   # Atomic, so that the API server does not track ownership of each entry.
                   x-kubernetes-map-type: atomic
@@ -301,6 +353,10 @@ spec:
                     properties:
                       code:
                         type: string
+                        description: >-
+                          The state of the policy on the node. Ready: the node has confirmed the policy. Transitioning:
+                          it has not confirmed the policy yet. Missing: it lacks the policy, or has had no ready agent
+                          for five minutes. Failed: it cannot load the policy, or does not enforce it as written.
                         enum:
                           - ''
                           - Ready
@@ -309,10 +365,13 @@ spec:
                           - Transitioning
                       reason:
                         type: string
-                        description: The cause for programs, such as Detached, OverrideOff or OverrideMonitor. Other causes have only a message.
+                        description: >-
+                          The cause as one word for programs, such as Detached, OverrideOff or OverrideMonitor. Some
+                          causes have only a message.
                         maxLength: 63
                       message:
                         type: string
+                        description: The cause, in words for people.
                         maxLength: 1024
                       since:
                         type: string
@@ -320,7 +379,10 @@ spec:
                         format: date-time
                 nodesTransitioning:
                   type: array
-                  description: Transitioning nodes, and for older plugins the excluded nodes, sorted by name. If the list is truncated, its 20th entry is "...".
+                  description: >-
+                    The nodes that have not confirmed the current rules yet, sorted by name. The list also has the nodes
+                    of nodesExcluded, because older plugins do not read that field. If there are too many, the 20th
+                    entry is "...".
                   maxItems: 20
                   x-kubernetes-list-type: atomic
                   items:
@@ -331,9 +393,14 @@ spec:
                     properties:
                       nodeName:
                         type: string
+                        description: The name of the node.
                         maxLength: 253
                       code:
                         type: string
+                        description: >-
+                          The state of the policy on the node. Ready: the node has confirmed the policy. Transitioning:
+                          it has not confirmed the policy yet. Missing: it lacks the policy, or has had no ready agent
+                          for five minutes. Failed: it cannot load the policy, or does not enforce it as written.
                         enum:
                           - ''
                           - Ready
@@ -342,10 +409,13 @@ spec:
                           - Transitioning
                       reason:
                         type: string
-                        description: The cause for programs, such as PreviousExceptions, AgentTooOld, Unreachable or Excluded. Other causes have only a message.
+                        description: >-
+                          The cause as one word for programs, such as PreviousExceptions, AgentTooOld, Unreachable or
+                          Excluded. Some causes have only a message.
                         maxLength: 63
                       message:
                         type: string
+                        description: The cause, in words for people.
                         maxLength: 1024
                       since:
                         type: string
@@ -353,12 +423,16 @@ spec:
                         format: date-time
                 excludedNodes:
                   type: integer
-                  description: The nodes that run pods of the policy and cannot have an agent. They are not part of totalNodes.
+                  description: >-
+                    The number of nodes that run pods of the policy, but cannot have an agent, such as Windows nodes.
+                    They are not counted in totalNodes.
                   format: int32
                   minimum: 0
                 nodesExcluded:
                   type: array
-                  description: The first 250 excluded nodes, by reason. Their pods are not enforceable.
+                  description: >-
+                    The nodes that run pods of the policy, but cannot have an agent, grouped by the reason. The policy
+                    cannot be enforced for the pods on those nodes. Only the first 250 nodes are listed.
                   maxItems: 20
                   x-kubernetes-list-type: atomic
                   items:
@@ -369,10 +443,14 @@ spec:
                     properties:
                       reason:
                         type: string
-                        description: Windows, Fargate, VirtualKubelet, NodeSelector or Affinity.
+                        description: >-
+                          Why the nodes cannot have an agent. Windows, Fargate and VirtualKubelet are types of node.
+                          NodeSelector and Affinity mean that the agent's own node selector or affinity leaves the nodes
+                          out.
                         maxLength: 63
                       nodeNames:
                         type: array
+                        description: The names of the nodes.
                         maxItems: 250
                         x-kubernetes-list-type: atomic
                         items:
@@ -380,23 +458,27 @@ spec:
                           maxLength: 253
                 podNodes:
                   type: string
-                  description: The nodes that run pods of the policy, in a compact form. Internal to the controller and the plugin.
+                  description: >-
+                    For the controller and the plugin only. It lists the nodes that run pods of the policy, in a compact
+                    encoding.
                   maxLength: 32768
                 violationCount:
                   type: integer
                   format: int64
                   minimum: 0
-                  description: The total number of reported occurrences, including those of removed records.
+                  description: >-
+                    How often violations have occurred in total, including repeats, and including the violations that
+                    are no longer listed.
                   default: 0
                 activeViolationCount:
                   type: integer
-                  description: The number of records in violations.
+                  description: The number of records in the field violations.
                   format: int32
                   minimum: 0
                   default: 0
                 violations:
                   type: array
-                  description: Active violations, newest first.
+                  description: The violations that are neither acknowledged nor allowed, newest first.
                   maxItems: 100
                   x-kubernetes-list-type: map
                   x-kubernetes-list-map-keys:
@@ -404,7 +486,9 @@ spec:
                   items: {{- include "runtime-enforcer.schema.violation" . | nindent 20 }}
                 displacedViolations:
                   type: array
-                  description: Counts the recent violations for which violations had no room. Absent if there are none.
+                  description: >-
+                    Counts the recent violations that are not listed because the field violations was full. There is one
+                    entry for each severity. The field is absent if every violation had room.
                   maxItems: 2
                   x-kubernetes-list-type: atomic
                   items:
@@ -416,7 +500,8 @@ spec:
                     properties:
                       severity:
                         type: string
-                        description: The severity that their alerts would have outside a trial.
+                        description: >-
+                          The severity that alerts for these violations would have if the policy were not a trial.
                         enum:
                           - critical
                           - warning
@@ -424,14 +509,20 @@ spec:
                         type: integer
                         format: int64
                         minimum: 0
-                        description: The number of alerts that they would raise. It starts again after an hour without one.
+                        description: >-
+                          The number of alerts that these violations would raise. The count starts again after an hour
+                          without such a violation.
                       lastObservedTimestamp:
                         type: string
                         format: date-time
-                        description: The last occurrence of any of them.
+                        description: When the latest of these violations occurred.
                 lostEvidence:
                   type: array
-                  description: The workloads of which the status lost a violation that the rules do not allow, or whose rules have narrowed. An entry with only a time concerns the whole namespace.
+                  description: >-
+                    The workloads for which the listed violations may not show everything that protect mode would deny.
+                    That happens if a violation was lost, for example because the list was full, or if the rules became
+                    stricter. "protect --ready-after" counts the time for which a workload has been monitored from
+                    lostAt. An entry without workload, image and container concerns the whole namespace.
                   maxItems: 500
                   x-kubernetes-list-type: atomic
                   items:
@@ -441,7 +532,7 @@ spec:
                     properties:
                       workload:
                         type: object
-                        description: The workload of the violation.
+                        description: The workload that the entry concerns.
                         required:
                           - kind
                           - name
@@ -457,21 +548,25 @@ spec:
                       image:
                         type: string
                         maxLength: 1024
-                        description: The repository of an image, in place of workload. With container, it concerns only Jobs and bare pods.
+                        description: >-
+                          The image that the entry concerns, without its tag, instead of a workload. If container is set
+                          too, the entry concerns only Jobs and pods without an owner.
                       container:
                         type: string
                         maxLength: 253
-                        description: The name of a container, in place of workload.
+                        description: The name of the containers that the entry concerns, instead of a workload.
                       lostAt:
                         type: string
                         format: date-time
-                        description: The time of the latest loss.
+                        description: When a violation was last lost, or the rules last became stricter.
                       shellsUnaffected:
                         type: boolean
                         description: True if the entry only notes a stricter rule that has nothing to do with shells, so that no shell command was lost. If the field is absent, shell commands may have been lost.
                 acknowledgedViolations:
                   type: array
-                  description: Acknowledged violations, most recently acknowledged first.
+                  description: >-
+                    The violations that a user has acknowledged, most recently acknowledged first. An acknowledgement
+                    allows nothing.
                   maxItems: 100
                   x-kubernetes-list-type: atomic
                   items:
@@ -484,18 +579,23 @@ spec:
                       violation: {{- include "runtime-enforcer.schema.violation" . | nindent 24 }}
                       reason:
                         type: string
+                        description: The reason that the user gave for the acknowledgement.
                         maxLength: 1024
                       acknowledgedBy:
                         type: string
-                        description: The Kubernetes user who asked for the acknowledgement, as admission recorded it.
+                        description: >-
+                          The Kubernetes user who acknowledged the violation, as the admission webhook recorded it.
                         maxLength: 253
                       acknowledgedAt:
                         type: string
+                        description: When the violation was acknowledged.
                         format: date-time
                 conditions: {{- include "runtime-enforcer.schema.conditions" . | nindent 18 }}
                 mergedFrom: {{- include "runtime-enforcer.schema.mergedFrom" . | nindent 18 }}
                 mergedFromPacked:
                   type: string
-                  description: Replaces mergedFrom when that would have more than 200 entries. Internal to the controller.
+                  description: >-
+                    For the controller's own use. It replaces mergedFrom with a compact encoding if that list would have
+                    more than 200 entries.
                   maxLength: 131072
 {{- end }}

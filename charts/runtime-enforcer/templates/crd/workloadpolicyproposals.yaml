@@ -24,7 +24,10 @@ spec:
       schema:
         openAPIV3Schema:
           type: object
-          description: A WorkloadPolicyProposal lists the executables learned from a workload. Promote it to create a policy.
+          description: >-
+            A WorkloadPolicyProposal lists the programs that the agents have seen a workload start while it had no
+            policy of its own. A proposal enforces nothing. To turn it into a policy, run "kubectl runtime-enforcer
+            promote".
           required:
             - spec
           properties:
@@ -36,16 +39,20 @@ spec:
               type: object
             spec:
               type: object
+              description: The rules that the policy gets when you promote the proposal. You can edit them.
               properties:
                 rulesByContainer: {{- include "runtime-enforcer.schema.rulesByContainer" . | nindent 18 }}
             status:
               type: object
+              description: What the agents have observed, which helps you to review the proposal.
               # The controller is the only writer, so per-field ownership is not tracked.
               x-kubernetes-map-type: atomic
               properties:
                 observations:
                   type: array
-                  description: The evidence for each learned path.
+                  description: >-
+                    When, how often and by whom each learned program was started. There is one entry for each container
+                    and path.
                   maxItems: 100
                   x-kubernetes-list-type: map
                   x-kubernetes-list-map-keys:
@@ -62,23 +69,30 @@ spec:
                     properties:
                       containerName:
                         type: string
+                        description: The name of the container that started the program.
                         maxLength: 63
                         pattern: '^[a-z0-9]([-a-z0-9]*[a-z0-9])?$'
                       executablePath: {{- include "runtime-enforcer.schema.path" . | nindent 24 }}
                       count:
                         type: integer
-                        description: The number of observed execs.
+                        description: How often the agents have seen the program start.
                         format: int64
                         minimum: 1
                       firstSeen:
                         type: string
+                        description: When the agents first saw the program.
                         format: date-time
                       lastSeen:
                         type: string
+                        description: When the agents last saw the program.
                         format: date-time
                       origins:
                         type: array
-                        description: The origins of the execs.
+                        description: >-
+                          Where the processes that started the program came from. entrypoint is the container's
+                          entrypoint and everything that it starts. probe is a command that matches a probe or a hook in
+                          the pod's spec. exec is any other command from outside, such as kubectl exec. snapshot means
+                          that an agent found the program already running.
                         maxItems: 5
                         x-kubernetes-list-type: set
                         items:
@@ -91,7 +105,7 @@ spec:
                             - unknown
                       images:
                         type: array
-                        description: The latest images of the container in which the executable was observed.
+                        description: The latest images that the container had when the program ran.
                         maxItems: 3
                         x-kubernetes-list-type: atomic
                         items:
@@ -99,13 +113,16 @@ spec:
                           maxLength: 512
                       firstProcess:
                         type: boolean
-                        description: It ran as the first process of a container whose start was observed.
+                        description: True if an agent saw the container start, and this program was its first process.
                       foreignRoot:
                         type: boolean
-                        description: It is a file of the host. Its path starts with /proc/1/root.
+                        description: True if the program is a file of the node. Its path then starts with /proc/1/root.
                       callers:
                         type: array
-                        description: Who started the executable. Missing if it was only found running, or was learned by an earlier version.
+                        description: >-
+                          Who started the program. "promote --restrict" derives its rules from this list. The list is
+                          absent if the program was only found running, or if an earlier version of Runtime Enforcer
+                          learned it.
                         maxItems: 16
                         x-kubernetes-list-type: atomic
                         items:
@@ -115,14 +132,21 @@ spec:
                           properties:
                             caller:
                               type: string
-                              description: The file that the calling process ran, FirstProgram or Runtime. Unknown replaces all files if one has no usable path, or if they exceed a limit.
+                              description: >-
+                                The path of the calling program, FirstProgram for the entrypoint, or Runtime for a
+                                probe, a hook or kubectl exec. If a calling program has no usable path, or there are too
+                                many, the single value Unknown replaces all paths.
                               maxLength: 240
                             outside:
                               type: boolean
-                              description: The exec descends from a probe, a hook or kubectl exec.
+                              description: >-
+                                True if the caller is a probe, a hook or kubectl exec, or was started by one of them.
                             commands:
                               type: array
-                              description: The arguments of all its execs, if each was PROGRAM -c COMMAND or SHELL -s NAME, and the agents record commands.
+                              description: >-
+                                The commands with which this caller started the program, each as a list of arguments.
+                                They are stored only if the agents record commands (the chart value learning.commands),
+                                and if every command had the form "PROGRAM -c COMMAND" or "SHELL -s NAME".
                               maxItems: 8
                               x-kubernetes-list-type: atomic
                               items:
@@ -134,10 +158,14 @@ spec:
                                   maxLength: 506
                             textVaries:
                               type: boolean
-                              description: Its shell commands differ or cannot be listed, and were dropped.
+                              description: >-
+                                True if the shell commands of this caller were not kept, because they differ from each
+                                other or cannot be listed.
                             scripts:
                               type: array
-                              description: The scripts that the caller ran at the time. Its own path stands for none.
+                              description: >-
+                                The scripts that the caller was running when it started the program. The path of the
+                                caller itself means that it was running no script.
                               maxItems: 4
                               x-kubernetes-list-type: atomic
                               items:
@@ -145,7 +173,10 @@ spec:
                                 maxLength: 240
                       shellStarts:
                         type: array
-                        description: How the application started this shell or wrapper. Of shell commands that differ only in values, the first 6 are kept, and each further one that they do not cover.
+                        description: >-
+                          If the program is a shell, or a wrapper such as env, this lists how the application started
+                          it. Of shell commands that differ only in their values, the first 6 are kept. A further
+                          command is kept only if those do not cover it.
                         maxItems: 64
                         x-kubernetes-list-type: atomic
                         items:
@@ -158,11 +189,13 @@ spec:
                           properties:
                             caller:
                               type: string
-                              description: The file that the calling process ran.
+                              description: The path of the program that started the shell.
                               maxLength: 240
                             command:
                               type: array
-                              description: The arguments, if the agents record commands and they are within the limits.
+                              description: >-
+                                The arguments of the shell. They are stored only if the agents record commands (the
+                                chart value learning.commands), and if they are not too long.
                               maxItems: 4
                               x-kubernetes-list-type: atomic
                               items:
@@ -170,35 +203,43 @@ spec:
                                 maxLength: 506
                             count:
                               type: integer
-                              description: It started at least this many times.
+                              description: The shell was started in this way at least this many times.
                               format: int64
                               minimum: 1
                             firstSeen:
                               type: string
-                              description: When it first started.
+                              description: When the shell was first started in this way.
                               format: date-time
                             lastSeen:
                               type: string
-                              description: When it last started.
+                              description: When the shell was last started in this way.
                               format: date-time
                       fileState: {{- include "runtime-enforcer.schema.fileState" . | nindent 24 }}
                       readOnlyVolume:
                         type: boolean
-                        description: The file is on a volume that the container cannot write.
+                        description: True if the file is on a volume that the container cannot write.
                       initFile: {{- include "runtime-enforcer.schema.initFile" . | nindent 24 }}
                       loads:
                         type: object
-                        description: The libraries, memory files and interpreters of the container that are not from its image.
+                        description: >-
+                          The libraries, memfd files and interpreters that the container has loaded, and that are not
+                          from its image. "promote --deny-drift" uses them to keep those files allowed.
                         properties:
                           fromStart:
                             type: boolean
-                            description: An agent has watched them since the start of a container.
+                            description: >-
+                              True if an agent has watched these loads since the start of a container. Otherwise the
+                              files that were loaded at start-up may be missing.
                           incomplete:
                             type: boolean
-                            description: There were more than fit, or some that no list can hold.
+                            description: >-
+                              True if some loaded files are missing from the list, because there were too many, or
+                              because a policy cannot list their paths.
                           files:
                             type: array
-                            description: One file for each path or generated name.
+                            description: >-
+                              The loaded files. Files whose paths differ only in a generated part, such as a random
+                              suffix, share one entry.
                             maxItems: 32
                             x-kubernetes-list-type: atomic
                             items:
@@ -210,25 +251,30 @@ spec:
                               properties:
                                 path:
                                   type: string
-                                  description: The path in display form.
+                                  description: The path of the file, with unprintable bytes written as \xHH.
                                   maxLength: 240
                                 loadedAs:
                                   type: string
-                                  description: How the file was executed.
+                                  description: >-
+                                    Interpreter if the first line of a script names the file, or Library if the file was
+                                    mapped as executable.
                                   enum:
                                     - Interpreter
                                     - Library
                                 fileState: {{- include "runtime-enforcer.schema.fileState" . | nindent 34 }}
                                 readOnlyVolume:
                                   type: boolean
-                                  description: The file is on a volume that the container cannot write.
+                                  description: True if the file is on a volume that the container cannot write.
                                 initFile: {{- include "runtime-enforcer.schema.initFile" . | nindent 34 }}
                                 sharedMapping:
                                   type: boolean
-                                  description: A memfd file is mapped with MAP_SHARED.
+                                  description: True if the file is a memfd file that was mapped with MAP_SHARED.
                       processes:
                         type: array
-                        description: The files that kept running in the containers of which the executable was the first program.
+                        description: >-
+                          If the program was the entrypoint of a container, this lists the programs that kept running in
+                          that container. "promote --restrict" uses the list to distinguish the application from its
+                          start-up scripts.
                         maxItems: 16
                         x-kubernetes-list-type: atomic
                         items:
@@ -239,18 +285,19 @@ spec:
                           properties:
                             executablePath:
                               type: string
-                              description: For a script, its interpreter.
+                              description: >-
+                                The path of the running program. For a script, this is the path of its interpreter.
                               maxLength: 240
                             time:
                               type: string
-                              description: When an agent last found that it had begun, or ceased, to run.
+                              description: When an agent last noticed that the program had begun to run, or had ended.
                               format: date-time
                             exited:
                               type: boolean
-                              description: It ended while another program kept running.
+                              description: True if the program ended while another program kept running.
                       pods:
                         type: array
-                        description: The first pods in which the executable was observed.
+                        description: The first pods in which the agents saw the program.
                         maxItems: 10
                         x-kubernetes-list-type: set
                         items:
@@ -258,7 +305,7 @@ spec:
                           maxLength: 253
                       nodes:
                         type: array
-                        description: The first nodes on which the executable was observed.
+                        description: The first nodes on which the agents saw the program.
                         maxItems: 10
                         x-kubernetes-list-type: set
                         items:
@@ -266,7 +313,9 @@ spec:
                           maxLength: 253
                 hookCommands:
                   type: array
-                  description: The programs of exec probes and lifecycle hooks, as resolved in a running container.
+                  description: >-
+                    The programs that the exec probes and lifecycle hooks of each container name. The agent looks up
+                    their paths in a running container. "promote --hook-commands" adds those that have not run yet.
                   maxItems: 64
                   x-kubernetes-list-type: atomic
                   items:
@@ -277,10 +326,12 @@ spec:
                     properties:
                       containerName:
                         type: string
+                        description: The name of the container.
                         maxLength: 63
                         pattern: '^[a-z0-9]([-a-z0-9]*[a-z0-9])?$'
                       commands:
                         type: array
+                        description: The programs that the probes and hooks of this container name.
                         maxItems: 16
                         x-kubernetes-list-type: atomic
                         items:
@@ -290,10 +341,13 @@ spec:
                           properties:
                             command:
                               type: string
+                              description: The program as the probe or hook names it.
                               maxLength: 256
                             executablePath:
                               type: string
-                              description: Missing if the command could not be resolved.
+                              description: >-
+                                The path of the program, with all symbolic links resolved. It is absent if the agent
+                                could not find the program.
                               maxLength: 256
                 conditions: {{- include "runtime-enforcer.schema.conditions" . | nindent 18 }}
                 mergedFrom: {{- include "runtime-enforcer.schema.mergedFrom" . | nindent 18 }}
