@@ -1,102 +1,112 @@
-# The defaults of the chart. README.md also lists the values without a default, and says how layers combine.
+# The default values of the chart. README.md also lists the values that have no default, and explains how the
+# values under global, under common and under each component are combined.
 # npm run generate writes the comments from values.schema.json.
 
 # Overrides the chart name in labels and object names.
 nameOverride: ''
 
-# Overrides the prefix of all object names. Truncated to 40 characters.
+# Replaces the prefix of all object names. Only the first 40 characters are used.
 fullnameOverride: ''
 
 # DNS domain of the cluster.
 kubernetesClusterDomain: cluster.local
 
-# Exported with each record as the resource attribute k8s.cluster.name.
+# A name for this cluster. Each exported log record carries it, as the resource attribute k8s.cluster.name.
 clusterName: ''
 
 # Image pull Secrets, as names or as objects with a name.
 imagePullSecrets: []
 
-# Like common.labels.
+# Additional labels for the objects and pods of this chart. This value has the same effect as common.labels.
 commonLabels: {}
 
-# Like common.annotations.
+# Additional annotations for the objects of this chart. This value has the same effect as common.annotations.
 commonAnnotations: {}
 
-# Custom workloads to learn and bind. Each has apiVersion, kind, resource and an optional prefix for its
-# proposals.
+# Custom kinds of workload whose pods are learned and can be bound to a policy, such as Argo Rollouts. Each
+# item has the keys apiVersion, kind and resource. The optional key prefix sets how the names of its proposals
+# begin, and defaults to the kind in lower case.
 workloadKinds: []
 
-# Additional manifests, as objects or strings. They are rendered as templates. A policy here fails the first
-# helm install, because its CRD does not exist yet: add it with an upgrade, or to another release.
+# Additional manifests to install, as objects or as strings. Helm renders them as templates. A policy in this
+# list makes the first helm install fail, because its CRD does not exist yet. So add policies with a later
+# helm upgrade, or put them into another release.
 extraObjects: []
 
-# Values for all components, shared with a parent chart. Unknown keys are ignored. So is a value of another
-# form, which the notes report. Keys: imageRegistry, imagePullPolicy, logLevel, podLabels, podAnnotations,
-# nodeSelector, affinity, tolerations, serviceAccount, labels, annotations, priorityClassName,
-# topologySpreadConstraints, imagePullSecrets, extraEnv, extraEnvFrom, extraVolumes, extraVolumeMounts, otel.
+# Values for all components, which a parent chart can share with this chart. Unknown keys are ignored. A known
+# key whose value has an unexpected type or format is ignored too, and the notes that Helm prints warn of it.
+# Keys: imageRegistry, imagePullPolicy, logLevel, podLabels, podAnnotations, nodeSelector, affinity,
+# tolerations, serviceAccount, labels, annotations, priorityClassName, topologySpreadConstraints,
+# imagePullSecrets, extraEnv, extraEnvFrom, extraVolumes, extraVolumeMounts, otel.
 global: {}
 
-# Values for all components of this chart. Keys: logLevel, podLabels, podAnnotations, nodeSelector, affinity,
-# tolerations, serviceAccount, labels, annotations, priorityClassName, topologySpreadConstraints,
-# imagePullSecrets, extraEnv, extraEnvFrom, extraVolumes, extraVolumeMounts.
+# Values for all components of this chart. They take precedence over global, and the values of a component
+# take precedence over them. Keys: logLevel, podLabels, podAnnotations, nodeSelector, affinity, tolerations,
+# serviceAccount, labels, annotations, priorityClassName, topologySpreadConstraints, imagePullSecrets,
+# extraEnv, extraEnvFrom, extraVolumes, extraVolumeMounts.
 common: {}
 
 # The CustomResourceDefinitions.
 crds:
-  # Install and upgrade the CRDs. Helm never deletes them.
+  # Install and upgrade the CRDs with this chart. Helm keeps them when you uninstall the chart.
   enabled: true
 
 # Settings for OpenShift.
 openshift:
-  # Let OpenShift assign user and group IDs. auto checks for the API security.openshift.io/v1. One of `auto`,
-  # `true`, `false`.
+  # Whether the cluster is OpenShift. If it is, the chart lets OpenShift assign the user and group IDs of the
+  # pods. With auto, the chart checks whether the cluster serves the API security.openshift.io/v1. One of
+  # `auto`, `true`, `false`.
   enabled: auto
   # On OpenShift, create SecurityContextConstraints for the agent.
   securityContextConstraints: true
 
-# The agent runs on every node.
+# The agent runs on every node. It loads the policies into the kernel, and reports violations.
 agent:
   # Image of the agent.
   image:
-    # Image registry.
+    # The registry of the image. global.imageRegistry takes precedence over this value.
     registry: ''
-    # Image repository. If it begins with a registry's host, no other registry applies. If empty:
-    # localhost/runtime-enforcer/COMPONENT, or kubewarden/runtime-enforcer/COMPONENT in the registry that is
-    # set.
+    # The repository of the image. If it begins with the host name of a registry, image.registry and
+    # global.imageRegistry are ignored. If it is empty, the chart uses kubewarden/runtime-enforcer/agent in
+    # the registry that you set, or localhost/runtime-enforcer/agent if you set none.
     repository: ''
-    # Image tag. If empty, the chart's appVersion is used.
+    # The tag of the image. If it is empty, the chart's appVersion is used.
     tag: ''
-    # Image digest. It takes precedence over the tag.
+    # The digest of the image. If it is set, it takes precedence over the tag.
     digest: ''
-    # Image pull policy. If empty: global.imagePullPolicy, or IfNotPresent. One of `Always`, `IfNotPresent`,
-    # `Never`.
+    # The pull policy of the image. If it is empty, global.imagePullPolicy applies, or else IfNotPresent. One
+    # of `Always`, `IfNotPresent`, `Never`.
     pullPolicy: ''
-  # Additional arguments. A flag replaces the chart's flag of the same name.
+  # Additional command-line flags for the agent's container. If the chart sets a flag of the same name, yours
+  # replaces it.
   args: []
-  # Like extraEnv, and applied after it.
+  # Additional environment variables for the agent's container. They are applied after extraEnv, so they
+  # replace its variables of the same name.
   env: []
-  # Additional environment variables. Each replaces the chart's variable of the same name.
+  # Additional environment variables for the agent's container. If the chart sets a variable of the same name,
+  # yours replaces it.
   extraEnv: []
-  # ConfigMaps and Secrets with environment variables.
+  # ConfigMaps and Secrets from which the agent's container takes additional environment variables.
   extraEnvFrom: []
-  # Additional volumes.
+  # Additional volumes for the agent's pods.
   extraVolumes: []
-  # Additional volume mounts.
+  # Additional volume mounts for the agent's container.
   extraVolumeMounts: []
-  # Minimum log level. If no layer sets one, it is info. One of `debug`, `info`, `warn`, `error`.
+  # The minimum log level. If it is empty, common.logLevel or global.logLevel applies, or else info. One of
+  # `debug`, `info`, `warn`, `error`.
   logLevel: ''
-  # Port of the gRPC server for the controller and the debugger.
+  # The port of the agent's gRPC server, to which the controller and the debugger connect.
   grpcExporterPort: 50051
-  # Port of the metrics endpoint, served over TLS.
+  # The port on which the agent serves its metrics, over TLS.
   metricsPort: 8080
-  # Port of the health probes.
+  # The port on which the agent answers the kubelet's probes.
   healthPort: 8081
-  # Timing of the startup probe. The kubelet restarts an agent that fails it.
+  # The timing of the agent's startup probe. If the probe fails, the kubelet restarts the agent.
   startupProbe:
     periodSeconds: 2
     timeoutSeconds: 60
     failureThreshold: 150
-  # Timing of the liveness probe. The kubelet restarts an agent that fails it.
+  # The timing of the agent's liveness probe. If the probe fails, the kubelet restarts the agent.
   livenessProbe:
     periodSeconds: 20
     timeoutSeconds: 60
@@ -106,33 +116,42 @@ agent:
     periodSeconds: 5
     timeoutSeconds: 60
     failureThreshold: 3
-  # Use the host PID namespace. Required to find container processes and the node's cgroups.
+  # Run the agent in the node's PID namespace. Without that, the agent cannot find the processes of
+  # containers, or the node's cgroups.
   hostPID: true
-  # Mount a BPF file system at `/sys/fs/bpf` on nodes that have none, with a privileged init container. Nodes
-  # that are containers can lack one. auto does this if Helm is connected to a cluster of kind. One of `auto`,
+  # Whether a privileged init container mounts the BPF file system at `/sys/fs/bpf` if the node has none. The
+  # agent needs that file system, and nodes that are themselves containers can lack it. With auto, the init
+  # container is added only if Helm is connected to a cluster that the tool kind created. One of `auto`,
   # `true`, `false`.
   mountBpfFs: auto
-  # Host directory that contains the container runtime's NRI socket.
+  # The directory on the node that contains the NRI socket of the container runtime.
   nriSocketPath: /var/run/nri/
-  # Let containers start unchecked if they cannot be bound to their policy.
+  # What happens to a new container if the agent cannot apply its policy, for example because the policy is
+  # missing or cannot be loaded. With false, the agent prevents the container from starting. With true, the
+  # container starts, and that policy does not check its programs.
   nriFailopen: false
-  # The error of a denied call. Node.js throws EPERM, which can end a server, and passes EACCES to the
-  # callback. One of `EPERM`, `EACCES`.
+  # The error that a process gets when its exec is denied. Node.js throws EPERM as an exception, so one denied
+  # exec can crash a server. It passes EACCES to the callback instead, so choose EACCES if you run such
+  # servers. One of `EPERM`, `EACCES`.
   denialError: EPERM
-  # Host directory for the violation log.
+  # The directory on each node in which the agent keeps its log of violations, from which the controller
+  # collects them.
   stateDir: /var/lib/runtime-enforcer
-  # Violations as JSON Lines on each node, rotated at 10 MiB into five files.
+  # The agent can also write violations to a file on its node, as JSON Lines. The file is rotated at 10 MiB,
+  # and five files are kept.
   violationsFile:
-    # Write violations.jsonl.
+    # Write the violations to the file violations.jsonl.
     enabled: false
-    # Host directory of the files.
+    # The directory on the node for these files.
     directory: /var/log/runtime-enforcer
-  # Number or percentage of nodes on which a new agent starts next to the previous one during an upgrade. On a
-  # full node it can evict other pods; 0 avoids this.
+  # During an upgrade, the number or percentage of nodes on which the new agent starts while the previous
+  # agent is still running. On a full node, the second agent can evict pods of lower priority. To avoid that,
+  # set this value to 0.
   maxSurge: 100%
-  # Number or percentage of nodes on which the previous agent stops first. At least 1 if maxSurge is 0.
+  # During an upgrade, the number or percentage of nodes on which the previous agent stops before the new
+  # agent starts. If maxSurge is 0, the chart uses at least 1.
   maxUnavailable: 0
-  # CPU and memory requests and limits.
+  # The CPU and memory requests and limits of the agent's container.
   resources:
     limits:
       cpu: '2'
@@ -140,24 +159,25 @@ agent:
     requests:
       cpu: 100m
       memory: 128Mi
-  # Additional labels of the agent's pods.
+  # Additional labels for the agent's pods.
   podLabels: {}
-  # Additional annotations of the agent's pods.
+  # Additional annotations for the agent's pods.
   podAnnotations: {}
-  # Node selector of the agent's pods. Pods on other nodes are not enforceable.
+  # The node selector of the agent's pods. No policy is enforced on a node that it leaves out.
   nodeSelector:
     kubernetes.io/os: linux
-  # Affinity of the agent's pods. The chart adds that nodes of Fargate and of virtual kubelets get no agent.
+  # The affinity of the agent's pods. In addition to your rules, the chart keeps the agent off Fargate nodes
+  # and virtual kubelets.
   affinity: {}
-  # Tolerations of the agent's pods. The default tolerates all taints, because a node without an agent has no
-  # enforcement.
+  # The tolerations of the agent's pods. By default they tolerate all taints, because no policy is enforced on
+  # a node without an agent.
   tolerations:
     - operator: Exists
   # Service account of the agent.
   serviceAccount:
     # Annotations of the service account.
     annotations: {}
-  # Security context of the pod.
+  # The security context of the agent's pods.
   podSecurityContext:
     runAsNonRoot: false
     appArmorProfile:
@@ -166,8 +186,9 @@ agent:
       type: spc_t
     seccompProfile:
       type: RuntimeDefault
-  # Security context of the container. BPF loads programs, PERFMON attaches them, SYS_RESOURCE locks memory
-  # for maps, SYS_PTRACE reads which program a container runs.
+  # The security context of the agent's container. The agent needs the capability BPF to load its eBPF
+  # programs, PERFMON to attach them, SYS_RESOURCE to lock memory for their maps, and SYS_PTRACE to see which
+  # program a container runs.
   containerSecurityContext:
     privileged: false
     allowPrivilegeEscalation: false
@@ -181,66 +202,77 @@ agent:
       drop:
         - ALL
 
-# The controller promotes proposals, writes statuses and serves the webhooks.
+# The controller promotes proposals, copies cluster policies into namespaces, writes the status of policies,
+# and answers the admission webhooks.
 controller:
   # Image of the controller.
   image:
-    # Image registry.
+    # The registry of the image. global.imageRegistry takes precedence over this value.
     registry: ''
-    # Image repository. If it begins with a registry's host, no other registry applies. If empty:
-    # localhost/runtime-enforcer/COMPONENT, or kubewarden/runtime-enforcer/COMPONENT in the registry that is
-    # set.
+    # The repository of the image. If it begins with the host name of a registry, image.registry and
+    # global.imageRegistry are ignored. If it is empty, the chart uses kubewarden/runtime-enforcer/controller
+    # in the registry that you set, or localhost/runtime-enforcer/controller if you set none.
     repository: ''
-    # Image tag. If empty, the chart's appVersion is used.
+    # The tag of the image. If it is empty, the chart's appVersion is used.
     tag: ''
-    # Image digest. It takes precedence over the tag.
+    # The digest of the image. If it is set, it takes precedence over the tag.
     digest: ''
-    # Image pull policy. If empty: global.imagePullPolicy, or IfNotPresent. One of `Always`, `IfNotPresent`,
-    # `Never`.
+    # The pull policy of the image. If it is empty, global.imagePullPolicy applies, or else IfNotPresent. One
+    # of `Always`, `IfNotPresent`, `Never`.
     pullPolicy: ''
-  # Additional arguments. A flag replaces the chart's flag of the same name.
+  # Additional command-line flags for the controller's container. If the chart sets a flag of the same name,
+  # yours replaces it.
   args: []
-  # Like extraEnv, and applied after it.
+  # Additional environment variables for the controller's container. They are applied after extraEnv, so they
+  # replace its variables of the same name.
   env: []
-  # Additional environment variables. Each replaces the chart's variable of the same name.
+  # Additional environment variables for the controller's container. If the chart sets a variable of the same
+  # name, yours replaces it.
   extraEnv: []
-  # ConfigMaps and Secrets with environment variables.
+  # ConfigMaps and Secrets from which the controller's container takes additional environment variables.
   extraEnvFrom: []
-  # Additional volumes.
+  # Additional volumes for the controller's pods.
   extraVolumes: []
-  # Additional volume mounts.
+  # Additional volume mounts for the controller's container.
   extraVolumeMounts: []
-  # Minimum log level. If no layer sets one, it is info. One of `debug`, `info`, `warn`, `error`.
+  # The minimum log level. If it is empty, common.logLevel or global.logLevel applies, or else info. One of
+  # `debug`, `info`, `warn`, `error`.
   logLevel: ''
-  # Number of replicas. One is the leader; all serve the webhooks.
+  # The number of controller pods. All of them answer the admission webhooks, and an elected leader does the
+  # other work.
   replicas: 1
-  # Minimum interval between status updates of a policy.
+  # The interval of the regular updates of each policy's status, which bring the counts of violations up to
+  # date. An edit of the policy or a new violation normally appears sooner.
   wpStatusUpdateInterval: 30s
-  # The admission webhooks.
+  # The admission webhooks, which the controller answers.
   webhook:
-    # Port in the pod. Private GKE clusters allow only 443 and 10250 by default.
+    # The port on which the controller's pod serves the webhooks. The API server must be able to reach it. By
+    # default, the firewall of a private GKE cluster allows only 443 and 10250.
     port: 10250
-    # Timeout of the API server. Webhooks whose failure is ignored get at most 2.
+    # How many seconds the API server waits for a webhook to answer. The chart limits some webhooks to 2, 3 or
+    # 5 seconds, even if this value is higher.
     timeoutSeconds: 10
-    # How long a terminating replica continues to serve.
+    # How many seconds a controller pod keeps answering the webhooks after it was asked to stop.
     shutdownDelaySeconds: 5
-  # Port of the metrics endpoint in the pod.
+  # The port on which the controller's pod serves its metrics.
   metricsPort: 8443
-  # Port of the health probes.
+  # The port on which the controller answers the kubelet's probes.
   healthPort: 8081
-  # Use the host network, for a control plane that cannot reach pods. Needs another webhook.port.
+  # Run the controller in the node's network. Use this if the API server cannot reach the addresses of pods.
+  # You must then change controller.webhook.port too, because the kubelet already listens on 10250.
   hostNetwork: false
-  # PodDisruptionBudget of the controllers, created if a field is set. It replaces pdb. Keys: minAvailable,
-  # maxUnavailable, unhealthyPodEvictionPolicy.
+  # The PodDisruptionBudget of the controller. The chart creates it if you set any of these values, and then
+  # ignores controller.pdb. Keys: minAvailable, maxUnavailable, unhealthyPodEvictionPolicy.
   podDisruptionBudget: {}
-  # PodDisruptionBudget of the controllers.
+  # An older way to configure the controller's PodDisruptionBudget. Use controller.podDisruptionBudget
+  # instead.
   pdb:
-    # Create this resource.
+    # Create the PodDisruptionBudget.
     enabled: false
     # Number or percentage of replicas that must remain available.
     minAvailable: 1
-  # CPU and memory requests and limits. The default suits 200 nodes. Set 768Mi and 500m for 1,000 nodes, and
-  # 2048Mi and 2 CPUs for 5,000.
+  # The CPU and memory requests and limits of the controller's container. The default is enough for 200 nodes.
+  # For 1,000 nodes, set 768Mi and 500m. For 5,000 nodes, set 2048Mi and 2 CPUs.
   resources:
     limits:
       cpu: 250m
@@ -248,14 +280,15 @@ controller:
     requests:
       cpu: 250m
       memory: 256Mi
-  # Additional labels of the controller's pods.
+  # Additional labels for the controller's pods.
   podLabels: {}
-  # Additional annotations of the controller's pods.
+  # Additional annotations for the controller's pods.
   podAnnotations: {}
   # Node selector of the controller's pods.
   nodeSelector:
     kubernetes.io/os: linux
-  # Affinity of the controller's pods. Without a podAntiAffinity, replicas prefer different nodes.
+  # The affinity of the controller's pods. Unless you set a podAntiAffinity, the chart adds one that prefers a
+  # different node for each replica.
   affinity: {}
   # Tolerations of the controller's pods.
   tolerations: []
@@ -263,13 +296,13 @@ controller:
   serviceAccount:
     # Annotations of the service account.
     annotations: {}
-  # Security context of the pod.
+  # The security context of the controller's pods.
   podSecurityContext:
     runAsNonRoot: true
     fsGroup: 1000
     seccompProfile:
       type: RuntimeDefault
-  # Security context of the container.
+  # The security context of the controller's container.
   containerSecurityContext:
     runAsUser: 1000
     allowPrivilegeEscalation: false
@@ -278,40 +311,44 @@ controller:
       drop:
         - ALL
 
-# The debugger compares the state of the API server, the agents and the kernels.
+# The optional debugger regularly compares the API server, the agents and the kernels, and reports where they
+# disagree.
 debugger:
   # Deploy the debugger.
   enabled: false
   # Image of the debugger.
   image:
-    # Image registry.
+    # The registry of the image. global.imageRegistry takes precedence over this value.
     registry: ''
-    # Image repository. If it begins with a registry's host, no other registry applies. If empty:
-    # localhost/runtime-enforcer/COMPONENT, or kubewarden/runtime-enforcer/COMPONENT in the registry that is
-    # set.
+    # The repository of the image. If it begins with the host name of a registry, image.registry and
+    # global.imageRegistry are ignored. If it is empty, the chart uses kubewarden/runtime-enforcer/debugger in
+    # the registry that you set, or localhost/runtime-enforcer/debugger if you set none.
     repository: ''
-    # Image tag. If empty, the chart's appVersion is used.
+    # The tag of the image. If it is empty, the chart's appVersion is used.
     tag: ''
-    # Image digest. It takes precedence over the tag.
+    # The digest of the image. If it is set, it takes precedence over the tag.
     digest: ''
-    # Image pull policy. If empty: global.imagePullPolicy, or IfNotPresent. One of `Always`, `IfNotPresent`,
-    # `Never`.
+    # The pull policy of the image. If it is empty, global.imagePullPolicy applies, or else IfNotPresent. One
+    # of `Always`, `IfNotPresent`, `Never`.
     pullPolicy: ''
-  # Additional arguments. A flag replaces the chart's flag of the same name.
+  # Additional command-line flags for the debugger's container. If the chart sets a flag of the same name,
+  # yours replaces it.
   args: []
-  # Like extraEnv, and applied after it.
+  # Additional environment variables for the debugger's container. They are applied after extraEnv, so they
+  # replace its variables of the same name.
   env: []
-  # Additional environment variables. Each replaces the chart's variable of the same name.
+  # Additional environment variables for the debugger's container. If the chart sets a variable of the same
+  # name, yours replaces it.
   extraEnv: []
-  # ConfigMaps and Secrets with environment variables.
+  # ConfigMaps and Secrets from which the debugger's container takes additional environment variables.
   extraEnvFrom: []
-  # Additional volumes.
+  # Additional volumes for the debugger's pods.
   extraVolumes: []
-  # Additional volume mounts.
+  # Additional volume mounts for the debugger's container.
   extraVolumeMounts: []
-  # Interval between comparisons.
+  # How often the debugger makes its comparison.
   interval: 30s
-  # CPU and memory requests and limits.
+  # The CPU and memory requests and limits of the debugger's container.
   resources:
     limits:
       cpu: 250m
@@ -319,9 +356,9 @@ debugger:
     requests:
       cpu: 250m
       memory: 256Mi
-  # Additional labels of the debugger's pods.
+  # Additional labels for the debugger's pods.
   podLabels: {}
-  # Additional annotations of the debugger's pods.
+  # Additional annotations for the debugger's pods.
   podAnnotations: {}
   # Node selector of the debugger's pods.
   nodeSelector:
@@ -334,13 +371,13 @@ debugger:
   serviceAccount:
     # Annotations of the service account.
     annotations: {}
-  # Security context of the pod.
+  # The security context of the debugger's pods.
   podSecurityContext:
     runAsNonRoot: true
     fsGroup: 1000
     seccompProfile:
       type: RuntimeDefault
-  # Security context of the container.
+  # The security context of the debugger's container.
   containerSecurityContext:
     runAsUser: 1000
     allowPrivilegeEscalation: false
@@ -349,106 +386,125 @@ debugger:
       drop:
         - ALL
 
-# Learning records the executables of containers without a policy.
+# While a workload has no policy of its own, the agents can learn which programs it starts, and write them
+# into a proposal.
 learning:
-  # Enable learning. A null namespaceSelector also disables it.
+  # Turn learning on. Learning is also off if namespaceSelector is null.
   enabled: true
-  # Record the commands with which applications start a shell, for --restrict. They are stored in proposals
-  # and in the violations of a trial, and can hold secrets.
+  # Also record the shell commands that applications run, so that --restrict can allow exactly those commands.
+  # They are stored in proposals and in the violations of a trial. Shell commands can contain secrets, and
+  # everybody who can read those objects sees them.
   commands: false
-  # Namespaces in which to learn. Helm merges this with the default: to choose by labels alone, set
-  # matchExpressions to null.
+  # A label selector for the namespaces in which workloads are learned. Helm merges your selector with the
+  # default. So if you want only your matchLabels to apply, also set matchExpressions to null.
   namespaceSelector:
     matchExpressions:
       - key: kubernetes.io/metadata.name
         operator: Exists
 
-# Admission checks and mutations.
+# What the API server checks or changes when pods and policies are created.
 admission:
-  # Label new pods of workloads whose policy sets binding.autoBind. Needs MutatingAdmissionPolicies: without
-  # them, auto skips the feature and required fails the installation. One of `auto`, `required`, `never`.
+  # Whether new pods get the policy label automatically if their workload's policy sets binding.autoBind. This
+  # needs a cluster with MutatingAdmissionPolicies. If the cluster lacks them, auto installs the chart without
+  # this feature, and required makes the installation fail. One of `auto`, `required`, `never`.
   autoBind: auto
-  # Make the runtime refuse to create containers of pods under a policy while no agent is connected. A
-  # container that it has already created still starts, and runs unchecked until an agent connects. Needs
-  # containerd 2.2 or CRI-O 1.35 with the NRI validator enabled.
+  # Make the container runtime refuse to create the containers of a pod that has a policy while no agent is
+  # connected on that node. Otherwise such containers start unchecked. A container that the runtime has
+  # already created still starts, and runs unchecked until an agent connects. This needs
+  # MutatingAdmissionPolicies, and containerd 2.2 or CRI-O 1.35 with the NRI validator enabled.
   requireNriPlugin: false
-  # How to treat a new pod whose policy does not exist. The agent refuses its containers in either case. One
-  # of `warn`, `deny`.
+  # What happens when a new pod names a policy that does not exist. With warn, the API server creates the pod
+  # and returns a warning, and by default the agent then prevents its containers from starting. With deny, the
+  # API server refuses the pod. One of `warn`, `deny`.
   unknownPolicy: warn
-  # Record who runs kubectl exec and kubectl debug, so that violations can name the user. The webhook never
-  # refuses a request.
+  # Record who runs kubectl exec and kubectl debug, so that a violation can name the user who probably caused
+  # it. The webhook that records this never refuses a request.
   recordSessions: true
-  # Namespaces besides kube-system in which the label require-policy has no effect, and which a
-  # ClusterWorkloadPolicy selects only by name.
+  # Namespaces that are treated like kube-system. A ClusterWorkloadPolicy applies there only if its selector
+  # lists them by name, and the label runtimeenforcer.kubewarden.io/require-policy has no effect on them.
   exemptNamespaces:
     - cert-manager
-  # Who may create or edit pods and workloads with the label require-policy=exempt. If both lists are empty,
-  # everybody may.
+  # In a namespace that requires policies, a pod with the label
+  # runtimeenforcer.kubewarden.io/require-policy=exempt needs no policy. These lists limit who may create or
+  # edit pods and workloads with that label. If both lists are empty, everybody may.
   exemptLabel:
-    # User names, such as system:serviceaccount:argocd:argocd-application-controller.
+    # The users who may use the label, such as system:serviceaccount:argocd:argocd-application-controller.
     users: []
-    # Group names, such as system:masters.
+    # The groups who may use the label, such as system:masters.
     groups: []
 
-# A taint that keeps workloads off a new node until its agent enforces. Your node pools set it.
+# On a new node, pods can start before the agent does, and then run unchecked. To prevent that, configure your
+# node pools to put a taint on each new node. The controller removes the taint once the node's agent enforces
+# the policies.
 startupTaint:
-  # Let the controller remove the taint, and all components tolerate it.
+  # Let the controller remove the taint, and let all components of this chart tolerate it. The chart does not
+  # put the taint on any node.
   enabled: false
-  # Key of the taint. It must not be one of Kubernetes' own.
+  # The key of the taint. It must not be a key that Kubernetes manages itself, such as
+  # node.kubernetes.io/not-ready.
   key: runtimeenforcer.kubewarden.io/agent-not-ready
 
 # TLS certificates of the agents, controller, webhooks, debugger and collector.
 certificates:
-  # Certificate source. cert-manager-csi needs cert-manager and its CSI driver. With generated, the controller
-  # issues and renews certificates. With secret, you provide them. One of `cert-manager-csi`, `generated`,
-  # `secret`.
+  # Where the certificates come from. With cert-manager-csi, cert-manager issues them, so cert-manager and its
+  # CSI driver must be installed. With generated, the controller issues and renews them. With secret, you
+  # provide them in Secrets. One of `cert-manager-csi`, `generated`, `secret`.
   mode: cert-manager-csi
-  # Used only in generated mode.
+  # These values apply only if certificates.mode is generated.
   generated:
-    # Lifetime of the CA.
+    # How long the CA certificate is valid.
     authorityLifetime: 8736h
-    # Lifetime of component certificates, at most a quarter of authorityLifetime.
+    # How long the certificate of each component is valid. It may be at most a quarter of authorityLifetime.
     lifetime: 720h
-  # Used only in secret mode. Each Secret holds tls.crt, tls.key and ca.crt. Certificates must be valid for
-  # server and client use.
+  # These values apply only if certificates.mode is secret. Each Secret must have the keys tls.crt, tls.key
+  # and ca.crt, and each certificate must be valid for both server and client authentication. In the DNS names
+  # below, FULLNAME is the prefix of the chart's object names, and NAMESPACE is the namespace of the release.
   secret:
-    # Secret of the agents, for the DNS name FULLNAME-agent.
+    # The name of the Secret for the agents. Its certificate must have the DNS name FULLNAME-agent.
     agent: ''
-    # Secret of the controller as a client of agents and collector, for FULLNAME-controller.
+    # The name of the Secret with which the controller connects to the agents and the collector. Its
+    # certificate must have the DNS name FULLNAME-controller.
     controller: ''
-    # Secret of the webhooks, for FULLNAME-controller-webhook.NAMESPACE.svc.
+    # The name of the Secret for the admission webhooks. Its certificate must have the DNS name
+    # FULLNAME-controller-webhook.NAMESPACE.svc.
     webhook: ''
-    # Secret of the debugger, for FULLNAME-debugger. Required if the debugger is enabled.
+    # The name of the Secret for the debugger, which is required if the debugger is enabled. Its certificate
+    # must have the DNS name FULLNAME-debugger.
     debugger: ''
-    # Secret of the bundled collector, for FULLNAME-otel-collector.NAMESPACE.svc.CLUSTER-DOMAIN. Required if
-    # that collector is used.
+    # The name of the Secret for the bundled collector, which is required if you use that collector. Its
+    # certificate must have the DNS name FULLNAME-otel-collector.NAMESPACE.svc, followed by the cluster's
+    # domain.
     collector: ''
-    # PEM-encoded CA with which the API server verifies the webhook certificate.
+    # The CA certificate, in PEM format, with which the API server verifies the certificate of the webhooks.
     webhookAuthority: ''
 
-# Export of events to an OpenTelemetry Collector.
+# The agents and the controller can export violations and other events to an OpenTelemetry Collector, as log
+# records.
 telemetry:
-  # Export destination: default deploys the bundled collector, external uses your own, and none disables
-  # export. One of `none`, `default`, `external`.
+  # Where the log records go. With default, the chart deploys the bundled collector. With external, they go to
+  # your own collector, which you name in telemetry.externalCollector. With none, nothing is exported. One of
+  # `none`, `default`, `external`.
   collectorStrategy: default
-  # Export user.id as a number and container.image.name with its tag and digest, as 0.3.0 did.
+  # Export two attributes in the format of version 0.3.0: user.id as a number, and container.image.name with
+  # its tag and digest. Use this if your queries still expect that format.
   legacyAttributes: false
   # The bundled OpenTelemetry Collector.
   defaultCollector:
     # Image of the collector.
     image:
-      # Image registry.
+      # The registry of the image. global.imageRegistry takes precedence over this value.
       registry: ''
-      # Image repository. If it begins with a registry's host, no other registry applies.
+      # The repository of the image. If it begins with the host name of a registry, image.registry and
+      # global.imageRegistry are ignored.
       repository: otel/opentelemetry-collector-contrib
-      # Image tag. If empty, the chart's appVersion is used.
+      # The tag of the collector's image.
       tag: 0.161.0
-      # Image digest. It takes precedence over the tag.
+      # The digest of the image. If it is set, it takes precedence over the tag.
       digest: ''
-      # Image pull policy. If empty: global.imagePullPolicy, or IfNotPresent. One of `Always`, `IfNotPresent`,
-      # `Never`.
+      # The pull policy of the image. If it is empty, global.imagePullPolicy applies, or else IfNotPresent.
+      # One of `Always`, `IfNotPresent`, `Never`.
       pullPolicy: ''
-    # CPU and memory requests and limits.
+    # The CPU and memory requests and limits of the collector's container.
     resources:
       limits:
         cpu: 250m
@@ -456,9 +512,9 @@ telemetry:
       requests:
         cpu: 10m
         memory: 64Mi
-    # Additional labels of the collector's pods.
+    # Additional labels for the collector's pods.
     podLabels: {}
-    # Additional annotations of the collector's pods.
+    # Additional annotations for the collector's pods.
     podAnnotations: {}
     # Node selector of the collector's pods.
     nodeSelector:
@@ -467,115 +523,131 @@ telemetry:
     affinity: {}
     # Tolerations of the collector's pods.
     tolerations: []
-    # Further exporters of the OpenTelemetry Collector, by name, such as otlphttp/siem. Each receives every
-    # log record.
+    # Additional exporters for the bundled collector, written as in the collector's own configuration. The key
+    # is the name of the exporter, such as otlphttp/siem. Each exporter receives every log record.
     exporters: {}
-  # Used with the external strategy and with global.otel.endpoint.
+  # Your own OpenTelemetry Collector. These values apply if collectorStrategy is external, or if
+  # global.otel.endpoint is set.
   externalCollector:
-    # A URL, or host:port for grpc. Port 443 selects TLS, unless the URL starts with http://.
+    # The address of your collector, as a URL. For the protocol grpc, HOST:PORT works too. Port 443 turns on
+    # TLS, unless the URL starts with http://.
     endpoint: ''
-    # OTLP protocol. One of `grpc`, `http/protobuf`.
+    # The OTLP protocol that your collector accepts. One of `grpc`, `http/protobuf`.
     protocol: grpc
-    # Headers of each request. They are visible in the pod spec.
+    # Headers to send with each request to your collector. Everybody who can read the pods' spec sees them, so
+    # use headersSecret for credentials.
     headers: {}
-    # Instead of headers: a Secret whose key `headers` holds NAME=VALUE pairs, separated by commas.
+    # The name of a Secret with the headers to send to your collector. Its key `headers` holds NAME=VALUE
+    # pairs, separated by commas. You cannot set both this value and headers.
     headersSecret: ''
-    # Secret with the collector's CA in ca.crt. Without it, the connection is neither encrypted nor verified,
-    # unless the endpoint is an https URL or has port 443.
+    # The name of a Secret whose key ca.crt holds the CA certificate of your collector. Without this Secret,
+    # the connection is encrypted and verified only if the endpoint is an https URL or has port 443.
     otelCollectorCertificateSecret: ''
-    # Secret with the client certificate in tls.crt and tls.key.
+    # The name of a Secret whose keys tls.crt and tls.key hold the client certificate for your collector.
     otelCollectorClientCertificateSecret: ''
 
-# Objects for Prometheus and Grafana. All except the dashboard need the Prometheus operator's CRDs.
+# Objects for Prometheus and Grafana. All of them except the dashboard need the CRDs of the Prometheus
+# operator.
 monitoring:
-  # ServiceMonitors of the Prometheus operator for controller and collector.
+  # ServiceMonitors with which the Prometheus operator scrapes the controller and the bundled collector.
   serviceMonitor:
-    # Create this resource.
+    # Create the ServiceMonitors.
     enabled: false
-    # Scrape interval.
+    # How often Prometheus scrapes the metrics.
     interval: 30s
-    # Labels with which Prometheus selects the resource.
+    # Labels for the ServiceMonitors. Prometheus ignores a monitor that lacks the labels which it is
+    # configured to select.
     labels: {}
-    # Additional relabelings of targets.
+    # Additional relabeling rules that Prometheus applies to the targets before it scrapes them.
     relabelings: []
-    # Relabelings of samples.
+    # Relabeling rules that Prometheus applies to the samples before it stores them.
     metricRelabelings: []
-    # Secret whose key `token` may read the controller's metrics. If empty, the chart creates one.
+    # The name of a Secret whose key `token` holds a token that may read the controller's metrics. If it is
+    # empty, the chart creates such a Secret.
     tokenSecret: ''
-  # PodMonitor of the Prometheus operator for agents.
+  # A PodMonitor with which the Prometheus operator scrapes the agents.
   podMonitor:
-    # Create this resource.
+    # Create the PodMonitor.
     enabled: false
-    # Scrape interval.
+    # How often Prometheus scrapes the metrics.
     interval: 30s
-    # Labels with which Prometheus selects the resource.
+    # Labels for the PodMonitor. Prometheus ignores a monitor that lacks the labels which it is configured to
+    # select.
     labels: {}
-    # Additional relabelings of targets.
+    # Additional relabeling rules that Prometheus applies to the targets before it scrapes them.
     relabelings: []
-    # Relabelings of samples.
+    # Relabeling rules that Prometheus applies to the samples before it stores them.
     metricRelabelings: []
-  # Alerts, as a PrometheusRule.
+  # A PrometheusRule with the alerts of Runtime Enforcer.
   prometheusRule:
-    # Create this resource.
+    # Create the PrometheusRule.
     enabled: false
-    # Labels with which Prometheus selects the resource.
+    # Labels for the PrometheusRule. Prometheus ignores rules that lack the labels which it is configured to
+    # select.
     labels: {}
-    # Your own configuration scrapes the controller and the agents. Alerts report missing metrics even without
-    # the chart's monitors.
+    # Set this to true if your own Prometheus configuration scrapes the controller and the agents, instead of
+    # the chart's monitors. The chart then still installs the alerts that fire when those metrics are missing.
     scrapedElsewhere: false
-    # Further labels of every alert.
+    # Additional labels for every alert.
     alertLabels: {}
-    # Settings by the name of an alert: `enabled`, `severity` and further `labels`.
+    # Changes to single alerts. The key is the name of an alert, such as RuntimeEnforcerExecutableDenied. Its
+    # value can set `enabled`, `severity` and additional `labels`.
     alerts: {}
-  # A dashboard, as a ConfigMap for Grafana's sidecar.
+  # A Grafana dashboard, in a ConfigMap that Grafana's sidecar loads.
   dashboard:
-    # Create this resource.
+    # Create the ConfigMap with the dashboard.
     enabled: false
     # Labels with which the Grafana sidecar selects the ConfigMap.
     labels:
       grafana_dashboard: '1'
     # Annotations of the ConfigMap, such as the Grafana folder.
     annotations: {}
-  # URL of the runbooks. The alert name is appended as an anchor. If empty, alerts have no runbook_url.
+  # The URL at which you publish the runbooks (docs/runbooks.md). Each alert then gets the annotation
+  # runbook_url, with the alert's name as the anchor. If this value is empty, the alerts have no such
+  # annotation.
   runbookUrl: ''
 
-# An ingress NetworkPolicy for each component.
+# NetworkPolicies that limit the incoming traffic of each component.
 networkPolicy:
   # Create the NetworkPolicies.
   enabled: true
-  # NetworkPolicy peers that may reach the metrics ports. If empty, all sources may.
+  # The sources that may connect to the metrics ports, written like the `from` list of a NetworkPolicy. If the
+  # list is empty, every source may connect.
   metricsFrom: []
 
-# Reports of openreports.io, for Policy Reporter and similar tools.
+# The controller can also publish violations as Report objects of the API group openreports.io, which tools
+# such as Policy Reporter read.
 openReports:
-  # Keep a Report for each workload, if the cluster has that resource.
+  # Keep a Report for each workload. This has no effect unless the cluster has the CRD reports.openreports.io.
   enabled: true
-  # The label app.kubernetes.io/managed-by of the reports. Kubewarden's UI counts only kubewarden, but its
-  # audit scanner deletes such reports at each scan.
+  # The value of the label app.kubernetes.io/managed-by on the Reports. Kubewarden's UI counts only Reports
+  # with the value kubewarden. However, Kubewarden's audit scanner deletes such Reports at each scan, which
+  # can repeat notifications.
   managedBy: runtime-enforcer
 
-# Roles for users.
+# ClusterRoles for the people who use Runtime Enforcer.
 rbac:
-  # Create the viewer, operator and policy-writer ClusterRoles. The viewer is aggregated into the view role;
-  # bind the others yourself.
+  # Create the ClusterRoles for viewers, operators and policy writers. Everybody who has Kubernetes' role view
+  # also gets the viewer's permissions. You must bind the other two roles yourself.
   userRoles: true
 
-# API Priority and Fairness for the reads of the agents.
+# Gives the agents' read requests a priority level of their own in the API server (API Priority and Fairness).
 flowControl:
-  # Create a FlowSchema and a priority level. Meant for clusters of 1,000 nodes or more.
+  # Create the FlowSchema and its priority level. This is meant for clusters of 1,000 nodes or more.
   enabled: false
-  # The level's share of the API server's concurrent requests.
+  # The share of the API server's concurrent requests that this priority level gets. Raise it if the agents'
+  # requests have to queue.
   nominalConcurrencyShares: 20
 
-# PriorityClass of all components.
+# The PriorityClass that the chart creates for the pods of all components.
 priorityClass:
   # Create and use the PriorityClass.
   enabled: true
   # Name of the PriorityClass.
   name: runtime-enforcer-priorityclass
-  # Priority value.
+  # The priority of the class. Pods with a higher priority are scheduled first.
   value: 1000000
-  # Use this class for all pods without a priorityClassName.
+  # Make this class the default for every pod in the cluster that has no priorityClassName.
   globalDefault: false
   # Description of the PriorityClass.
   description: Schedules Runtime Enforcer ahead of the workloads that it protects.

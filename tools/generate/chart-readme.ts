@@ -8,7 +8,9 @@ import type { SchemaNode } from './resource-definitions.ts';
 
 const INTRODUCTION = `# runtime-enforcer
 
-The Helm chart of Runtime Enforcer. See [installation](../../docs/operate/install.md), [upgrades](../../docs/operate/upgrade.md),
+This Helm chart installs Runtime Enforcer, which decides in the Linux kernel which programs each container may start. By
+default, the chart needs cert-manager and its CSI driver. To install without them, add \`--set certificates.mode=generated\`.
+The manual covers [installation](../../docs/operate/install.md), [upgrades](../../docs/operate/upgrade.md),
 [uninstallation](../../docs/operate/upgrade.md#uninstall) and the [alert runbooks](../../docs/runbooks.md).
 
 \`\`\`text
@@ -17,17 +19,22 @@ helm install runtime-enforcer charts/runtime-enforcer -n runtime-enforcer --crea
 
 ## Layers
 
-A component takes its settings from \`global\`, then \`common\`, then its own block.
+You can set many values in three places, or layers: under \`global\`, under \`common\`, and in the block of one component,
+such as \`agent\`. The chart reads the layers in that order. How it combines them depends on the value:
 
-- The last layer that is not empty wins: \`logLevel\`, \`priorityClassName\`, \`tolerations\`, \`topologySpreadConstraints\`, \`extraEnvFrom\`.
-- Maps are merged: \`labels\`, \`annotations\`, \`podLabels\`, \`podAnnotations\`, \`nodeSelector\`, \`affinity\`, \`serviceAccount.annotations\`.
-- Lists are joined: \`imagePullSecrets\`, \`extraEnv\`, \`extraVolumes\`, \`extraVolumeMounts\`.
+- For these values, the last layer that is not empty replaces the earlier layers: \`logLevel\`, \`priorityClassName\`, \`tolerations\`, \`topologySpreadConstraints\`, \`extraEnvFrom\`.
+- These maps are merged, and if two layers have the same key, the later layer wins: \`labels\`, \`annotations\`, \`podLabels\`, \`podAnnotations\`, \`nodeSelector\`, \`affinity\`, \`serviceAccount.annotations\`.
+- These lists are joined: \`imagePullSecrets\`, \`extraEnv\`, \`extraVolumes\`, \`extraVolumeMounts\`.
 
-Labels and annotations apply to all objects except the CRDs and \`extraObjects\`.
+For example, with \`common.logLevel: warn\` and \`agent.logLevel: debug\`, the agent logs at the level debug, and the
+controller at the level warn.
+
+The labels and annotations apply to all objects except the CRDs and \`extraObjects\`.
 
 ## Values
 
-\`npm run generate\` generates this reference from \`values.yaml\` and \`values.schema.json\`. The chart rejects unknown keys.`;
+\`npm run generate\` generates this reference from \`values.yaml\` and \`values.schema.json\`. The chart rejects unknown keys, except under
+\`global\`.`;
 
 /** Generates the chart's README from the default values and their schema. */
 export async function createChartReadme(): Promise<string> {

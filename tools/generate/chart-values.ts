@@ -4,7 +4,8 @@ import { isMap, isScalar, parseDocument, type YAMLMap } from 'yaml';
 import { CHART } from '../host/repository.ts';
 import type { SchemaNode } from './resource-definitions.ts';
 
-const HEADER = `# The defaults of the chart. README.md also lists the values without a default, and says how layers combine.
+const HEADER = `# The default values of the chart. README.md also lists the values that have no default, and explains how the
+# values under global, under common and under each component are combined.
 # npm run generate writes the comments from values.schema.json.`;
 const WIDTH = 110;
 const INDENT = 2;

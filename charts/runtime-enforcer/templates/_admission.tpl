@@ -1,7 +1,7 @@
 {{/* The webhooks' CA bundle in secret mode. In the other modes, cert-manager or the controller injects it. */}}
 {{- define "runtime-enforcer.webhookAuthority" -}}
 {{- if eq .Values.certificates.mode "secret" -}}
-caBundle: {{ required "certificates.secret.webhookAuthority: set the PEM-encoded CA of the webhook certificate, or choose another certificates.mode" .Values.certificates.secret.webhookAuthority | b64enc }}
+caBundle: {{ required "certificates.secret.webhookAuthority is required, because certificates.mode is secret. Set it to the CA certificate, in PEM format, that issued the certificate of the webhooks, or choose another certificates.mode." .Values.certificates.secret.webhookAuthority | b64enc }}
 {{- end }}
 {{- end }}
 

@@ -5,7 +5,7 @@ collector. */}}
 {{- $part := index . 1 -}}
 {{- $certificates := $context.Values.certificates -}}
 {{- if eq $certificates.mode "secret" -}}
-{{- required (printf "certificates.secret.%s: name the secret with tls.crt, tls.key and ca.crt, or choose another certificates.mode" $part) (get $certificates.secret $part) }}
+{{- required (printf "certificates.secret.%s is required, because certificates.mode is secret. Set it to the name of a Secret with the keys tls.crt, tls.key and ca.crt, or choose another certificates.mode." $part) (get $certificates.secret $part) }}
 {{- else -}}
 {{- printf "%s-%s-tls" (include "runtime-enforcer.fullname" $context) (eq $part "collector" | ternary "otel-collector" $part) }}
 {{- end }}

@@ -36,9 +36,9 @@ Arguments: (list context "GROUP/VERSION[/KIND]"). */}}
 {{/* Why there is no such version, and the remedy. */}}
 {{- define "runtime-enforcer.noMutatingPolicies" -}}
 {{- if include "runtime-enforcer.isDiscovered" . -}}
-Kubernetes {{ .Capabilities.KubeVersion.Version }} does not serve MutatingAdmissionPolicies; upgrade to 1.36, or enable them in 1.34 or 1.35 (feature gate MutatingAdmissionPolicy and admissionregistration.k8s.io/v1beta1)
+Kubernetes {{ .Capabilities.KubeVersion.Version }} does not serve MutatingAdmissionPolicies, which this feature needs. Upgrade to Kubernetes 1.36. On 1.34 or 1.35, you can instead enable the feature gate MutatingAdmissionPolicy and the API admissionregistration.k8s.io/v1beta1
 {{- else -}}
-the chart is rendered without MutatingAdmissionPolicies; if the cluster serves them, add admissionregistration.k8s.io/v1/MutatingAdmissionPolicy (or v1beta1) to the value apiVersions
+the chart is rendered without MutatingAdmissionPolicies, which this feature needs. If your cluster serves them, add admissionregistration.k8s.io/v1/MutatingAdmissionPolicy (or v1beta1) to the value apiVersions
 {{- end }}
 {{- end }}
 

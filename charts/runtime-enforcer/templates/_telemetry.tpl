@@ -12,7 +12,7 @@
 {{- $logs := $config.service.pipelines.logs }}
 {{- range $id, $settings := . }}
 {{- if or (hasKey $config.exporters $id) (hasKey $config.connectors $id) }}
-{{- fail (printf "telemetry.defaultCollector.exporters: the chart uses the name %s; add a suffix, such as %s/mine" $id $id) }}
+{{- fail (printf "telemetry.defaultCollector.exporters: the chart's own configuration of the collector already uses the name %s. Give your exporter a name with a suffix, such as %s/mine." $id $id) }}
 {{- end }}
 {{- $_ := set $config.exporters $id $settings }}
 {{- $_ := set $logs "exporters" (append $logs.exporters $id) }}
@@ -47,14 +47,14 @@
 {{- define "runtime-enforcer.checkExternalCollector" -}}
 {{- $host := `(\[[0-9a-fA-F:.]+\]|[^\s:/\[\]]+)` -}}
 {{- $port := `:([1-9]\d{0,3}|[1-5]\d{4}|6[0-4]\d{3}|65[0-4]\d\d|655[0-2]\d|6553[0-5])` -}}
-{{- $where := printf "telemetry.externalCollector.endpoint or global.otel.endpoint: %q is invalid for %s" .endpoint .protocol -}}
+{{- $where := printf "telemetry.externalCollector.endpoint or global.otel.endpoint: %q is not a valid address for the protocol %s" .endpoint .protocol -}}
 {{- if or (not .endpoint) (contains "$(" .endpoint) }}
 {{- else if eq .protocol "grpc" }}
 {{- if not (regexMatch (printf `^(https?://%s(%s)?|%s%s)/?$` $host $port $host $port) .endpoint) }}
-{{- fail (printf "%s; expected HOST:PORT or a URL without a path, or set telemetry.externalCollector.protocol to http/protobuf" $where) }}
+{{- fail (printf "%s. Write HOST:PORT, or a URL without a path. If your collector accepts OTLP over HTTP, set telemetry.externalCollector.protocol to http/protobuf instead." $where) }}
 {{- end }}
 {{- else if not (regexMatch (printf `^((?i:https?)://([^/@]*@)?%s(%s)?([/?].*)?|%s:443/?)$` $host $port $host) .endpoint) }}
-{{- fail (printf "%s; expected a URL such as https://collector:4318" $where) }}
+{{- fail (printf "%s. Write a URL, such as https://collector:4318" $where) }}
 {{- end }}
 {{- end }}
 
@@ -63,7 +63,8 @@
 {{- range $name, $value := .Values.telemetry.externalCollector.headers }}
 {{- if or (not (regexMatch `^[\w.-]+$` $name)) (hasSuffix "-bin" (lower $name)) (not (regexMatch `^[ -~]*$` $value)) }}
 
-WARNING: telemetry.externalCollector.headers: {{ quote $name }} is not sent. Use a header name that does not end with -bin, and one line of ASCII as its value.
+WARNING: telemetry.externalCollector.headers: {{ quote $name }} is not sent, because its name or value is invalid.
+A name may contain only letters, digits, "_", "." and "-", and must not end with -bin. A value must be one line of ASCII.
 {{- end }}
 {{- end }}
 {{- end }}
@@ -93,7 +94,7 @@ WARNING: telemetry.externalCollector.headers: {{ quote $name }} is not sent. Use
 {{- $external := include "runtime-enforcer.externalCollector" $context | fromJson -}}
 {{- include "runtime-enforcer.checkExternalCollector" $external -}}
 - name: OTEL_EXPORTER_OTLP_ENDPOINT
-  value: {{ required "telemetry.externalCollector.endpoint: name the collector, as host:port for grpc or as a URL for http/protobuf, or choose another telemetry.collectorStrategy" $external.endpoint | quote }}
+  value: {{ required "telemetry.externalCollector.endpoint is required, because telemetry.collectorStrategy is external. Set it to the address of your collector, as HOST:PORT for grpc or as a URL for http/protobuf, or choose another telemetry.collectorStrategy." $external.endpoint | quote }}
 - name: OTEL_EXPORTER_OTLP_PROTOCOL
   value: {{ $external.protocol }}
 {{- /* The variable above is a base URL. This value's path is used as it is. */}}
@@ -102,7 +103,7 @@ WARNING: telemetry.externalCollector.headers: {{ quote $name }} is not sent. Use
   value: {{ $external.endpoint | quote }}
 {{- end }}
 {{- if and $external.headers $external.headersSecret }}
-{{- fail "telemetry.externalCollector: set either headers or headersSecret" }}
+{{- fail "telemetry.externalCollector: headers and headersSecret are both set, but the chart can use only one of them. Move all headers into the Secret, or remove headersSecret." }}
 {{- else if $external.headers }}
 - name: OTEL_EXPORTER_OTLP_HEADERS
   value: {{ include "runtime-enforcer.otelPairs" $external.headers }}

@@ -36,7 +36,7 @@ values that the first release does not have. */}}
 {{- range $index, $each := .Values.workloadKinds }}
 {{- $prefix := .prefix | default (lower .kind) }}
 {{- if has $prefix (concat (list "deploy" "rs" "ds" "sts" "cronjob" "job" "pod") (values $prefixes)) }}
-{{- fail (printf "workloadKinds[%d].prefix: another kind uses %s; set a different one" $index $prefix) }}
+{{- fail (printf "workloadKinds[%d].prefix: another kind of workload already uses the prefix %s for the names of its proposals. Set a different prefix for this kind." $index $prefix) }}
 {{- end }}
 {{- $_ := set $prefixes (printf "%s.%s" .kind (dir .apiVersion)) $prefix }}
 {{- end }}
@@ -57,7 +57,7 @@ values that the first release does not have. */}}
 {{- if (.Values.startupTaint).enabled }}
 {{- $key := .Values.startupTaint.key | default "runtimeenforcer.kubewarden.io/agent-not-ready" }}
 {{- if regexMatch `^node(-role|\.cloudprovider)?\.kubernetes\.io/` $key }}
-{{- fail (printf "startupTaint.key: Kubernetes manages the taint %s; choose a key of your own" $key) }}
+{{- fail (printf "startupTaint.key: Kubernetes itself manages the taint %s, so the controller must not remove it. Choose a key of your own, such as runtimeenforcer.kubewarden.io/agent-not-ready." $key) }}
 {{- end }}
 {{- $key }}
 {{- end }}

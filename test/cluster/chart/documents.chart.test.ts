@@ -84,7 +84,7 @@ describe('documented commands', () => {
       const notes = await run(upgrade);
       expect(notes).toContain('Policies stay in force');
       expect(notes).not.toMatch(
-        /is installed|generating certificates|no policy yet|Pod Security|tolerations|are learned/,
+        /is installed|generating certificates|no policy yet|Pod Security|tolerations|agents learn/,
       );
       expect((await run(webhooks)).trim().split('\n')).toHaveLength(2);
       await each([...BESIDE, ...UNINSTALL.filter((command) => !isCrdDeletion(command))]);

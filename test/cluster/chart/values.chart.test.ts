@@ -26,12 +26,12 @@ describe('values', () => {
     [
       'a missing endpoint',
       { telemetry: { collectorStrategy: 'external' } },
-      'telemetry.externalCollector.endpoint: name the collector',
+      'telemetry.externalCollector.endpoint is required',
     ],
     [
       'a gRPC endpoint with a path',
       { global: { otel: { endpoint: 'https://c/v1/logs' } } },
-      'is invalid for grpc',
+      'is not a valid address for the protocol grpc',
     ],
     [
       'an HTTP endpoint that is no URL',
@@ -39,7 +39,7 @@ describe('values', () => {
         global: { otel: { endpoint: 'c:4318' } },
         telemetry: { externalCollector: { protocol: 'http/protobuf' } },
       },
-      'expected a URL such as',
+      'Write a URL, such as',
     ],
     [
       'an exporter with a name in use',
@@ -49,9 +49,9 @@ describe('values', () => {
     [
       'a missing secret',
       { certificates: { mode: 'secret' } },
-      /certificates\.secret\.\w+: (name the secret|set the PEM-encoded CA)/,
+      /certificates\.secret\.\w+ is required.* Set it to the (name of a Secret|CA certificate)/,
     ],
-    ["kubelet's port in the host network", { controller: { hostNetwork: true } }, 'set another port'],
+    ["kubelet's port in the host network", { controller: { hostNetwork: true } }, 'Set another port'],
     [
       'a prefix in use',
       { workloadKinds: [{ apiVersion: 'batch.volcano.sh/v1alpha1', kind: 'Job', resource: 'jobs' }] },
@@ -65,7 +65,7 @@ describe('values', () => {
     [
       'a taint of Kubernetes as the startup taint',
       { startupTaint: { enabled: true, key: 'node.kubernetes.io/not-ready' } },
-      'choose a key of your own',
+      'Choose a key of your own',
     ],
     ['a taint with its effect as the key', { startupTaint: { key: 'new:NoSchedule' } }, 'startupTaint'],
     ['an unknown strategy', { telemetry: { collectorStrategy: 'both' } }, 'collectorStrategy'],

@@ -255,7 +255,7 @@ it('gets the alert from a Prometheus that loads only what the stack selects', as
   const notes = await components.withoutWebhooks(() => play(takeCommands('Get the alert')));
   expect([...unplayed.keys()]).toEqual([]);
   expect(notes).not.toContain('cannot fire');
-  expect(notes).toContain('doctor` names a label that they lack');
+  expect(notes).toContain('doctor` shows which label is missing');
 
   const selected = await listSelected(plane.admin.client);
   expect(selected.map(({ kind }) => kind)).toEqual([

@@ -47,7 +47,7 @@ describe.each([3, 4] as const)('Helm %d', (major) => {
   it('names cert-manager before anything is installed, but not without asking the cluster', async () => {
     expect(await helm.run(['version', '--short'])).toMatch(`v${major}.`);
     await expect(helm.run(['install', RELEASE, CHART])).rejects.toThrow(
-      'install both, or set certificates.mode=generated',
+      'Install both first, or set certificates.mode=generated',
     );
     expect(await helm.run(['template', RELEASE, CHART])).toContain('kind: Issuer');
     await installForeignResources(plane.admin.client, printProgress);

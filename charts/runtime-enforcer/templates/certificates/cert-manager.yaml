@@ -2,7 +2,7 @@
 {{- $fullname := include "runtime-enforcer.fullname" . }}
 {{- /* `lookup` finds nothing unless Helm is connected to the cluster. */}}
 {{- if and (not (.Capabilities.APIVersions.Has "cert-manager.io/v1")) (lookup "v1" "Namespace" "" "kube-system") }}
-{{- fail "certificates.mode: cert-manager-csi needs cert-manager and its CSI driver, and this cluster does not serve cert-manager.io/v1; install both, or set certificates.mode=generated" }}
+{{- fail "certificates.mode: cert-manager-csi needs cert-manager and its CSI driver, but this cluster does not serve cert-manager.io/v1. Install both first, or set certificates.mode=generated to let the controller issue the certificates." }}
 {{- end }}
 apiVersion: cert-manager.io/v1
 kind: Issuer

@@ -6,7 +6,7 @@
 {{- if hasPrefix "--webhook-bind-address=" . }}{{ $webhookPort = splitList ":" . | last | int }}{{ end }}
 {{- end }}
 {{- if and $controller.hostNetwork (eq $webhookPort 10250) }}
-{{- fail "controller.webhook.port: kubelet listens on 10250 in the host network; with controller.hostNetwork set another port, such as 9443" }}
+{{- fail "controller.webhook.port: with controller.hostNetwork, the webhooks cannot use port 10250, because the kubelet already listens on it. Set another port, such as 9443." }}
 {{- end }}
 {{- $metricsPort := int ($controller.metricsPort | default 8443) }}
 {{- $healthPort := int ($controller.healthPort | default 8081) }}

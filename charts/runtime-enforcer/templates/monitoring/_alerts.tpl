@@ -11,7 +11,7 @@
   | replace "RELEASE-NAMESPACE" .Release.Namespace -}}
 {{- range $name, $_ := $values.alerts }}
 {{- if not (contains (printf "- alert: %s\n" $name) $text) }}
-{{- fail (printf "monitoring.prometheusRule.alerts: there is no alert %q; expected a name such as RuntimeEnforcerExecutableDenied" $name) }}
+{{- fail (printf "monitoring.prometheusRule.alerts: there is no alert %q. Use the full name of one of the chart's alerts, such as RuntimeEnforcerExecutableDenied." $name) }}
 {{- end }}
 {{- end }}
 {{- /* These alerts would fire for ever where the values leave out their source. */ -}}
