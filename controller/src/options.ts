@@ -39,111 +39,161 @@ const MAX_LIFETIME_MS = 100 * 365 * 24 * 3_600_000;
 const TAINT_KEY = /^([a-z\d]([a-z\d.-]*[a-z\d])?\/)?[A-Za-z\d]([\w.-]{0,61}[A-Za-z\d])?$/;
 
 export const FLAGS = {
-  'metrics-bind-address': { value: 'HOST:PORT', help: 'address of /metrics; 0 disables it', default: '0' },
+  'metrics-bind-address': {
+    value: 'HOST:PORT',
+    help: 'the address on which to serve /metrics; 0 turns the metrics off',
+    default: '0',
+  },
   'metrics-secure': { help: 'serve metrics over TLS, to authorized clients only', default: 'true' },
-  'metrics-cert-path': { value: 'DIR', help: 'metrics certificate directory (default: --webhook-cert-path)' },
-  'metrics-cert-name': { value: 'NAME', help: 'certificate file in --metrics-cert-path', default: 'tls.crt' },
-  'metrics-cert-key': { value: 'NAME', help: 'key file in --metrics-cert-path', default: 'tls.key' },
+  'metrics-cert-path': {
+    value: 'DIR',
+    help: 'the directory with the certificate for /metrics (default: --webhook-cert-path)',
+  },
+  'metrics-cert-name': {
+    value: 'NAME',
+    help: 'the name of the certificate file in --metrics-cert-path',
+    default: 'tls.crt',
+  },
+  'metrics-cert-key': {
+    value: 'NAME',
+    help: 'the name of the key file in --metrics-cert-path',
+    default: 'tls.key',
+  },
   'health-probe-bind-address': {
     value: 'HOST:PORT',
-    help: 'address of /healthz and /readyz; 0 disables them',
+    help: 'the address on which to serve /healthz and /readyz; 0 turns them off',
     default: ':8081',
   },
-  'leader-elect': { help: 'enable leader election among the replicas', default: 'false' },
+  'leader-elect': {
+    help: 'elect a leader among the replicas, so that only one of them writes statuses and promotes proposals',
+    default: 'false',
+  },
   'leader-elect-lease-duration': {
     value: 'TIME',
-    help: 'how long candidates wait before they take over an unrenewed lease',
+    help: 'how long the other replicas wait before they take over a lease that the leader has not renewed',
     default: `${LEASE_TIMINGS.leaseMs}ms`,
   },
   'leader-elect-renew-deadline': {
     value: 'TIME',
-    help: 'how long the leader keeps leading without a renewal',
+    help: 'how long the leader keeps working while it cannot renew its lease',
     default: `${LEASE_TIMINGS.renewDeadlineMs}ms`,
   },
   'leader-elect-retry-period': {
     value: 'TIME',
-    help: 'interval between attempts to acquire or renew the lease',
+    help: 'how often a replica tries to acquire or renew the lease',
     default: `${LEASE_TIMINGS.retryMs}ms`,
   },
   'webhook-cert-path': {
     value: 'DIR',
-    help: 'directory with the certificate, key and ca.crt of the webhooks',
+    help: "the directory with the webhooks' certificate, key and ca.crt",
     default: '/tmp/k8s-webhook-server/serving-certs',
   },
-  'webhook-cert-name': { value: 'NAME', help: 'certificate file in --webhook-cert-path', default: 'tls.crt' },
-  'webhook-cert-key': { value: 'NAME', help: 'key file in --webhook-cert-path', default: 'tls.key' },
-  'webhook-bind-address': { value: 'HOST:PORT', help: 'address of the webhooks', default: ':9443' },
+  'webhook-cert-name': {
+    value: 'NAME',
+    help: 'the name of the certificate file in --webhook-cert-path',
+    default: 'tls.crt',
+  },
+  'webhook-cert-key': {
+    value: 'NAME',
+    help: 'the name of the key file in --webhook-cert-path',
+    default: 'tls.key',
+  },
+  'webhook-bind-address': {
+    value: 'HOST:PORT',
+    help: 'the address on which to serve the admission webhooks',
+    default: ':9443',
+  },
   'webhook-shutdown-delay': {
     value: 'TIME',
-    help: 'how long the webhooks continue to serve after SIGTERM',
+    help: 'how long the controller keeps answering the webhooks after SIGTERM',
     default: '0s',
   },
   'workload-kinds': WORKLOAD_KINDS_FLAG,
   'report-missing-csi-driver': {
-    help: "record Events on agents that wait for cert-manager's CSI driver",
+    help: "record an Event on agent pods whose node lacks cert-manager's CSI driver",
     default: 'false',
   },
   'agent-placement': {
     value: 'JSON',
-    help: 'nodeSelector and nodeSelectorTerms of the agents; other nodes need no agent. Empty: every node needs one',
+    help: "the agents' nodeSelector and nodeSelectorTerms; if set, only the nodes that match them need an agent",
   },
   'startup-taint': {
     value: 'KEY',
-    help: 'taint to remove from each node once its agent enforces; empty disables it',
+    help: 'remove the taint with this key from each node once its agent enforces the policies',
   },
-  'enable-http2': { help: 'must be false: all servers use HTTP/1.1', default: 'false' },
+  'enable-http2': {
+    help: 'this flag must be false, because the controller serves only HTTP/1.1',
+    default: 'false',
+  },
   'admission-unknown-policy': {
     value: UNKNOWN_POLICY_ACTIONS.join('|'),
-    help: 'action for a new pod whose policy does not exist',
+    help: 'whether a new pod that names a missing policy is admitted with a warning, or refused',
     default: 'warn',
   },
   'exempt-namespaces': {
     value: 'NAME,...',
-    help: 'namespaces besides kube-system that a cluster policy selects only by name',
+    help: 'namespaces that, like kube-system, get a cluster policy only if its selector lists them by name',
   },
   'session-config-map': {
     value: 'NAME',
-    help: 'ConfigMap in which to record who runs kubectl exec and kubectl debug; empty disables it',
+    help: 'record who runs kubectl exec and kubectl debug in this ConfigMap; without this flag, no user is recorded',
   },
   'open-reports-managed-by': {
     value: 'NAME',
-    help: 'write OpenReports reports with this value of app.kubernetes.io/managed-by; empty disables them',
+    help: 'turn on OpenReports reports, with NAME in their label app.kubernetes.io/managed-by',
   },
-  'wp-status-reconciler-agent-grpc-port': { value: 'PORT', help: 'gRPC port of agents', default: '50051' },
-  'wp-status-reconciler-update-interval': { value: 'TIME', help: 'policy status update interval (required)' },
+  'wp-status-reconciler-agent-grpc-port': {
+    value: 'PORT',
+    help: "the port of the agents' gRPC API",
+    default: '50051',
+  },
+  'wp-status-reconciler-update-interval': {
+    value: 'TIME',
+    help: "the interval of the regular updates of each policy's status (required)",
+  },
   'wp-status-reconciler-agent-label-selector': {
     value: 'SELECTOR',
-    help: 'label selector of the agent pods',
+    help: "the label selector that finds the agents' pods",
     default: 'app.kubernetes.io/component=agent',
   },
-  'wp-status-reconciler-agent-grpc-mtls-enabled': { help: 'false disables calls to agents', default: 'true' },
+  'wp-status-reconciler-agent-grpc-mtls-enabled': {
+    help: 'call the agents, with mutual TLS; with false, the controller gets no reports from them',
+    default: 'true',
+  },
   'wp-status-reconciler-agent-grpc-mtls-cert-dir': {
     value: 'DIR',
-    help: 'directory with tls.crt, tls.key and ca.crt for calls to agents',
+    help: 'the directory with tls.crt, tls.key and ca.crt for calls to the agents',
     default: '/etc/runtime-enforcer/certs',
   },
   'wp-status-reconciler-agent-grpc-server-name': {
     value: 'NAME',
-    help: 'DNS name in the certificate of every agent (default: POD.NAMESPACE)',
+    help: 'the DNS name that the certificate of every agent must have (default: POD.NAMESPACE of that agent)',
   },
   'generated-certificates-release': {
     value: 'NAME',
-    help: "issue and renew this release's certificates, as Secrets in the controller's namespace",
+    help: "issue and renew the certificates of this Helm release, as Secrets in the controller's namespace",
   },
-  'generated-certificates-cluster-domain': { value: 'DOMAIN', help: 'DNS domain', default: 'cluster.local' },
+  'generated-certificates-cluster-domain': {
+    value: 'DOMAIN',
+    help: 'the DNS domain of the cluster, for the names in the generated certificates',
+    default: 'cluster.local',
+  },
   'generated-certificates-authority-lifetime': {
     value: 'TIME',
-    help: 'lifetime of the CA; the next CA is published in its last quarter',
+    help: 'how long a generated CA is valid; its successor is published in the last quarter of that time',
     default: '8736h',
   },
   'generated-certificates-lifetime': {
     value: 'TIME',
-    help: 'lifetime of other certificates; they are renewed in its last third',
+    help: "how long a component's generated certificate is valid; it is renewed in the last third of that time",
     default: '720h',
   },
   'log-level': { value: LOG_LEVELS.join('|'), help: 'minimum log level', default: 'info' },
   ...OTLP_FLAGS,
-  kubeconfig: { value: 'FILE', help: "kubeconfig file to use instead of the pod's service account" },
+  kubeconfig: {
+    value: 'FILE',
+    help: "connect with this kubeconfig file, instead of the pod's service account",
+  },
 } satisfies FlagSpecs;
 
 type ControllerFlags = Flags<keyof typeof FLAGS>;

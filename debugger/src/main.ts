@@ -16,7 +16,7 @@ function writeError(line: string): void {
 async function main(args: readonly string[]): Promise<number> {
   if (args.includes('--help')) {
     process.stdout.write(
-      `Compares the caches of agents with the cluster and with the kernels of their nodes.\n\nUsage: ${PROGRAM} [flags]\n\n${formatFlags(FLAGS)}`,
+      `Compares what each agent knows with the API server and with its node's kernel, and reports the differences.\n\nUsage: ${PROGRAM} [flags]\n\n${formatFlags(FLAGS)}`,
     );
     return 0;
   }

@@ -14,38 +14,41 @@ const OUTPUTS = ['text', 'json'] as const;
 
 /** The flags of the debugger. Most have an environment variable; the flag takes precedence. */
 export const FLAGS = {
-  once: { help: 'compare once; the exit code is 3 if there are differences', default: 'false' },
+  once: { help: 'compare once and exit; the exit code is 3 if there are differences', default: 'false' },
   output: { value: OUTPUTS.join('|'), short: 'o', help: 'output format', default: 'text' },
-  interval: { value: 'TIME', help: 'interval of the comparisons', env: 'DEBUGGER_INTERVAL', default: '10s' },
+  interval: { value: 'TIME', help: 'how often to compare', env: 'DEBUGGER_INTERVAL', default: '10s' },
   'grpc-port': {
     value: 'PORT',
-    help: 'gRPC port of the agents',
+    help: "the port of the agents' gRPC API",
     env: 'DEBUGGER_GRPC_PORT',
     default: '50051',
   },
   'agent-label-selector': {
     value: 'SELECTOR',
-    help: "labels of the agents' pods",
+    help: "the label selector that finds the agents' pods",
     env: 'DEBUGGER_AGENT_LABEL_SELECTOR',
     default: 'app.kubernetes.io/component=agent',
   },
   'agent-placement': {
     value: 'JSON',
-    help: 'nodeSelector and nodeSelectorTerms of the agents; other nodes need no agent. Empty: every node needs one',
+    help: "the agents' nodeSelector and nodeSelectorTerms; if set, only the nodes that match them need an agent",
     env: 'DEBUGGER_AGENT_PLACEMENT',
   },
   'cert-dir': {
     value: 'DIR',
-    help: 'directory with the client certificate: tls.crt, tls.key and ca.crt',
+    help: 'the directory with tls.crt, tls.key and ca.crt for calls to the agents',
     env: 'DEBUGGER_CERT_DIR',
     default: '/etc/runtime-enforcer/certs',
   },
   'agent-server-name': {
     value: 'NAME',
-    help: 'DNS name in the certificate of every agent; by default that of its pod',
+    help: "the DNS name that every agent's certificate must have; by default, that of its own pod",
     env: 'DEBUGGER_AGENT_SERVER_NAME',
   },
-  kubeconfig: { value: 'FILE', help: 'kubeconfig file, outside of a cluster' },
+  kubeconfig: {
+    value: 'FILE',
+    help: "connect with this kubeconfig file, instead of the pod's service account",
+  },
 } satisfies FlagSpecs;
 
 export interface DebuggerOptions {

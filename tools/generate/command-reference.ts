@@ -16,7 +16,9 @@ export function commandReference(root: CommandSpec): string {
     ({ command, path }) => section(command, path, common),
   );
   const head =
-    common.length === 0 ? '' : `These options are common to several commands:\n\n${common.join('\n')}\n\n`;
+    common.length === 0
+      ? ''
+      : `Several commands accept the following options, which are described only here:\n\n${common.join('\n')}\n\n`;
   return head + sections.join('');
 }
 
@@ -74,7 +76,7 @@ function withMainOptionsFirst(options: readonly OptionSpec[], mainFlags: readonl
 function optionLines(options: readonly OptionSpec[], common: readonly string[]): string[] {
   const own = options.map(optionLine).filter((line) => !common.includes(line));
   const shared = options.filter((option) => common.includes(optionLine(option))).map(longFlag);
-  return shared.length === 0 ? own : [...own, `- [Common](#commands): ${toCodeList(shared)}`];
+  return shared.length === 0 ? own : [...own, `- [Common options](#commands): ${toCodeList(shared)}`];
 }
 
 function longFlag({ flags }: OptionSpec): string {

@@ -6,5 +6,5 @@ export function credentialReference(): string {
   const rows = CREDENTIAL_PLACES.map(
     ({ name, example }) => `| ${name} | \`${example.replaceAll('|', '\\|')}\` |`,
   );
-  return ['| place | example |', '| - | - |', ...rows].join('\n');
+  return ['| where the credential stands | example |', '| - | - |', ...rows].join('\n');
 }

@@ -35,22 +35,29 @@ agent:
   args: [--capacity=131072]
 \`\`\`
 
-The chart sets most flags from its [values](../../charts/runtime-enforcer/README.md). Add other flags with
-\`agent.args\` or \`controller.args\`. A flag takes precedence over its variable. [Commands](commands.md) has the
-options of the kubectl plugin.`;
+This page lists the command-line flags and the environment variables of the agent and the controller. The chart sets most
+flags from its [values](../../charts/runtime-enforcer/README.md). To set another flag, add it to the value \`agent.args\` or
+\`controller.args\`, as in the example above. If you set both a flag and its environment variable, the flag takes precedence.
+
+For the options of the kubectl plugin, see [Commands](commands.md).`;
 
 /** The variables that have no flag. */
 const VARIABLES: Readonly<Record<string, string>> = {
-  KUBERNETES_SERVICE_HOST: 'Set by kubelet. Without it, a program needs `--kubeconfig`.',
-  NODE_NAME: "The agent's node, unless `--node-name` is set.",
-  NOTIFY_SOCKET: 'Set by systemd. The agent reports there that it is ready.',
-  NRI_FAILOPEN: '`true` lets a container start unenforced if the agent cannot bind it.',
-  POD_NAME: "The program's own pod. An agent releases its node when the pod's DaemonSet is deleted.",
+  KUBERNETES_SERVICE_HOST:
+    'The kubelet sets this variable in every pod. If it is not set, the program needs `--kubeconfig` to reach a cluster.',
+  NODE_NAME: "The name of the agent's node. `--node-name` takes precedence.",
+  NOTIFY_SOCKET: 'systemd sets this variable. The agent reports through this socket that it is ready.',
+  NRI_FAILOPEN:
+    'With `true`, a container starts even if the agent cannot apply its policy, and that policy then does not check it. Otherwise the agent prevents the container from starting.',
+  POD_NAME:
+    'The name of the pod that the program runs in. The agent uses it to find its DaemonSet, and stops enforcing on its node when that DaemonSet is deleted.',
   POD_NAMESPACE:
-    "The product's namespace. Its [own pods](security.md#the-products-own-pods) are never bound.",
-  POD_UID: "The agent's own pod, which is never bound.",
-  POLICY_FAILOPEN: '`true` or `false`: overrides `NRI_FAILOPEN` for a container whose policy does not exist.',
-  RUNTIME_ENFORCER_NATIVE: "Another path for the agent's addon.",
+    "The namespace in which Runtime Enforcer is installed. No policy applies to [Runtime Enforcer's own pods](security.md#the-products-own-pods) there.",
+  POD_UID: "The UID of the agent's own pod. The agent applies no policy to that pod.",
+  POLICY_FAILOPEN:
+    'Whether a container starts if its pod names a policy that does not exist: `true` or `false`. If this variable is not set, `NRI_FAILOPEN` decides.',
+  RUNTIME_ENFORCER_NATIVE:
+    'The path from which the agent loads its native Node.js addon, instead of the default path.',
 };
 /** Those that the page on telemetry describes. */
 const TELEMETRY_VARIABLE = /OTEL_|OTLP_|_PROXY$|^(OTLP|PROXY)$/i;
@@ -96,7 +103,7 @@ export function flagReference(): string {
     ...groups,
     '## Environment variables',
     variables.join('\n'),
-    '[Telemetry](telemetry.md#environment-variables) lists the variables of the export.',
+    '[Telemetry](telemetry.md#environment-variables) lists the variables that configure the export to an OpenTelemetry Collector.',
   ]);
 }
 

@@ -23,10 +23,14 @@ const INTRODUCTION = `\`\`\`promql
 sum by (state) (runtime_enforcer_workloads)
 \`\`\`
 
-This query counts the workloads in each state of protection. [Installation](../operate/install.md#monitoring) shows
+This page lists the Prometheus metrics of the agent and the controller. For example, the query above counts the workloads
+in each state, such as protected or monitored. [Installation](../operate/install.md#monitoring) shows
 how to collect the metrics, and the [runbooks](../runbooks.md) explain
-the alerts. An agent on standby or on a released node omits the metrics of enforcement. The bundled collector adds
-[\`runtime_enforcer_violations_total\`](telemetry.md#log-records-for-a-collector).`;
+the alerts.
+
+An agent leaves out the metrics about enforcement while it does not enforce. That is the case during an upgrade, while
+another agent still enforces on the same node, and after \`agent release\`. The bundled OpenTelemetry Collector serves a
+further metric, [\`runtime_enforcer_violations_total\`](telemetry.md#log-records-for-a-collector).`;
 
 /** Stands for any source of values. Metrics read their source at a scrape, and none happens here. */
 const UNREAD: never = new Proxy({}, { get: () => UNREAD }) as never;

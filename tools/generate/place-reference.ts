@@ -11,32 +11,35 @@ const PLACE_TITLES: Readonly<Record<Place, string>> = {
   '--from-violations': '`--from-violations`',
   '--from-violations --id': '`--from-violations --id`',
   '--from-violations -A': '`--from-violations -A`',
-  preview: 'preview',
-  'preview of --restrict': 'preview of `--restrict`',
+  preview: 'preview of `protect`',
+  'preview of --restrict': 'preview of `protect --restrict`',
 };
 
 const KIND_TITLES: Readonly<Record<OptionKind, string>> = {
-  record: 'a recording of the arguments',
-  program: 'a program of the image',
-  suspectProgram: 'a program that a violation has started',
-  writtenFile: 'a file that the container may have written',
-  flagged: 'a changed program or host files, with its flag',
-  directory: 'the directory of a written library',
-  unchecked: 'a setting that turns a check off',
-  text: 'a shell command',
-  textBesideInjection: 'a shell command beside an injection',
-  wideText: 'an entry that can run other code',
-  injection: 'an injection',
-  shellPath: 'the path of a shell, for any command',
-  lastResort: '`shellCallers`, as the last resort',
-  learnedShell: '`shellCallers`, for a learned shell',
+  record: 'record the arguments of violations',
+  program: 'allow a program of the image',
+  suspectProgram: 'allow a program that another violation has started',
+  writtenFile: 'allow a file that the container may have written',
+  flagged: "allow a changed program (`--allow-drift`) or the node's programs (`--foreign-root`)",
+  directory: 'allow the whole directory of a library that the container wrote',
+  unchecked: 'turn off a check for all files',
+  text: 'allow a shell command',
+  textBesideInjection: 'allow a shell command whose caller also ran a suspected injection',
+  wideText: 'allow a shell command that can run other code',
+  injection: 'allow a suspected injection',
+  shellPath: 'allow the shell itself, with any command',
+  lastResort: 'let a program run any shell command (`shellCallers`), as the last resort',
+  learnedShell:
+    'let a program run any shell command (`shellCallers`), because it was learned starting a shell',
 };
 
 const DOUBT_TITLES: Readonly<Record<Doubt, string>> = {
-  intrusion: 'A shell command of a workload that has a dropped program or an injection',
-  denied: 'A shell command or a written file that protect mode has denied',
-  intendedDenial: 'A program that protect mode has denied as changed, for its caller, or by `denied`',
-  suspectFile: 'A suspicious file, except a library or a plugin that learning has seen',
+  intrusion:
+    'A shell command of a workload that also ran a program which is not from its image, or a suspected injection',
+  denied: 'A shell command, or a file that the container wrote, that protect mode has denied',
+  intendedDenial:
+    'A program that protect mode has denied because its file was changed, because of its caller, or because `denied` lists it',
+  suspectFile: 'A suspicious file, unless it is a library or a plugin that the agents saw during learning',
 };
 
 function describeUse(place: Place, kind: string): string {
@@ -66,14 +69,14 @@ export function placeReference(): string {
   const places = Object.keys(PLACES) as Place[];
   const doubts = Object.entries(DOUBT_TITLES).map(([doubt, title]) => {
     const names = places.filter((place) => isWithheld(place, doubt)).map((place) => PLACE_TITLES[place]);
-    return `- ${title}: ${names.join(', ')}.`;
+    return `- ${title}. No remedy comes from: ${names.join(', ')}.`;
   });
   return [
-    'These only print:',
+    'The following commands never apply a remedy themselves. "prints" means that they can print a command for you to run:',
     toTable(places.filter((place) => PLACES[place].applies.length === 0)),
-    'These can also change the policy:',
+    'The following can also apply a remedy. "writes" means that they can add it to the policy themselves:',
     toTable(places.filter((place) => PLACES[place].applies.length > 0)),
-    'Whatever the tables say, the following get no remedy from the commands that are named:',
+    'In some cases, a command neither prints nor applies a remedy, although the tables list one:',
     doubts.join('\n'),
   ].join('\n\n');
 }

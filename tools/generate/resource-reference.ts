@@ -1,10 +1,13 @@
 import { escapeMarkdown, toCodeList, toPage } from './markdown.ts';
 import { elementOf, type ResourceDefinition, type SchemaNode } from './resource-definitions.ts';
 
-const INTRODUCTION = `The fields of every resource. For an example, see [a complete policy](exec-decision.md#a-complete-policy).
-[Concepts](../start/concepts.md) explains the terms, [status](status.md) what the controller writes, and
-[upgrades](../operate/upgrade.md#new-fields) the release that added a field. In a heading, \`*\` stands for a key of a
-map and \`[]\` for an item of a list.`;
+const INTRODUCTION = `This page describes every field of the three resources. \`kubectl explain\` shows the same descriptions. For an
+example, see [a complete policy](exec-decision.md#a-complete-policy).
+
+[Concepts](../start/concepts.md) explains the terms, and the page on [status](status.md) explains what the controller
+writes. To find out which release added a field, see [upgrades](../operate/upgrade.md#new-fields).
+
+In a heading, \`*\` stands for any key of a map, and \`[]\` stands for any item of a list.`;
 
 const STANDARD_FIELDS = new Set(['apiVersion', 'kind', 'metadata']);
 
@@ -25,7 +28,7 @@ export function resourceReference(definitions: readonly ResourceDefinition[]): s
         if (!described.has(key)) {
           const inner = `${path}${name}${step}`;
           const anchor = `${kind}-${inner}`.toLowerCase().replaceAll(/[^a-z\d-]/g, '');
-          described.set(key, `[Fields](#${anchor}).`);
+          described.set(key, `See [its fields](#${anchor}).`);
           sections.push(`### ${kind} \`${inner}\``, ...describeObject(kind, element, `${inner}.`));
         }
         return `- \`${name}\` ${facts} ${described.get(key) ?? ''}`;

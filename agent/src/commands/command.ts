@@ -21,27 +21,34 @@ export const COMMANDS = {
   promote: {
     help: 'Convert the proposals in FILE to policies',
     flags: {
-      mode: { value: POLICY_MODES.join('|'), help: 'mode of the policies' },
-      output: { value: 'FILE', help: 'output file; - is standard output', default: '-' },
-      restrict: { help: 'keep the programs of start-up, probes and hooks from the application' },
+      mode: { value: POLICY_MODES.join('|'), help: 'the mode of the new policies (required)' },
+      output: { value: 'FILE', help: 'write the policies to FILE; - is standard output', default: '-' },
+      restrict: {
+        help: 'forbid the application to start the programs that only start-up, probes and hooks need',
+      },
       workload: {
         value: 'FILE',
-        help: 'manifest of the pod or workload, for the probes and hooks of --restrict',
+        help: 'with --restrict: read the probes and hooks from this manifest of the pod or workload',
       },
-      yes: { help: 'write a policy in protect mode even if it denies what was learned' },
+      yes: { help: 'write a policy in protect mode even if it would deny a learned program' },
     },
   },
   override: {
-    help: 'Force all policies on this node to monitor mode, or disable them, until cleared',
-    flags: { mode: { value: OVERRIDES.join('|'), help: 'override to apply' } },
+    help: 'Switch all policies on this node to monitor mode, or suspend them, until you clear the override',
+    flags: {
+      mode: {
+        value: OVERRIDES.join('|'),
+        help: 'monitor lets all policies only report, off suspends them, and clear ends the override (required)',
+      },
+    },
   },
   release: {
-    help: 'Stop enforcing on this node until agent resume; needs no running agent',
+    help: 'Stop enforcing on this node until you run "agent resume"; this works even if no agent is running',
     flags: STATE_FLAG,
   },
-  resume: { help: 'Enable enforcement on a released node', flags: STATE_FLAG },
+  resume: { help: 'Enforce the policies on this node again after "agent release"', flags: STATE_FLAG },
   mount: {
-    help: 'Mount the BPF file system at /sys/fs/bpf if there is none; needs CAP_SYS_ADMIN',
+    help: 'Mount the BPF file system at /sys/fs/bpf if there is none; this needs CAP_SYS_ADMIN',
     flags: {},
   },
 };
@@ -118,24 +125,28 @@ export function helpText(command?: CommandName): string {
        agent --policy-dir DIR [options]
        agent COMMAND [options]
 
-Decides in the Linux kernel which executables each container of this node may start. Policies come from the Kubernetes
-API server or from a directory.
+The agent decides in the Linux kernel which programs each container of this node may start. It reads its policies from
+the Kubernetes API server, or with --policy-dir from a directory.
 
 Options on Kubernetes:
 ${formatFlags(CLUSTER_FLAGS)}
 Options without Kubernetes:
 ${formatFlags(STANDALONE_FLAGS)}
-Options:
+Options with and without Kubernetes:
 ${formatFlags(NODE_FLAGS)}
 Environment:
-  NRI_FAILOPEN=true        start a container unenforced if it cannot be bound to its policy
-  POLICY_FAILOPEN=BOOL     overrides NRI_FAILOPEN for a container whose policy does not exist
-  POD_NAME, POD_NAMESPACE  the agent's pod; deleting its DaemonSet releases the node
+  NRI_FAILOPEN=true        let a container start unchecked if the agent cannot apply its policy
+  POLICY_FAILOPEN=BOOL     whether a container starts if its policy does not exist (default: as NRI_FAILOPEN)
+  POD_NAME, POD_NAMESPACE  the agent's own pod; if its DaemonSet is deleted, enforcement on this node ends
 
 Commands:
 ${COMMAND_NAMES.map((name) => `  ${usage(name).padEnd(14)}${COMMANDS[name].help}`).join('\n')}
 
-agent COMMAND --help lists the options of a command. On Kubernetes, logs go to standard output. Without it, logs go to
-standard error and violations to standard output. Both are JSON lines. Exit codes: 0 success, 1 failure, 2 usage error.
+Run "agent COMMAND --help" for the options of a command.
+
+On Kubernetes, the agent writes its log to standard output. Without Kubernetes, it writes its log to standard error, and
+violations to standard output. Each line is a JSON object.
+
+Exit codes: 0 success, 1 failure, 2 usage error.
 `;
 }

@@ -23,35 +23,52 @@ import {
 import { parseLearningSelector } from './learning-selector.ts';
 
 export const CLUSTER_FLAGS = {
-  kubeconfig: { value: 'FILE', help: "kubeconfig file to use instead of the pod's service account" },
+  kubeconfig: {
+    value: 'FILE',
+    help: "connect with this kubeconfig file, instead of the pod's service account",
+  },
   'learning-namespace-selector': {
     value: 'JSON',
-    help: 'enable learning in the namespaces that match this label selector',
+    help: 'learn workloads in the namespaces that match this label selector; without it, learning is off',
     mayBeEmpty: true,
   },
   'workload-kinds': WORKLOAD_KINDS_FLAG,
   'health-probe-bind-address': {
     value: 'HOST:PORT',
-    help: 'address of /healthz and /readyz; 0 disables them',
+    help: 'the address on which to serve /healthz and /readyz; 0 turns them off',
     default: ':8081',
   },
-  'grpc-port': { value: 'PORT', help: 'port for the controller and the debugger', default: '50051' },
-  'grpc-mtls-enabled': { value: 'true|false', help: 'false disables the gRPC API', default: 'true' },
-  'grpc-mtls-cert-dir': { value: 'DIR', help: 'directory with tls.crt, tls.key and ca.crt of the agent' },
+  'grpc-port': {
+    value: 'PORT',
+    help: 'the port of the gRPC API, to which the controller and the debugger connect',
+    default: '50051',
+  },
+  'grpc-mtls-enabled': {
+    value: 'true|false',
+    help: 'serve the gRPC API with mutual TLS; false turns the whole API off, so the controller gets no reports from this agent',
+    default: 'true',
+  },
+  'grpc-mtls-cert-dir': {
+    value: 'DIR',
+    help: "the directory with the agent's certificate and the CA: tls.crt, tls.key and ca.crt",
+  },
   'grpc-controller-name': {
     value: 'NAME',
-    help: "DNS name in the controller's certificate",
+    help: "the DNS name that a client certificate must have to count as the controller's",
     default: 'controller',
   },
   'grpc-debugger-name': {
     value: 'NAME',
-    help: "DNS name in the debugger's certificate",
+    help: "the DNS name that a client certificate must have to count as the debugger's",
     default: 'debugger',
   },
-  'journal-dir': { value: 'DIR', help: 'directory of the violation log (default: below --state-dir)' },
+  'journal-dir': {
+    value: 'DIR',
+    help: 'the directory in which the agent keeps violations for the controller to collect (default: a directory below --state-dir)',
+  },
   ...OTLP_FLAGS,
   'otlp-legacy-attributes': {
-    help: 'export user.id as a number and container.image.name with its tag and digest, as 0.3.0 did',
+    help: 'export two attributes in the format of version 0.3.0: user.id as a number, and container.image.name with its tag and digest',
     default: 'false',
   },
 } satisfies FlagSpecs;

@@ -25,27 +25,64 @@ const DATA_DIRECTORY = '/var/lib/runtime-enforcer';
 
 export const STANDALONE_FLAGS = {
   'policy-dir': { value: 'DIR', help: 'watch DIR and enforce the WorkloadPolicies in its YAML files' },
-  'learn-dir': { value: 'DIR', help: 'learn containers without a policy and write proposals below DIR' },
+  'learn-dir': {
+    value: 'DIR',
+    help: 'learn which programs the containers without a policy start, and write proposals below DIR',
+  },
   'data-dir': {
     value: 'DIR',
-    help: `keep the last good policies in DIR (default: ${DATA_DIRECTORY}, or a given --state-dir)`,
+    help: `keep the last valid version of each policy in DIR (default: --state-dir if you give it, or else ${DATA_DIRECTORY})`,
   },
 } satisfies FlagSpecs;
 
 export const NODE_FLAGS = {
-  'nri-socket-path': { value: 'PATH', help: 'NRI socket of the runtime', default: '/var/run/nri/nri.sock' },
-  'nri-plugin-index': { value: 'NN', help: 'position in the order of NRI plugins', default: '00' },
-  'learn-commands': {
-    help: 'record the commands with which applications start a shell; they can hold secrets',
+  'nri-socket-path': {
+    value: 'PATH',
+    help: 'the NRI socket of the container runtime',
+    default: '/var/run/nri/nri.sock',
   },
-  'on-exit': { value: EXIT_ACTIONS.join('|'), help: 'enforcement after a graceful stop', default: 'keep' },
-  'denial-error': { value: DENIAL_ERRORS.join('|'), help: 'error of a denied call', default: 'EPERM' },
-  capacity: { value: 'PATHS', help: 'paths of common length that the BPF maps hold (default: 65536)' },
-  attachment: { value: ATTACHMENTS.join('|'), help: 'BPF hook; auto selects the strongest', default: 'auto' },
-  'metrics-bind-address': { value: 'HOST:PORT', help: 'enable Prometheus metrics at HOST:PORT/metrics' },
-  'violations-file': { value: 'FILE', help: 'also write violations to FILE, rotated at 10 MiB, five files' },
-  'state-dir': { value: 'DIR', help: 'state directory of the agent', default: '/run/runtime-enforcer' },
-  'node-name': { value: 'NAME', help: 'node name (default: NODE_NAME, or the host name)', mayBeEmpty: true },
+  'nri-plugin-index': {
+    value: 'NN',
+    help: 'two digits that set when the runtime calls the agent among its NRI plugins; lower numbers come first',
+    default: '00',
+  },
+  'learn-commands': {
+    help: 'also learn the shell commands that applications run; they can contain secrets',
+  },
+  'on-exit': {
+    value: EXIT_ACTIONS.join('|'),
+    help: 'when the agent is stopped gracefully, keep leaves the policies enforced in the kernel, and release ends enforcement',
+    default: 'keep',
+  },
+  'denial-error': {
+    value: DENIAL_ERRORS.join('|'),
+    help: 'the error that a process gets when its exec is denied',
+    default: 'EPERM',
+  },
+  capacity: {
+    value: 'PATHS',
+    help: 'how many allowed paths of ordinary length the kernel can hold, for all policies of the node together (default: 65536)',
+  },
+  attachment: {
+    value: ATTACHMENTS.join('|'),
+    help: 'how the eBPF program attaches to the kernel; auto prefers the BPF LSM, and falls back to fmod_ret',
+    default: 'auto',
+  },
+  'metrics-bind-address': { value: 'HOST:PORT', help: 'serve Prometheus metrics at HOST:PORT/metrics' },
+  'violations-file': {
+    value: 'FILE',
+    help: 'also write violations to FILE; it is rotated at 10 MiB, and five files are kept',
+  },
+  'state-dir': {
+    value: 'DIR',
+    help: 'the directory in which the agent keeps its state',
+    default: '/run/runtime-enforcer',
+  },
+  'node-name': {
+    value: 'NAME',
+    help: 'the name of this node (default: the variable NODE_NAME, or else the host name)',
+    mayBeEmpty: true,
+  },
   'log-level': { value: LOG_LEVELS.join('|'), help: 'minimum log level', default: 'info' },
 } satisfies FlagSpecs;
 

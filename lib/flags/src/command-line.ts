@@ -162,9 +162,20 @@ function otlpFlag(value: string, help: string, variable: string): FlagSpec {
 
 /** The flags that `readOtlpOptions` reads. */
 export const OTLP_FLAGS = {
-  'otlp-endpoint': otlpFlag('ADDRESS', 'collector that receives log records', 'ENDPOINT'),
-  'otlp-protocol': { ...otlpFlag('grpc|http/protobuf', 'export protocol', 'PROTOCOL'), default: 'grpc' },
-  'otlp-ca-cert': otlpFlag('FILE', 'CA certificate of the collector', 'CERTIFICATE'),
-  'otlp-client-cert': otlpFlag('FILE', 'client certificate for the collector', 'CLIENT_CERTIFICATE'),
-  'otlp-client-key': otlpFlag('FILE', 'key of the client certificate', 'CLIENT_KEY'),
+  'otlp-endpoint': otlpFlag(
+    'ADDRESS',
+    'export log records to the OpenTelemetry Collector at this address',
+    'ENDPOINT',
+  ),
+  'otlp-protocol': {
+    ...otlpFlag('grpc|http/protobuf', 'the OTLP protocol that the collector accepts', 'PROTOCOL'),
+    default: 'grpc',
+  },
+  'otlp-ca-cert': otlpFlag('FILE', 'the CA certificate with which to verify the collector', 'CERTIFICATE'),
+  'otlp-client-cert': otlpFlag(
+    'FILE',
+    'the client certificate to present to the collector',
+    'CLIENT_CERTIFICATE',
+  ),
+  'otlp-client-key': otlpFlag('FILE', 'the private key of --otlp-client-cert', 'CLIENT_KEY'),
 } satisfies FlagSpecs;

@@ -21,7 +21,7 @@ export const BUILT_IN_TYPES: readonly WorkloadType[] = OWNER_KINDS.map(builtInTy
 
 export const WORKLOAD_KINDS_FLAG = {
   value: 'JSON',
-  help: 'custom workloads, as a list of apiVersion, kind, resource and an optional prefix',
+  help: 'custom kinds of workload, each with apiVersion, kind, resource and an optional prefix',
   default: '[]',
 };
 
