@@ -12,6 +12,7 @@ import {
 } from '@runtime-enforcer/api/resources/violation';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { rolloutOf } from '@runtime-enforcer/api/status/nodes/confirmation';
+import { modeOf } from '@runtime-enforcer/api/status/violations/violation-alerts';
 import { compareViolations, findAlarmSigns } from '@runtime-enforcer/api/status/violations/violation-rank';
 import { withRecordedArguments } from '@runtime-enforcer/api/status/violations/violation-rows';
 import { NamespaceEvidence } from '@runtime-enforcer/api/status/violations/violation-evidence';
@@ -94,6 +95,9 @@ function toGroup(
       commands: [explainCommand(blocked.policy.metadata.namespace, blocked.exec)],
     });
   const isConfirmed = objections.every(({ policy }) => rolloutOf(policy) === 'ready');
+  const modes = objections.map(({ policy, record }) =>
+    modeOf(record, { spec: policy.spec, isTrial: isTrial(policy) }),
+  );
   const namespace = rows[0]?.namespace ?? '';
   const distinct = (field: 'parentName' | 'podName' | 'nodeName' | 'image' | 'matchedUsers') =>
     [...new Set(rows.flatMap(({ record }) => record[field] ?? []))].sort();
@@ -116,6 +120,8 @@ function toGroup(
     })),
     workload: workloadOfViolation(merged),
     record: merged,
+    /** The strictest mode of the policies that object. */
+    mode: modes.find((mode) => mode === 'protect') ?? ('monitor' as const),
     /** How many lines of `violations` it joins. */
     size: rows.length,
     executable: executable || 'further executables',
@@ -155,7 +161,7 @@ function findShellMismatch(policy: WorkloadPolicy, record: ViolationRecord): str
 
 /** The worst comes first. */
 export function compareGroups(one: ViolationGroup, other: ViolationGroup): number {
-  return compareViolations(one.record, other.record) || compareText(one.key, other.key);
+  return compareViolations(one, other) || compareText(one.key, other.key);
 }
 
 /** The rows of the overview: one for each executable of a workload. No workload gets a second row before all have one. */

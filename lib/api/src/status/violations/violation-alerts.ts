@@ -99,7 +99,10 @@ export function outcomeOf({ action, origin }: Pick<ViolationRecord, 'action' | '
 }
 
 /** The `action` of a program that was found running is always `monitor`, so only the rules show its mode. */
-export function modeOf(record: ViolationRecord, { spec, isTrial }: PolicyViolations): PolicyMode {
+export function modeOf(
+  record: ViolationRecord,
+  { spec, isTrial }: Pick<PolicyViolations, 'spec' | 'isTrial'>,
+): PolicyMode {
   if (record.origin !== 'snapshot' || isTrial) return record.action;
   return spec === undefined ? 'protect' : rulesForRecord(spec, record, lastMsOf(record)).mode;
 }

@@ -42,5 +42,18 @@ it('ranks by action, alarm signs, count and time', () => {
     {},
   ];
   const records = worstFirst.map((fields) => ({ ...PLAIN, ...fields }));
-  expect(records.toReversed().sort(compareViolations)).toEqual(records);
+  const ranked = records.map((record) => ({ record, mode: record.action }));
+  expect(ranked.toReversed().sort(compareViolations)).toEqual(ranked);
+});
+
+it('ranks a program first that is not from the image, and was found running under protect mode', () => {
+  const found: ViolationRecord = { ...PLAIN, origin: 'snapshot', fileState: 'Created' };
+  const worstFirst = [
+    { record: found, mode: 'protect' },
+    { record: { ...PLAIN, action: 'protect', reason: 'Changed', occurrences: 83 }, mode: 'protect' },
+    { record: { ...PLAIN, action: 'protect' }, mode: 'protect' },
+    { record: found, mode: 'monitor' },
+    { record: { ...found, fileState: 'Image' }, mode: 'protect' },
+  ] as const;
+  expect(worstFirst.toReversed().sort(compareViolations)).toEqual(worstFirst);
 });

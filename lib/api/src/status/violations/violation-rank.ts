@@ -1,10 +1,11 @@
 import { dangerOf } from '../../policy/dangerous-executables.ts';
 import { mayBeDropped, type RecordedExec } from '../../policy/recorded-exec.ts';
+import type { PolicyMode } from '../../resources/container-rules.ts';
 import { isChanged } from '../../resources/file-state.ts';
 import type { ViolationRecord } from '../../resources/violation.ts';
 import { judgeSession, keepsRepeating } from './session-verdict.ts';
 
-/** The signs that suggest an intruder or a person, and not a gap in the allow-list. The gravest comes first. */
+/** The signs that suggest an attacker or a person, and not a gap in the allow-list. The gravest comes first. */
 const ALARM_SIGNS = ['changedFile', 'writableFile', 'shell', 'session'] as const;
 
 export type AlarmSign = (typeof ALARM_SIGNS)[number];
@@ -22,11 +23,27 @@ export function findAlarmSigns(
   return signs;
 }
 
+/** A violation with the mode of the rules for its container, which the `action` of a program that was found running hides. */
+export interface ViolationInMode {
+  readonly record: ViolationRecord;
+  readonly mode: PolicyMode;
+}
+
+/** Whether an agent found a program running that is not from the image, although protect mode denies that program. */
+export function hasEscapedProtection({ record, mode }: ViolationInMode): boolean {
+  return record.origin === 'snapshot' && mode === 'protect' && mayBeDropped(record);
+}
+
 /**
- * Sorts the worst violation first: denied before reported, then by the gravest alarm sign, then the most frequent,
- * and then the most recent.
+ * Sorts the worst violation first. A program that {@link hasEscapedProtection} is the worst, because it may still run. Then
+ * denied execs come before reported ones, and among equals the gravest alarm sign, the count and the time decide.
  */
-export function compareViolations(one: ViolationRecord, other: ViolationRecord): number {
+export function compareViolations(one: ViolationInMode, other: ViolationInMode): number {
+  const byEscape = Number(hasEscapedProtection(other)) - Number(hasEscapedProtection(one));
+  return byEscape || compareRecords(one.record, other.record);
+}
+
+function compareRecords(one: ViolationRecord, other: ViolationRecord): number {
   return (
     Number(other.action === 'protect') - Number(one.action === 'protect') ||
     rankOfSigns(one) - rankOfSigns(other) ||
