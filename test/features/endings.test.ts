@@ -118,12 +118,12 @@ it('lists no opening that has ended, also while no controller removes it', async
   const shownOpenings = () =>
     page.snapshot().namespaces?.flatMap(({ rows }) => rows.flatMap((row) => row.openUntil ?? []));
   expect(shownOpenings()).toHaveLength(1);
-  expect((await cluster.tryRun('doctor')).stdout).toContain('is open until');
+  expect((await cluster.tryRun('doctor')).stdout).toContain('Temporary monitor mode applies to');
   await cluster.advance('11m');
   expect(shownOpenings()).toEqual([]);
   await cluster.finish(page.stop());
   expect(JSON.stringify(cluster.policy('cluster-policy'))).toContain('incident');
-  expect((await cluster.tryRun('doctor')).stdout).not.toContain('is open until');
+  expect((await cluster.tryRun('doctor')).stdout).not.toContain('Temporary monitor mode applies to');
 });
 
 it('warns of a full status after a quiet week only before a change of the rules', async () => {

@@ -46,7 +46,7 @@ it.each(['cluster', 'namespace shop'])(
     ]);
     const [field, workload] = findings;
     expect(field?.message).toMatch(/needs 0.6.0 for spec.*initFiles/);
-    expect(workload?.message).toContain('that its init containers leave in plugins');
+    expect(workload?.message).toContain("that this workload's init containers leave in plugins");
 
     await runPrinted(cluster, workload?.repair);
     expect(await problemsOf(cluster)).toEqual([field]);

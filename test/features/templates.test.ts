@@ -83,7 +83,10 @@ it('reports a template whose policy is missing, once, with and without pods', as
 
   await patchWeb(cluster, { metadata: { annotations: OF_ARGO } });
   const [inGit] = await findMissing();
-  expect([inGit?.message, inGit?.repair]).toEqual([expect.stringContaining('commit the policy'), undefined]);
+  expect([inGit?.message, inGit?.repair]).toEqual([
+    expect.stringContaining('add the policy in git'),
+    undefined,
+  ]);
   await patchWeb(cluster, { spec: { replicas: 1 } });
   expect(await findMissing()).toHaveLength(1);
 });

@@ -3,7 +3,9 @@ import { writeFileAtomically } from '@runtime-enforcer/agent/base/atomic-file';
 import { KernelBinder } from '@runtime-enforcer/agent/containers/kernel-binder';
 import { readFileSync } from 'node:fs';
 import { expect, it, onTestFinished, vi } from 'vitest';
+import type { Finding } from '../../kubectl-plugin/src/doctor/facts.ts';
 import { type MemoryCluster, startCluster } from '../harness/memory-cluster/cluster.ts';
+import { viewOf } from './rounds/scene.ts';
 
 const MINER = '/tmp/miner';
 const PROTECT = 'protect cluster --mode protect --yes';
@@ -25,6 +27,11 @@ function keepRunning(path: string, fileState: 'Created' | 'Image' = 'Created'): 
     .spyOn(KernelBinder.prototype, 'running')
     .mockResolvedValue({ programs: [program], incomplete: false });
   onTestFinished(() => spy.mockRestore());
+}
+
+async function findRunningPrograms(cluster: MemoryCluster): Promise<Finding[]> {
+  const findings = JSON.parse((await cluster.tryRun('doctor -o json')).stdout) as Finding[];
+  return findings.filter(({ check }) => check === 'running-programs');
 }
 
 /** Restarts the container of one pod without its agent. `recover` starts the agent 30 seconds later. */
@@ -59,13 +66,40 @@ it.each([
   expect(JSON.parse((await cluster.tryRun('violations -o json')).stdout)).toMatchObject([
     { action: 'monitor' },
   ]);
+  expect(await findRunningPrograms(cluster)).toHaveLength(mode === 'protect' ? 1 : 0);
 });
+
+it.each(['acknowledged', 'deleted'])(
+  'shows a dropped program that runs first, and warns until it is %s',
+  async (end) => {
+    const { cluster, pod, recover } = await startUnchecked([PROTECT]);
+    keepRunning(MINER);
+    await recover();
+    expect(pod.exec('/tmp/other', { fileState: 'Created' })).toBe('denied');
+    await cluster.untilQuiet();
+    expect(await viewOf(cluster, '')).toMatchObject({
+      worst: { rows: [{ executable: MINER }, { executable: '/tmp/other' }] },
+    });
+    expect(await findRunningPrograms(cluster)).toMatchObject([
+      {
+        severity: 'warning',
+        subject: `Pod shop/${pod.name}`,
+        message: expect.stringContaining(MINER) as unknown,
+      },
+    ]);
+    if (end === 'deleted') pod.delete();
+    else await cluster.run('policy ack cluster-policy --all --reason investigated');
+    await cluster.advance('10s');
+    expect(await findRunningPrograms(cluster)).toEqual([]);
+  },
+);
 
 it('pages for a forbidden program of the image that runs', async () => {
   const { cluster, recover } = await startUnchecked([`${PROTECT} --deny /usr/bin/nc`]);
   keepRunning('/usr/bin/nc', 'Image');
   await recover();
   expect(await cluster.alerts()).toMatchObject([{ cause: 'other', severity: 'critical', mode: 'protect' }]);
+  expect(await findRunningPrograms(cluster)).toMatchObject([{ severity: 'note' }]);
 });
 
 it('pages for a program that started in monitor mode, and still runs after the switch', async () => {

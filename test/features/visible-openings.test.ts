@@ -27,12 +27,12 @@ it.each(['cluster', 'namespace shop'])(
 
     const { stdout } = await cluster.tryRun('doctor');
     expect(stdout).toMatch(
-      /Deployment web in namespace shop is open until .*, opened by ann@example.com: incident/,
+      /Deployment web in namespace shop until .* made by ann@example.com\. The recorded reason is: incident/,
     );
     await cluster.run(/kubectl runtime-enforcer (unprotect .* --for 0)/.exec(stdout)?.[1] ?? 'no command');
     await cluster.advance('10m');
     expect((await alerts()).toSorted()).toEqual(expected);
-    expect((await cluster.tryRun('doctor')).stdout).not.toContain('is open until');
+    expect((await cluster.tryRun('doctor')).stdout).not.toContain('Temporary monitor mode applies to');
 
     web.exec('/tmp/later', { fileState: 'Created' });
     expect((await alerts()).toSorted()).toEqual(['other denied', 'web denied', expected[1]]);
@@ -77,7 +77,7 @@ it.each([
 
     expect(await announced()).toEqual(['false', 'true']);
     const { stdout } = await cluster.tryRun('doctor');
-    expect(stdout).toMatch(/its exception .* ends at .*: long/);
+    expect(stdout).toMatch(/The exception .* ends at .*: long/);
     expect(stdout).not.toMatch(/ends at .*: short/);
   },
 );

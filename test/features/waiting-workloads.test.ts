@@ -58,7 +58,7 @@ it('shows each verdict before the switch', async () => {
     waiting: 0,
     workloads: { rows: [{ name: 'web' }, { name: 'api' }] },
   });
-  expect((await cluster.tryRun('doctor')).stdout).not.toContain('waiting in monitor mode');
+  expect((await cluster.tryRun('doctor')).stdout).not.toContain('stay in monitor mode until');
 });
 
 it('shows who waits and for what, also a Job that has ended', async () => {
@@ -76,9 +76,10 @@ it('shows who waits and for what, also a Job that has ended', async () => {
   });
   const { stdout } = await cluster.tryRun('doctor');
   expect(stdout).toContain(
-    '(possible intruder: 1, shell command not allowed: 2, no start seen: 1): Deployment shop/web,',
+    'Workloads by reason: possible intruder: 1, shell command not allowed: 2, no start seen: 1.',
   );
-  expect(stdout).not.toContain('no container fits');
+  expect(stdout).toContain('ready for protect mode: Deployment shop/web,');
+  expect(stdout).not.toContain('no running container matches');
 });
 
 it.each(['cluster', 'namespace shop'])(

@@ -79,7 +79,7 @@ const examineInstallation: Examine = async ({ connect }, options) => {
     ({ state, enforcement }) => state === 'unknown' && enforcement.state !== 'finished',
   );
   const isQuiet = waiting.length === 0 || findings.some(({ severity }) => severity === 'error');
-  const rollout = `A rollout is in progress; not confirmed yet: ${counted(waiting.length, 'pod')}.`;
+  const rollout = `A rollout is in progress, so the nodes have not yet confirmed the policies of ${counted(waiting.length, 'pod')}.`;
   // The lines about the startup of nodes are the same in each run, so for a healthy cluster only `-o wide` prints them.
   const isWanted = options.text('output') === 'wide' || checkUncheckedContainers(facts).length > 0;
   const startup = isWanted ? startupLines(facts) : [];
@@ -90,7 +90,7 @@ const examineRollback: Examine = async ({ connect }, options) => {
   const version = options.text('rollback-to') ?? '';
   const fields = fieldsAfter(version);
   const findings = await checkRollback((await connect()).client, version, fields);
-  const hint = `Two releases have the version ${FIRST_VERSION}, and this is the check for the first. If the CRD of yours has allowedPatterns, use --rollback-to ${FIRST_VERSION}+2.`;
+  const hint = `Two releases have the version ${FIRST_VERSION}, and these findings are for the first release. If the CustomResourceDefinition of your release has the field allowedPatterns, use --rollback-to ${FIRST_VERSION}+2.`;
   return { findings, lines: version.endsWith(FIRST_VERSION) && findings.length > 0 ? [hint] : [] };
 };
 

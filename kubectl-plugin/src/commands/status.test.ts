@@ -67,6 +67,32 @@ describe('status', () => {
     expect((await cluster.run('status --pods')).stdout).toMatch(/silent .* not confirmed: no agent is ready/);
   });
 
+  it.each([
+    { conditions: [{ type: 'Ready', status: 'False', lastTransitionTime: '2026-01-01T10:00:00Z' }] },
+    { phase: 'Failed', reason: 'Evicted' },
+  ])('marks the containers that started after their agent got the status %j', async (status) => {
+    const cluster = createFakeCluster();
+    putPolicy(cluster, 'web', 'protect');
+    const agent = componentPod('agent');
+    cluster.put(PODS, {
+      ...agent,
+      metadata: { ...agent.metadata, creationTimestamp: '2026-01-01T10:00:00Z' },
+      status,
+    });
+    for (const [name, time] of Object.entries({ older: '09:00:00', newer: '10:05:00' })) {
+      cluster.put(PODS, {
+        metadata: { name, labels: { [POLICY_LABEL]: 'web' } },
+        spec: { nodeName: 'node-1', containers: [{ name: 'app' }] },
+        status: {
+          containerStatuses: [{ name: 'app', state: { running: { startedAt: `2026-01-01T${time}Z` } } }],
+        },
+      });
+    }
+    const { stdout } = await cluster.run('status --pods');
+    expect(stdout).toMatch(/older .* not confirmed: no agent is ready/);
+    expect(stdout).toMatch(/newer .* not confirmed: container app may run unchecked/);
+  });
+
   it('counts the policies of a restarting agent as not confirmed', async () => {
     const cluster = createFakeCluster();
     putPolicy(cluster, 'web', 'protect');

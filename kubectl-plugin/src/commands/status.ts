@@ -4,13 +4,16 @@ import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-po
 import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
 import { rolloutOf } from '@runtime-enforcer/api/status/nodes/confirmation';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
+import { objectKey } from '@runtime-enforcer/kube/kube-object';
 import type { Line } from '../base/line.ts';
 import { printLine } from '../base/terminal.ts';
 import { EXIT_ERROR, EXIT_OK } from '../base/exit-code.ts';
-import { labelsOf } from '../base/kube-types.ts';
+import { labelsOf, type Pod } from '../base/kube-types.ts';
 import type { CommandContext, RunCommand } from '../cluster/command-context.ts';
 import { fetchServerVersion, findComponents, isReady, nodeOf } from '../cluster/components.ts';
 import { ignoreForbidden, listObjects, NODES, PROPOSALS } from '../cluster/objects.ts';
+import { metricsOf } from '../doctor/gather-facts.ts';
+import { findStartedWithoutAgent } from '../doctor/unchecked-containers.ts';
 import { counted, inNamespace, shortList } from '../output/named.ts';
 import { isDataFormat, parseOutputFormat, printData, printRows } from '../output/print.ts';
 import type { Column } from '../output/table.ts';
@@ -37,7 +40,8 @@ export const status: RunCommand = async (context, _operands, options) => {
   const facts = await fetchProtectionFacts(connection, namespace, terminal.note);
   const judged = judgePods(facts);
   if (options.flag('pods')) {
-    const pods = judged.filter(({ isBound }) => isBound);
+    const bound = judged.filter(({ isBound }) => isBound);
+    const pods = await markUncheckedContainers(connection.client, bound, facts.pods);
     printRows(terminal, format, {
       rows: pods,
       data: pods.map(plainPod),
@@ -56,6 +60,37 @@ export const status: RunCommand = async (context, _operands, options) => {
   }
   return facts.unreadable > 0 ? EXIT_ERROR : EXIT_OK;
 };
+
+/**
+ * All pods on a node without a ready agent are "not confirmed", although the kernel still checks most of them. This names
+ * the containers that `doctor` suspects of running unchecked.
+ */
+async function markUncheckedContainers(
+  client: ApiClient,
+  judged: readonly JudgedPod[],
+  pods: readonly Pod[],
+): Promise<readonly JudgedPod[]> {
+  if (judged.every(({ state }) => state !== 'unknown')) return judged;
+  const agents = (await findComponents(client).catch(ignoreForbidden))?.agent ?? [];
+  const facts = { agents: { ok: true, value: agents }, boundPods: { ok: true, value: pods } } as const;
+  // An agent that is not ready may still be running. Only the agents in question are asked, because each can take seconds.
+  const silent = new Set(
+    findStartedWithoutAgent({ ...facts, agentMetrics: new Map() }).map(({ agent }) => nodeOf(agent)),
+  );
+  const agentMetrics = await metricsOf(
+    client,
+    agents.filter((agent) => silent.has(nodeOf(agent))),
+  );
+  const suspects = Map.groupBy(findStartedWithoutAgent({ ...facts, agentMetrics }), ({ pod }) => pod);
+  return judged.map((pod): JudgedPod => {
+    const key = objectKey({ metadata: { namespace: pod.namespace, name: pod.podName } });
+    const names = suspects.get(key)?.map(({ container }) => container);
+    if (names === undefined || pod.state !== 'unknown') return pod;
+    const containers = `${names.length === 1 ? 'container' : 'containers'} ${names.join(', ')}`;
+    const why = `${containers} may run unchecked, having started while the node's agent was not running`;
+    return { ...pod, enforcement: { state: 'notEnforced', why } };
+  });
+}
 
 type Summary = Awaited<ReturnType<typeof summarize>>;
 

@@ -8,15 +8,16 @@ import {
 } from '@runtime-enforcer/api/platform/container-runtime';
 import { objectKey } from '@runtime-enforcer/kube/kube-object';
 import { isReady, nodeOf } from '../cluster/components.ts';
-import type { Node, Pod } from '../base/kube-types.ts';
-import { counted } from '../output/named.ts';
+import { isFinished, type Node, type Pod } from '../base/kube-types.ts';
+import { counted, shortList } from '../output/named.ts';
 import { filterLines } from '../output/shell-word.ts';
 import { type Cause, type ClusterFacts, type Finding, itemsOf, type Known, type Problem } from './facts.ts';
 import { findPullFailures } from './image-checks.ts';
-import { checkExpiry, logsOf } from './installation-checks.ts';
+import { checkExpiry } from './installation-checks.ts';
+import { describePodState, isUnreachable, toInspectCommand } from './stalled-pods.ts';
 import { withChartRepair } from './chart-repair.ts';
 import { checkRefusedAgents, missingDriverCause } from './platform-checks.ts';
-import { hasWorkingAgent, isInRollout, isJoining, isLeaving } from './progress.ts';
+import { hasWorkingAgent, isInRollout, isJoining, isLeaving, servedNodes } from './progress.ts';
 import { kubectlPrefix } from '../base/programs.ts';
 
 /** Checks that every node has a ready agent, except during a rollout and while the node joins or leaves. */
@@ -26,8 +27,21 @@ export function checkAgents(facts: ClusterFacts): readonly Finding[] {
   const base = { check: 'agents', severity: 'error' } as const;
   const refusals = checkRefusedAgents(facts);
   if (agents.value.length === 0 && refusals.length === 0)
-    return [{ ...base, subject: 'agent', ...withChartRepair(facts, 'no agent pods found') }];
-  const findings: Finding[] = [...refusals];
+    return [
+      {
+        ...base,
+        subject: 'agent',
+        ...withChartRepair(
+          facts,
+          'The cluster has no agent pods, so no policy is enforced in new containers.',
+        ),
+      },
+    ];
+  const unreachable = itemsOf(nodes)
+    .filter(isUnreachable)
+    .map(({ metadata }) => metadata.name)
+    .filter((name) => !isLeaving(name, facts) && !isJoining(name, facts));
+  const findings: Finding[] = [...refusals, ...reportUnreachableNodes(unreachable)];
   // `checkImages` reports pending pods without an image.
   const lacksImage = (pod: Pod): boolean =>
     pod.status?.phase === 'Pending' && findPullFailures(pod).length > 0;
@@ -35,39 +49,82 @@ export function checkAgents(facts: ClusterFacts): readonly Finding[] {
     isLeaving(nodeOf(agent), facts) ||
     (isInRollout(agent, facts) && (isJoining(nodeOf(agent), facts) || !missingDriverCause(facts, agent)));
   const isWorking = hasWorkingAgent(facts);
-  const unready = agents.value.filter((each) => !isReady(each) && !lacksImage(each));
+  const unready = agents.value.filter(
+    (each) => !isReady(each) && !lacksImage(each) && !unreachable.includes(nodeOf(each)),
+  );
   for (const agent of unready.filter((each) => !isWorking || !isExpected(each))) {
     const advice = nriAdvice(nodes, agent);
     const samples = itemsOf(parseMetrics(agentMetrics.get(objectKey(agent))));
-    const cause = missingDriverCause(facts, agent) ??
-      whyNotReady(agent, samples, advice) ?? {
-        message: `the pod is not ready (${reasonOf(agent)})${advice}`,
-        repair: logsOf(agent),
-      };
+    const cause =
+      missingDriverCause(facts, agent) ??
+      whyNotReady(agent, samples, advice) ??
+      describeUnreadyAgent(agent, facts);
     findings.push({ ...base, subject: `agent ${objectKey(agent)} on node ${nodeOf(agent)}`, ...cause });
   }
   // If admission refuses the agent's pods, that finding already explains the nodes without an agent.
   if (refusals.length > 0) return findings;
-  const covered = new Set(agents.value.map(nodeOf));
+  const covered = new Set([...agents.value.map(nodeOf), ...unreachable]);
   for (const node of itemsOf(nodes)) {
     const { name } = node.metadata;
     if (covered.has(name) || isLeaving(name, facts) || isJoining(name, facts)) continue;
     findings.push({
       ...base,
       subject: `node ${name}`,
-      ...withChartRepair(facts, 'the node has no agent, so no policy is enforced on it', {
-        option: '--set-json',
-        text: 'agent.tolerations=[{"operator":"Exists"}]',
-      }),
+      ...withChartRepair(
+        facts,
+        'The node has no agent, so no policy is enforced on it. The node may have a taint that the agent does not tolerate.',
+        {
+          option: '--set-json',
+          text: 'agent.tolerations=[{"operator":"Exists"}]',
+        },
+      ),
     });
   }
   return findings;
 }
 
+function reportUnreachableNodes(names: readonly string[]): Finding[] {
+  const [first] = names;
+  if (first === undefined) return [];
+  const isOne = names.length === 1;
+  const message =
+    `${isOne ? 'The node is' : 'These nodes are'} unreachable. Policies cannot be confirmed on an unreachable node, so commands that wait for its pods fail, ` +
+    'and their workloads do not become ready for protect mode. Start the node again. If the node will stay switched off, ' +
+    'remove it with "kubectl delete node", which also removes its pods. To see when the node last reported:';
+  const subject = isOne ? `node ${first}` : `${names.length} nodes (${shortList(names)})`;
+  return [
+    {
+      check: 'agents',
+      severity: 'error',
+      subject,
+      message,
+      repair: `${kubectlPrefix()} describe node ${first}`,
+    },
+  ];
+}
+
+function describeUnreadyAgent(agent: Pod, facts: ClusterFacts): Cause {
+  const state = describePodState(agent);
+  const repair = toInspectCommand(agent, facts);
+  const consequence = servedNodes(facts)?.has(nodeOf(agent))
+    ? 'Another agent still serves the node.'
+    : 'Until an agent is ready, containers that start on the node may run unchecked.';
+  if (!isFinished(agent))
+    return {
+      message: `The agent's pod is not ready (${state}). ${consequence}${nriAdvice(facts.nodes, agent)}`,
+      repair,
+    };
+  const message =
+    `The kubelet has rejected or ended the agent's pod (${state}). ${consequence} ` +
+    'Kubernetes waits up to 15 minutes before it creates the next pod. Remove the cause, and then delete this pod to get a new one at once.';
+  return { message, repair };
+}
+
 function whyNotReady(agent: Pod, samples: readonly Sample[], advice: string): Cause | undefined {
   const role = samples.find(({ name, value }) => name === 'role' && value === 1)?.labels.get('role');
   if (role === 'released') {
-    const message = 'enforcement was removed from the node (agent release)';
+    const message =
+      'No policy is enforced on the node, because somebody ran "agent release" there. To enforce the policies again:';
     return { message, repair: `${execIn(agent)} resume` };
   }
   return role === 'owner' ? enforcementFailures(agent, samples, advice)[0] : undefined;
@@ -79,15 +136,19 @@ function enforcementFailures(agent: Pod, samples: readonly Sample[], advice: str
   const causes: Cause[] = [];
   if (valueOf(samples, 'attached') === 0) {
     const repair = `${kubectlPrefix()} delete pod -n ${namespace} ${name}`;
-    causes.push({ message: 'the BPF program was detached from the kernel', repair });
+    causes.push({
+      message:
+        "The agent's eBPF program was detached from the kernel, so no policy is enforced on the node. To attach the program again, replace the agent's pod:",
+      repair,
+    });
   }
   if (valueOf(samples, 'program_called') === 0) {
     const message =
-      'the kernel does not call the attached program: nothing is enforced on the node; set kernel.ftrace_enabled=1 there';
+      "The kernel does not call the agent's eBPF program, so no policy is enforced on the node. Set the sysctl kernel.ftrace_enabled=1 on the node, and then check the agent:";
     causes.push({ message, repair: `${execIn(agent)} status` });
   }
   if (valueOf(samples, 'nri_connected') === 0) {
-    const message = `the agent is not connected to the container runtime, so containers start before they are bound${advice}`;
+    const message = `The agent is not connected to the container runtime, so new containers run unchecked until the agent finds them.${advice} To check the node:`;
     causes.push(oversizedPods(samples) ?? { message, repair: `${execIn(agent)} check` });
   }
   return causes;
@@ -103,13 +164,13 @@ function oversizedPods(samples: readonly Sample[]): Cause | undefined {
     .map(({ labels }) => ({ namespace: labels.get('namespace') ?? '', pod: labels.get('pod') ?? '' }));
   const names = largest.map(({ namespace, pod }) => `${namespace}/${pod}`);
   const rest =
-    count > names.length ? [`${count - names.length} more that doctor names once these are smaller`] : [];
+    count > names.length ? [`${count - names.length} more, which doctor names once these are smaller`] : [];
   const [first] = largest;
   return {
     message:
-      'the container runtime cannot send its containers, because the environment variables of ' +
-      `${counted(count, 'pod')} are too large (${[...names, ...rest].join(', ')}); ` +
-      'until they are smaller, containers are bound about a second after their start',
+      'The container runtime cannot send its list of containers to the agent, because the environment variables of ' +
+      `${counted(count, 'pod')} are too large (${[...names, ...rest].join(', ')}). ` +
+      'Until you make these variables smaller, each new container on the node runs unchecked for about a second.',
     repair: first && `${kubectlPrefix()} describe pod ${first.pod} -n ${first.namespace}`,
   };
 }
@@ -118,12 +179,12 @@ function runtimeOf(node: Node | undefined): ContainerRuntime | undefined {
   return parseNodeRuntime(node?.status?.nodeInfo?.containerRuntimeVersion ?? '');
 }
 
-/** A message suffix on how to enable NRI, if the runtime on the agent's node disables it by default. */
+/** A further sentence on how to enable NRI, if the runtime on the agent's node disables it by default. */
 function nriAdvice(nodes: ClusterFacts['nodes'], agent: Pod): string {
   const runtime = runtimeOf(itemsOf(nodes).find(({ metadata }) => metadata.name === nodeOf(agent)));
   const setting = runtime && nriSetting(runtime);
   if (runtime === undefined || setting === undefined || hasNriByDefault(runtime) !== false) return '';
-  return `; ${runtime.name} ${runtime.version ?? ''} needs ${setting.line} in ${setting.section} of its configuration`;
+  return ` The agent needs NRI, which is off by default in this runtime: ${runtime.name} ${runtime.version ?? ''} needs ${setting.line} in ${setting.section} of its configuration.`;
 }
 
 function valueOf(samples: readonly Sample[], name: string): number | undefined {
@@ -143,14 +204,21 @@ export function checkAgentMetrics(facts: ClusterFacts): readonly Finding[] {
     .map((agent) => ({ agent, samples: parseMetrics(facts.agentMetrics.get(objectKey(agent))) }));
   const [first] = scraped;
   if (first !== undefined && !first.samples.ok && scraped.every(({ samples }) => !samples.ok)) {
-    const message = `no metrics can be read, so enforcement cannot be verified (${first.samples.why})`;
+    const message = `The plugin cannot read the metrics of any agent, so it cannot verify that policies are enforced (${first.samples.why}). To check that you may read them:`;
     const repair = `${kubectlPrefix()} auth can-i get pods --subresource=proxy -n ${first.agent.metadata.namespace ?? ''}`;
     return [{ check, severity: 'warning', subject: counted(scraped.length, 'agent'), message, repair }];
   }
   return scraped.flatMap(({ agent, samples }): readonly Finding[] => {
     const subject = `agent on node ${nodeOf(agent)}`;
     if (!samples.ok)
-      return [{ check, severity: 'note', subject, message: `cannot read metrics (${samples.why})` }];
+      return [
+        {
+          check,
+          severity: 'note',
+          subject,
+          message: `The plugin cannot read this agent's metrics, so it cannot verify that policies are enforced on the node (${samples.why}).`,
+        },
+      ];
     const failures = enforcementFailures(agent, samples.value, nriAdvice(facts.nodes, agent));
     const warnings = enforcementWarnings(agent, samples.value);
     const expiry = certificateProblem(samples.value, facts.nowMs);
@@ -169,27 +237,31 @@ function enforcementWarnings(agent: Pod, samples: readonly Sample[]): readonly C
   if (valueOf(samples, 'degraded') === 1) {
     const info = samples.find(({ name }) => name === 'attachment_info')?.labels;
     const how = info === undefined ? '' : ` (${info.get('kind') ?? ''} on ${info.get('kernel') ?? ''})`;
-    warn(`an exec can pass unchecked on this kernel${how}; boot it with the BPF LSM (lsm=...,integrity,bpf)`);
+    warn(
+      `This kernel can skip the agent's check${how}, so a forbidden program may start. To prevent that, boot the node with the BPF LSM (lsm=...,integrity,bpf).`,
+    );
   }
   const misses = valueOf(samples, 'recursion_misses_total') ?? 0;
   if (misses > 0)
-    warn(`the kernel skipped the program ${misses} times (recursion_misses); each may be an unchecked exec`);
+    warn(
+      `The kernel skipped the agent's eBPF program ${counted(misses, 'time')} (recursion_misses). Each time, a program may have started unchecked. To check the node:`,
+    );
   const unchecked = valueOf(samples, 'containers_unchecked_total') ?? 0;
   if (unchecked > 0) {
-    const message = `the container runtime started ${counted(unchecked, 'container')} that the agent had refused and could not bind: they run unchecked`;
+    const message = `The container runtime started ${counted(unchecked, 'container')} that the agent had refused. No policy is enforced in such a container. To find the pods:`;
     warn(message, `${kubectlPrefix()} get events -A --field-selector reason=ContainerUnchecked`);
   }
   if (valueOf(samples, 'export_misconfigured') === 1) {
     const { namespace = '', name } = agent.metadata;
     warn(
-      'a setting or certificate of the OTLP export is invalid, so violations may not reach the collector; correct the one that the log names',
+      "A setting or certificate of the OTLP export is invalid, so violations may not reach the collector. The agent's log says what to correct:",
       filterLines(`${kubectlPrefix()} logs -n ${namespace} ${name}`, 'invalid'),
     );
   }
   const override = overrideIn(samples);
   if (override !== undefined)
     warn(
-      `an override sets all policies on the node to ${override}`,
+      `Somebody ran "agent override", which sets all policies on the node to ${override}, so nothing is denied there. To end the override:`,
       `${execIn(agent)} override --mode clear`,
     );
   return causes;
@@ -211,7 +283,11 @@ export function showsOverride(facts: ClusterFacts, nodeName: string): boolean {
 
 function certificateProblem(samples: readonly Sample[], nowMs: number): Problem | undefined {
   const endSeconds = valueOf(samples, 'certificate_end_timestamp_seconds');
-  if (endSeconds === 0) return { severity: 'error', message: 'the agent has no usable certificate' };
+  if (endSeconds === 0)
+    return {
+      severity: 'error',
+      message: 'The agent has no usable certificate, so the controller cannot collect its violations.',
+    };
   return endSeconds === undefined ? undefined : checkExpiry(endSeconds * 1_000, nowMs);
 }
 
@@ -221,7 +297,8 @@ export function checkRuntimes({ nodes }: ClusterFacts): readonly Finding[] {
   return Object.entries(VALIDATOR_SINCE).flatMap(([name, since]): readonly Finding[] => {
     const old = runtimes.filter((runtime) => runtime.name === name && hasValidator(runtime) === false);
     const subject = `${counted(old.length, 'node')} with ${name} before ${since.join('.')}`;
-    const message = 'containers that start while no agent is connected are bound only afterwards';
+    const message =
+      'This version of the runtime cannot make containers wait for the agent. A container that starts while the agent is down runs unchecked until the agent is back.';
     return old.length === 0 ? [] : [{ check: 'runtime-validator', severity: 'note', subject, message }];
   });
 }
@@ -246,13 +323,6 @@ export function runtimeLines({ nodes, agents, agentMetrics }: ClusterFacts): rea
   return [...Map.groupBy(runtimes, (text) => text)].map(
     ([text, alike]) => `Container runtime of ${counted(alike.length, 'node')}: ${text}`,
   );
-}
-
-function reasonOf({ status }: Pod): string {
-  const reasons = status?.containerStatuses?.map(
-    ({ state }) => state?.waiting?.reason ?? state?.terminated?.reason,
-  );
-  return reasons?.find(Boolean) ?? status?.phase ?? 'unknown';
 }
 
 /** A Prometheus sample. Its name omits the prefix `runtime_enforcer_`. */

@@ -45,14 +45,17 @@ it.each([
 ])('names the values for an installation by %s', async (_, metadata, ofPolicy) => {
   const found = await diagnoseBroken(metadata, ofPolicy);
   expect(JSON.stringify(found)).not.toContain('helm ');
-  expect(found.map(({ message }) => /; ([^;]+), with the tool that installed it/.exec(message)?.[1])).toEqual(
-    [
-      'apply the chart again',
-      'apply the chart again',
-      "set the chart's values of images/dist/values.yaml",
-      "set the chart's values controller.hostNetwork=true,controller.webhook.port=9443",
-      `set the chart's values agent.tolerations=[{"operator":"Exists"}]`,
-      'apply the chart again',
-    ],
-  );
+  expect(
+    found.map(
+      ({ message }) =>
+        /\. ((?:Apply|Set) the chart.*), with the tool that installed the chart/.exec(message)?.[1],
+    ),
+  ).toEqual([
+    'Apply the chart again',
+    'Apply the chart again',
+    "Set the chart's values from images/dist/values.yaml",
+    "Set the chart's values controller.hostNetwork=true,controller.webhook.port=9443",
+    `Set the chart's values agent.tolerations=[{"operator":"Exists"}]`,
+    'Apply the chart again',
+  ]);
 });

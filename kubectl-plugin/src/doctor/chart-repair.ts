@@ -18,7 +18,11 @@ interface ChartValues {
   readonly text: string;
 }
 
-/** The problem with a Helm command that repairs it. Or else with the values to set, and a command that only reads. */
+/**
+ * Adds the Helm command that repairs a problem. If another tool installed the chart, adds the values to set instead, and a
+ * command that only reads.
+ * @param problem one or more whole sentences
+ */
 export function withChartRepair(
   facts: ClusterFacts,
   problem: string,
@@ -27,13 +31,13 @@ export function withChartRepair(
   const upgrade = findUpgradeCommand(facts);
   if (upgrade !== undefined) {
     const options = values && ` --reset-then-reuse-values ${values.option} ${shellWord(values.text)}`;
-    return { message: problem, repair: `${upgrade}${options ?? ''}` };
+    return { message: `${problem} To repair this:`, repair: `${upgrade}${options ?? ''}` };
   }
-  let remedy = 'apply the chart again';
+  let remedy = 'Apply the chart again';
   if (values !== undefined)
-    remedy = `set the chart's values ${values.option === '-f' ? 'of ' : ''}${values.text}`;
+    remedy = `Set the chart's values ${values.option === '-f' ? 'from ' : ''}${values.text}`;
   return {
-    message: `${problem}; ${remedy}, with the tool that installed it, which its annotations name`,
+    message: `${problem} ${remedy}, with the tool that installed the chart. These annotations name that tool:`,
     repair: `${kubectlPrefix()} get deployments,daemonsets -A -l ${PRODUCT_SELECTOR} -o ${shellWord('jsonpath={.items[*].metadata.annotations}')}`,
   };
 }

@@ -24,9 +24,12 @@ const forAllPods = (labels: Record<string, string>, status: object) =>
 
 it.each<[KubeObject, string | undefined]>([
   [clusterPolicy({ phase: 'Ready', selectedNamespaces: 2, overriddenNamespaces: 1 }), undefined],
-  [clusterPolicy({ phase: 'Ready' }), 'note it selects no namespace'],
-  [clusterPolicy({ selectedNamespaces: 1, overriddenNamespaces: 1 }), 'note other cluster policies override'],
-  [clusterPolicy(), 'warning no controller has applied it'],
+  [clusterPolicy({ phase: 'Ready' }), 'note The cluster policy selects no namespace'],
+  [
+    clusterPolicy({ selectedNamespaces: 1, overriddenNamespaces: 1 }),
+    'note The cluster policy has no effect, because other cluster policies override',
+  ],
+  [clusterPolicy(), 'warning No controller has applied this cluster policy'],
   [clusterPolicy({}, 'audit'), 'error spec.mode'],
 ])('judges the cluster policy %j', async (policy, expected) => {
   const found = await findings({ clusterPolicies: known([policy]) });
@@ -46,7 +49,7 @@ it('reports a failed managed policy once, for its cluster policy if that is visi
   expect(await findings({ policies, clusterPolicies: known([clusterPolicy(status)]) })).toMatchObject([
     {
       subject: 'ClusterWorkloadPolicy images',
-      message: 'it has failed in 1 namespace (shop: node n1: too many paths)',
+      message: 'The cluster policy has failed in 1 namespace (shop: node n1: too many paths).',
     },
   ]);
   expect(await findings({ policies, clusterPolicies: { ok: false, why: 'forbidden' } })).toMatchObject([
@@ -104,7 +107,7 @@ it('names the exceptions that end within a day', async () => {
     {
       severity: 'warning',
       message:
-        'its exception for every container with the image mesh/proxy in all namespaces ends at 2026-06-01T23:00:00Z (in 23 hours): ticket 7',
+        'The exception for every container with the image mesh/proxy in all namespaces ends at 2026-06-01T23:00:00Z (in 23 hours). Extend the exception if the workload still needs it. The recorded reason is: ticket 7',
     },
     { check: 'unused-exceptions', severity: 'note' },
   ]);

@@ -25,7 +25,7 @@ describe('diagnose', () => {
     const secrets = { ok: false, why: 'etcd is unavailable' } as const;
     const found = await findings({ customResources: hidden, proposals: hidden, workloads: hidden, secrets });
     expect(found.map(({ subject }) => subject)).toEqual(['cluster', 'secrets']);
-    expect(found[0]?.message).toContain('you may not list customResources, proposals, workloads;');
+    expect(found[0]?.message).toContain('you may not list customResources, proposals, workloads.');
     expect(found[0]?.repair).toBe('kubectl runtime-enforcer workloads -n default');
   });
 
@@ -123,12 +123,12 @@ describe('diagnose', () => {
       'error',
       'is not installed',
     ],
-    ['no controller', { controllers: known([]) }, 'error', 'no controller pods found'],
+    ['no controller', { controllers: known([]) }, 'error', 'has no controller pods'],
     [
       'a controller that is not ready',
       { controllers: known([pod('c', 'n1', {})]) },
       'error',
-      'no controller is ready',
+      'No controller is ready',
     ],
     ['no webhooks', { webhooks: known([]) }, 'warning', 'not installed'],
     ['a deleted guard', { admissionBindings: known([]) }, 'warning', 'has no binding'],
@@ -157,22 +157,27 @@ describe('diagnose', () => {
       'error',
       'needs a toleration for gpu:NoSchedule',
     ],
-    ['no agents', { agents: known([]) }, 'error', 'no agent pods found'],
+    ['no agents', { agents: known([]) }, 'error', 'has no agent pods'],
     [
       'an agent that is not ready',
       { agents: known([pod('agent-1', 'n1', { phase: 'Pending' })]) },
       'error',
       'not ready (Pending)',
     ],
-    ['a node without an agent', { nodes: known([node('n1'), node('n2')]) }, 'error', 'the node has no agent'],
+    ['a node without an agent', { nodes: known([node('n1'), node('n2')]) }, 'error', 'The node has no agent'],
     [
       'an old runtime',
       { nodes: known([node('n1', 'containerd://1.7.24')]) },
       'note',
-      'bound only afterwards',
+      'cannot make containers wait for the agent',
     ],
     ['a detached program', metrics('attached 1', 'attached 0'), 'error', 'was detached'],
-    ['a program that is not called', metrics('called 1', 'called 0'), 'error', 'set kernel.ftrace_enabled=1'],
+    [
+      'a program that is not called',
+      metrics('called 1', 'called 0'),
+      'error',
+      'Set the sysctl kernel.ftrace_enabled=1',
+    ],
     ['a disconnected runtime', metrics('nri_connected 1', 'nri_connected 0'), 'error', 'not connected'],
     [
       'refused containers that run',
@@ -197,11 +202,21 @@ describe('diagnose', () => {
         agentMetrics: new Map(),
       },
       'error',
-      'the pod is not ready (Running); cri-o 1.29.1 needs enable_nri = true in [crio.nri]',
+      'off by default in this runtime: cri-o 1.29.1 needs enable_nri = true in [crio.nri]',
     ],
-    ['an old CRI-O', { nodes: known([node('n1', 'cri-o://1.33.0')]) }, 'note', 'bound only afterwards'],
+    [
+      'an old CRI-O',
+      { nodes: known([node('n1', 'cri-o://1.33.0')]) },
+      'note',
+      'cannot make containers wait for the agent',
+    ],
     ['a degraded kernel', metrics('degraded 0', 'degraded 1'), 'warning', 'lsm on 6.12'],
-    ['skipped checks', metrics('misses_total 0', 'misses_total 7'), 'warning', 'skipped the program 7 times'],
+    [
+      'skipped checks',
+      metrics('misses_total 0', 'misses_total 7'),
+      'warning',
+      "skipped the agent's eBPF program 7 times",
+    ],
     [
       'a released node',
       {
@@ -209,7 +224,7 @@ describe('diagnose', () => {
         ...metrics('"owner"} 1', '"released"} 1'),
       },
       'error',
-      'enforcement was removed from the node',
+      'because somebody ran "agent release"',
     ],
     [
       'an unready agent that is disconnected from the runtime',
@@ -236,13 +251,13 @@ describe('diagnose', () => {
         ...metrics('"owner"} 1', '"standby"} 1'),
       },
       'error',
-      'the pod is not ready (Running)',
+      "The agent's pod is not ready (Running)",
     ],
     [
       'an expiring agent certificate',
       metrics('attached 1', `attached 1\n${certificateEnd(3)}`),
       'warning',
-      'the certificate expires in 3 days',
+      'The certificate expires in 3 days',
     ],
     [
       'an agent without a certificate',
@@ -258,7 +273,7 @@ describe('diagnose', () => {
       'a forbidden resource',
       { secrets: { ok: false, why: 'forbidden' } },
       'warning',
-      'cannot be checked: forbidden',
+      'skipped their checks: forbidden',
     ],
   ])('finds %s', async (_, change, severity, message) => {
     const found = (await findings(change)).find((finding) => finding.message.includes(message));
@@ -371,8 +386,8 @@ describe('diagnose', () => {
       ]),
     });
     expect(found.map(({ subject, message }) => `${subject}: ${message}`)).toEqual([
-      '2 pods of Deployment shop/web: policy "web" is not enforced: it runs under gVisor',
-      'Pod shop/other-1: policy "web" is not enforced: it runs under gVisor',
+      '2 pods of Deployment shop/web: Policy "web" is not enforced: it runs under gVisor.',
+      'Pod shop/other-1: Policy "web" is not enforced: it runs under gVisor.',
     ]);
     expect(found[0]?.repair).toBe('kubectl describe pod web-1 -n shop');
   });
@@ -437,7 +452,7 @@ describe('diagnose', () => {
       {
         severity: 'note',
         subject: 'WorkloadPolicy shop/forgotten',
-        message: 'no pod or workload uses the policy',
+        message: 'No pod or workload uses the policy. If you no longer need the policy, delete it:',
       },
     ]);
     const unseen = { ok: false, why: 'forbidden' } as const;
@@ -534,9 +549,9 @@ describe('diagnose', () => {
           annotated('one', { [`${KEY}/container.app`]: agent }),
         ),
       ).toEqual([
-        `warning | Pod shop/pod | containers init, app start while no agent is connected: the annotation ${KEY}/pod applies to them and does not list runtime-enforcer-agent`,
-        `warning | Pod shop/container | container app starts while no agent is connected: the annotation ${KEY}/container.app applies to it and does not list runtime-enforcer-agent`,
-        'warning | Pod shop/one | container init starts while no agent is connected: no annotation required-plugins.noderesource.dev applies to it',
+        `warning | Pod shop/pod | An annotation of the pod requires the agent, but the runtime starts containers init, app even while no agent is connected, because the annotation ${KEY}/pod applies to them and does not list runtime-enforcer-agent.`,
+        `warning | Pod shop/container | An annotation of the pod requires the agent, but the runtime starts container app even while no agent is connected, because the annotation ${KEY}/container.app applies to it and does not list runtime-enforcer-agent.`,
+        'warning | Pod shop/one | An annotation of the pod requires the agent, but the runtime starts container init even while no agent is connected, because no annotation required-plugins.noderesource.dev applies to it.',
       ]);
     });
 
@@ -563,7 +578,7 @@ describe('diagnose', () => {
 
     it('cause an error if the runtime cannot parse them', async () => {
       expect(await found(annotated('bad', { [KEY]: 'runtime-enforcer-agent' }))).toEqual([
-        `error | Pod shop/bad | the annotation ${KEY} is not a YAML list of names: a container runtime that reads it refuses containers init, app`,
+        `error | Pod shop/bad | The annotation ${KEY} is not a YAML list of names, so a container runtime that reads the annotation refuses containers init, app.`,
       ]);
     });
   });
@@ -578,9 +593,9 @@ describe('diagnose', () => {
         severity: 'error',
         subject: 'agent on node n1',
         message:
-          'the container runtime cannot send its containers, because the environment variables of 3 pods are too large ' +
-          '(shop/a, shop/b, 1 more that doctor names once these are smaller); ' +
-          'until they are smaller, containers are bound about a second after their start',
+          'The container runtime cannot send its list of containers to the agent, because the environment variables of 3 pods are too large ' +
+          '(shop/a, shop/b, 1 more, which doctor names once these are smaller). ' +
+          'Until you make these variables smaller, each new container on the node runs unchecked for about a second.',
         repair: 'kubectl describe pod a -n shop',
       },
     ]);

@@ -1,6 +1,6 @@
 import { checkAgentMetrics, checkAgents, checkRuntimes } from './agent-checks.ts';
 import { checkExcludedNodes } from './excluded-nodes.ts';
-import type { ClusterFacts, Finding, Severity } from './facts.ts';
+import { type ClusterFacts, describeUnreadable, type Finding, type Severity } from './facts.ts';
 import { checkImages, PUSH_COMMAND, PUSHED_VALUES } from './image-checks.ts';
 import {
   checkAdmission,
@@ -12,6 +12,7 @@ import { checkWebhookCall } from './platform-checks.ts';
 import { checkPrometheusSelectors } from './prometheus-checks.ts';
 import { checkRollouts } from './rollout-checks.ts';
 import { checkResources } from './resource-checks.ts';
+import { checkRunningPrograms } from './running-programs.ts';
 import { checkStartupTaints } from './startup-checks.ts';
 import { checkUncheckedContainers } from './unchecked-containers.ts';
 import { helmPrefix, kubectlPrefix, pluginPrefix } from '../base/programs.ts';
@@ -50,7 +51,9 @@ function reportNotInstalled(): Finding {
     check: 'installation',
     severity: 'error',
     subject: 'Runtime Enforcer',
-    message: `it is not installed (if a node still denies, see docs/operate/upgrade.md#clear-a-node-that-still-denies); push its images with "${PUSH_COMMAND}", and then install the chart`,
+    message:
+      'Runtime Enforcer is not installed in this cluster. If a node still denies programs, see docs/operate/upgrade.md#clear-a-node-that-still-denies. ' +
+      `To install Runtime Enforcer, push its images with "${PUSH_COMMAND}", and then install the chart:`,
     repair: `${helmPrefix()} install runtime-enforcer charts/runtime-enforcer -n runtime-enforcer --create-namespace -f ${PUSHED_VALUES} --set certificates.mode=generated`,
   };
 }
@@ -66,7 +69,9 @@ export function diagnose(facts: ClusterFacts, namespace = 'default'): readonly F
   const installation = isAbsent(facts)
     ? [reportNotInstalled()]
     : INSTALLATION_CHECKS.flatMap((check) => check(facts));
-  const others = [...checkRuntimes(facts), ...checkResources(facts), ...checkUncheckedContainers(facts)];
+  const others = [checkRunningPrograms, checkRuntimes, checkResources, checkUncheckedContainers].flatMap(
+    (check) => check(facts),
+  );
   return [...installation, ...checkRollouts(facts, installation), ...others, ...blind].toSorted(bySeverity);
 }
 
@@ -82,13 +87,15 @@ function checkPermissions(facts: ClusterFacts, namespace: string): readonly Find
   for (const name of RESTRICTED_FACTS) {
     const fact = facts[name];
     if (fact.ok) continue;
-    const finding = { ...base, subject: name, message: `cannot be checked: ${fact.why}` };
+    const finding = { ...base, subject: name, message: describeUnreadable('these objects', fact.why) };
     if (fact.isForbidden === true) forbidden.push(finding);
     else failed.push(finding);
   }
   if (forbidden.length <= 1) return [...forbidden, ...failed];
   const hidden = forbidden.map(({ subject }) => subject).join(', ');
-  const message = `cannot be checked: doctor reads all namespaces, also with -n, and you may not list ${hidden}; ask an administrator to run it, or check your namespace`;
+  const message =
+    `Some checks were skipped, because you may not list ${hidden}. The command doctor always reads all namespaces, also with -n. ` +
+    'Ask an administrator to run doctor, or check only your own namespace:';
   const repair = `${pluginPrefix()} workloads -n ${namespace}`;
   return [{ ...base, subject: 'cluster', message, repair }, ...failed];
 }

@@ -62,14 +62,14 @@ export function checkExceptions(facts: ClusterFacts): readonly Finding[] {
       check: 'unused-exceptions',
       severity: 'note',
       subject: subjectOf(policy),
-      message: `no container fits ${counted(unused.length, 'exception')} now: ${shortList([...new Set(unused.map(describeScope))])}`,
+      message: `The policy has ${counted(unused.length, 'exception')} that no running container matches: ${shortList([...new Set(unused.map(describeScope))])}. Such an exception may be misspelled, or no longer needed. To list the exceptions:`,
       repair: listCommand(isNamespaced(policy) ? policy.metadata.namespace : undefined),
     });
   }
   return findings;
 }
 
-/** A note, because an opening is intended and ends by itself. */
+/** A note, because temporary monitor mode is intended and ends by itself. */
 function describeOpening(
   policy: Policy,
   opening: ListedException,
@@ -77,7 +77,7 @@ function describeOpening(
   nowMs: number,
 ): Finding {
   const { namespace, workload, container, image, until = '', reason, grantedBy } = opening;
-  const author = grantedBy === undefined ? '' : `, opened by ${grantedBy}`;
+  const author = grantedBy === undefined ? '' : ` The switch was made by ${grantedBy}.`;
   let repair = listCommand(namespace);
   if (namespace !== undefined && (container ?? image) === undefined) {
     const operand = workload ? `${workloadOperand(workload)} -n ${namespace}` : `namespace ${namespace}`;
@@ -91,7 +91,7 @@ function describeOpening(
     check: 'openings',
     severity: 'note',
     subject: subjectOf(policy),
-    message: `${describeScope(opening)} is open until ${describeEnd(until, nowMs)}${author}${reason ? `: ${reason}` : ''}`,
+    message: `Temporary monitor mode applies to ${describeScope(opening)} until ${describeEnd(until, nowMs)}, so the policy denies nothing there.${author}${describeReason(reason)}`,
     repair,
   };
 }
@@ -109,10 +109,14 @@ function checkEnd(policy: Policy, exception: ListedException, grants: Grants, no
       check: 'exceptions',
       severity: 'warning',
       subject: subjectOf(policy),
-      message: `its exception for ${describeScope(exception)} ends at ${describeEnd(until, nowMs)}${reason ? `: ${reason}` : ''}`,
+      message: `The exception for ${describeScope(exception)} ends at ${describeEnd(until, nowMs)}. Extend the exception if the workload still needs it.${describeReason(reason)}`,
       repair: listCommand(namespace),
     },
   ];
+}
+
+function describeReason(reason: string | undefined): string {
+  return reason ? ` The recorded reason is: ${reason}` : '';
 }
 
 function checkStored(policy: Policy): Finding[] {

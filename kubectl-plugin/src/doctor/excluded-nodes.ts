@@ -52,10 +52,11 @@ export function checkExcludedNodes({ excludedNodes = new Map(), pods }: ClusterF
     const affected = itemsOf(pods).filter(
       ({ nodeName, enforcement }) => names.has(nodeName) && enforcement.state !== 'finished',
     );
-    if (affected.length === 0) return { ...base, message: describeExclusion(reason) };
+    const exclusion = `No agent is expected here, because ${describeExclusion(reason)}.`;
+    if (affected.length === 0) return { ...base, message: exclusion };
     return {
       ...base,
-      message: `${describeExclusion(reason)}, so policies are not enforceable for ${counted(affected.length, 'pod')}`,
+      message: `${exclusion} Policies are therefore not enforceable for ${counted(affected.length, 'pod')}. To list the workloads:`,
       repair: `${pluginPrefix()} workloads -A --state not-enforceable -o wide`,
     };
   });

@@ -119,6 +119,16 @@ export type Known<T> =
   | { readonly ok: true; readonly value: T }
   | { readonly ok: false; readonly why: string; readonly isForbidden?: boolean };
 
+/** Turns a clause that another command prints within a sentence into a sentence of its own. */
+export function toSentence(clause: string): string {
+  return `${clause.charAt(0).toUpperCase()}${clause.slice(1)}${/[.:]$/.test(clause) ? '' : '.'}`;
+}
+
+/** The message for a check whose objects could not be fetched. */
+export function describeUnreadable(objects: string, why: string): string {
+  return `The plugin could not read ${objects}, so it skipped their checks: ${why}`;
+}
+
 /** `NAME -n NAMESPACE`, for a command. */
 export function targetOf({
   metadata,

@@ -237,7 +237,10 @@ async function tryWebhook(client: ApiClient, controllers: readonly Pod[]): Promi
 }
 
 /** Scrapes the running agents through the API server's pod proxy. */
-async function metricsOf(client: ApiClient, agents: readonly Pod[]): Promise<ClusterFacts['agentMetrics']> {
+export async function metricsOf(
+  client: ApiClient,
+  agents: readonly Pod[],
+): Promise<ClusterFacts['agentMetrics']> {
   const running = agents.filter(({ status }) => status?.phase === 'Running');
   const read = async (agent: Pod) => [objectKey(agent), await scrape(client, agent)] as const;
   return new Map(await mapInParallel(running, PARALLEL_NODES, read));

@@ -34,8 +34,8 @@ export function findPullFailures(pod: Pod): PullFailure[] {
 
 export function describePullFailure({ image, message }: PullFailure): string {
   return isLocal(image)
-    ? `no registry serves the image ${image}, and it is not on the node; load it as npm run images prints, or push it`
-    : `the image ${image} cannot be pulled (${message})`;
+    ? `The image ${image} is not on the node, and no registry serves that name. Push the image to a registry, or load it with the command that "npm run images" prints.`
+    : `The image ${image} cannot be pulled (${message}).`;
 }
 
 /** Reports each image of the product's pods that cannot be pulled. */
@@ -54,7 +54,7 @@ export function checkImages(facts: ClusterFacts): readonly Finding[] {
     }
     return {
       ...base,
-      message: `${message}; check its name in the chart's values, and set imagePullSecrets if the registry requires a login`,
+      message: `${message} Check the image's name in the chart's values, and set imagePullSecrets if the registry requires a login.`,
       repair: `${kubectlPrefix()} describe pod ${name} -n ${namespace}`,
     };
   });

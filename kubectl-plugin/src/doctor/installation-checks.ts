@@ -5,7 +5,7 @@ import {
   WORKLOAD_POLICY_PLURAL,
   WORKLOAD_POLICY_PROPOSAL_PLURAL,
 } from '@runtime-enforcer/api/resources/api-names';
-import { type KubeObject, objectKey } from '@runtime-enforcer/kube/kube-object';
+import { objectKey } from '@runtime-enforcer/kube/kube-object';
 import { componentSelector, isReady } from '../cluster/components.ts';
 import { activeCondition, recordOf } from '../base/kube-types.ts';
 import { counted } from '../output/named.ts';
@@ -16,12 +16,14 @@ import {
   itemsOf,
   type Problem,
   type Severity,
-  targetOf,
   type WebhookConfiguration,
 } from './facts.ts';
+import { describePodState, toInspectCommand } from './stalled-pods.ts';
 import { kubectlPrefix } from '../base/programs.ts';
 
 const WEBHOOK_KINDS = ['MutatingWebhookConfiguration', 'ValidatingWebhookConfiguration'] as const;
+const WITHOUT_CONTROLLER =
+  'The nodes keep enforcing their policies, but new violations are not collected, and cluster policies are not applied.';
 
 /** Checks that the CRDs are established and serve this API version. */
 export function checkCustomResources(facts: ClusterFacts): readonly Finding[] {
@@ -38,11 +40,21 @@ export function checkCustomResources(facts: ClusterFacts): readonly Finding[] {
     const crd = customResources.value.find((each) => each.spec?.names.plural === plural);
     const base = { check: 'custom-resources', severity: 'error', subject: plural } as const;
     if (crd === undefined)
-      return [{ ...base, ...withChartRepair(facts, 'the custom resource is not installed') }];
+      return [{ ...base, ...withChartRepair(facts, 'This CustomResourceDefinition is not installed.') }];
     const isServed = crd.spec?.versions.some(({ name, served }) => name === VERSION && served);
-    if (!isServed) return [{ ...base, ...withChartRepair(facts, `version ${VERSION} is not served`) }];
+    if (!isServed)
+      return [
+        {
+          ...base,
+          ...withChartRepair(
+            facts,
+            `This CustomResourceDefinition does not serve the version ${VERSION}, which Runtime Enforcer uses.`,
+          ),
+        },
+      ];
     if (activeCondition(crd, 'Established') !== undefined) return [];
-    const message = 'the CustomResourceDefinition is not established';
+    const message =
+      'The API server has not established this CustomResourceDefinition, so its objects cannot be used. To see why:';
     return [{ ...base, message, repair: `${kubectlPrefix()} describe crd ${crd.metadata.name}` }];
   });
 }
@@ -52,12 +64,13 @@ export function checkControllers(facts: ClusterFacts): readonly Finding[] {
   if (!controllers.ok) return [];
   const [pod] = controllers.value;
   const base = { check: 'controller', severity: 'error', subject: 'controller' } as const;
-  if (pod === undefined) return [{ ...base, ...withChartRepair(facts, 'no controller pods found') }];
+  if (pod === undefined)
+    return [
+      { ...base, ...withChartRepair(facts, `The cluster has no controller pods. ${WITHOUT_CONTROLLER}`) },
+    ];
   if (controllers.value.some(isReady)) return [];
-  // A pod that has not started has no log.
-  const repair =
-    pod.status?.phase === 'Pending' ? `${kubectlPrefix()} describe pod ${targetOf(pod)}` : logsOf(pod);
-  return [{ ...base, message: 'no controller is ready', repair }];
+  const message = `No controller is ready (${describePodState(pod)}). ${WITHOUT_CONTROLLER}`;
+  return [{ ...base, message, repair: toInspectCommand(pod, facts) }];
 }
 
 export function checkAdmission(facts: ClusterFacts): readonly Finding[] {
@@ -68,22 +81,39 @@ export function checkAdmission(facts: ClusterFacts): readonly Finding[] {
   };
   for (const kind of webhooks.ok ? WEBHOOK_KINDS : []) {
     const configurations = itemsOf(webhooks).filter((each) => kindOf(each) === kind);
-    if (configurations.length === 0) report('webhooks', 'warning', kind, 'not installed');
+    if (configurations.length === 0)
+      report(
+        'webhooks',
+        'warning',
+        kind,
+        `The chart's ${kind} is not installed, so the API server does not call its webhooks.`,
+      );
     for (const { metadata, webhooks: hooks = [] } of configurations) {
       const subject = `${kind} ${metadata.name}`;
       for (const { name } of hooks.filter(({ clientConfig }) => !clientConfig.caBundle))
-        report('webhooks', 'error', subject, `${name} has no CA: the API server cannot call it`);
+        report(
+          'webhooks',
+          'error',
+          subject,
+          `The webhook ${name} has no CA bundle, so the API server cannot call it.`,
+        );
     }
   }
   if (admissionPolicies.ok && admissionPolicies.value.length === 0) {
-    const problem = 'not installed, so the policy label of running pods can be changed';
+    const problem =
+      "The chart's admission policies are not installed, so the policy label of running pods can be changed.";
     report('admission-policy', 'warning', 'ValidatingAdmissionPolicy', problem);
   }
   const bound = new Set(itemsOf(admissionBindings).map((each) => recordOf(each['spec'])['policyName']));
   for (const { metadata } of admissionBindings.ok ? itemsOf(admissionPolicies) : []) {
     if (bound.has(metadata.name)) continue;
     const subject = `ValidatingAdmissionPolicy ${metadata.name}`;
-    report('admission-policy', 'warning', subject, 'it has no binding, so it guards nothing');
+    report(
+      'admission-policy',
+      'warning',
+      subject,
+      'This admission policy has no binding, so it has no effect.',
+    );
   }
   return findings;
 }
@@ -121,13 +151,9 @@ function checkCertificate(
     const { validToDate } = new X509Certificate(Buffer.from(base64, 'base64').toString());
     problem = checkExpiry(validToDate.getTime(), nowMs);
   } catch {
-    problem = { severity: 'error', message: 'the data is not a certificate' };
+    problem = { severity: 'error', message: 'The stored data is not a certificate.' };
   }
   return problem ? [{ check: 'certificates', ...about, ...problem }] : [];
-}
-
-export function logsOf({ metadata }: KubeObject): string {
-  return `${kubectlPrefix()} logs -n ${metadata.namespace ?? ''} ${metadata.name} --all-containers --tail=50`;
 }
 
 /** List items have no `kind`. Only mutating webhooks have a `reinvocationPolicy`. */
@@ -142,9 +168,16 @@ const WARNING_MS = 7 * DAY_MS;
 
 export function checkExpiry(endsAtMs: number, nowMs: number): Problem | undefined {
   const leftMs = endsAtMs - nowMs;
-  if (leftMs <= 0) return { severity: 'error', message: 'the certificate has expired' };
+  if (leftMs <= 0)
+    return {
+      severity: 'error',
+      message: 'The certificate has expired, so connections that depend on it fail.',
+    };
   if (leftMs > WARNING_MS) return undefined;
   const days = Math.floor(leftMs / DAY_MS);
   const when = days === 0 ? 'within a day' : `in ${counted(days, 'day')}`;
-  return { severity: 'warning', message: `the certificate expires ${when}` };
+  return {
+    severity: 'warning',
+    message: `The certificate expires ${when}, and should have been renewed by now.`,
+  };
 }

@@ -53,7 +53,7 @@ export async function checkNodes(nodes: readonly Node[], check: NodeCheck): Prom
       node: node.metadata.name,
       findings: isReady(node)
         ? await checkNode(node, namespace, check)
-        : [notChecked('the node is not ready')],
+        : [notChecked('The node is not ready.')],
     }));
   } finally {
     if (check.namespace === undefined)
@@ -75,7 +75,7 @@ export function mergeNodeFindings(results: readonly NodeResult[]): Finding[] {
 export function parseCheckOutput(text: string, node: Node): NodeFinding[] {
   const checks = readCheckOutput(text);
   if (checks === undefined)
-    return [notChecked(`agent check failed: ${text.trim().split('\n').at(-1) ?? ''}`)];
+    return [notChecked(`The command "agent check" failed: ${text.trim().split('\n').at(-1) ?? ''}`)];
   return checks.filter(({ state }) => state !== 'ok').map((check) => toFinding(check, node));
 }
 
@@ -102,20 +102,26 @@ async function checkNode(node: Node, namespace: string, check: NodeCheck): Promi
     const [failure] = pod ? findPullFailures(pod) : [];
     if (failure !== undefined) {
       const advice =
-        'name another image with --image, or with -n a namespace whose default service account may pull it';
-      return [{ ...notChecked(`${describePullFailure(failure)}; ${advice}`), repair: PUSH_COMMAND }];
+        'You can name another image with --image. If the registry requires a login, use -n to name a namespace whose default service account may pull the image.';
+      return [{ ...notChecked(`${describePullFailure(failure)} ${advice}`), repair: PUSH_COMMAND }];
     }
     const state = pod?.status?.containerStatuses?.[0]?.state;
     if (state?.terminated === undefined || state.terminated.message !== undefined) {
       const why = state?.terminated?.message ?? state?.waiting?.message ?? pod?.status?.message;
-      return [notChecked(why ?? `its pod did not finish within ${CHECK_DEADLINE_SECONDS} s`)];
+      return [
+        notChecked(
+          why ?? `The pod that runs the check did not finish within ${CHECK_DEADLINE_SECONDS} seconds.`,
+        ),
+      ];
     }
     const log = objectPath({ ...reference, subresource: 'log' });
     return await readText(client, log, signal).then(
       (text) => parseCheckOutput(text, node),
       (error: unknown) => {
         if (!(error instanceof ApiError)) throw error;
-        return [notChecked(`cannot read the log of its pod: ${error.serverMessage}`)];
+        return [
+          notChecked(`The plugin cannot read the log of the pod that ran the check: ${error.serverMessage}`),
+        ];
       },
     );
   } finally {
@@ -151,7 +157,7 @@ async function remove(client: ApiClient, path: string): Promise<void> {
 }
 
 function notChecked(why: string): NodeFinding {
-  return { check: 'node-check', severity: 'error', message: `not checked: ${why}` };
+  return { check: 'node-check', severity: 'error', message: `The node could not be checked. ${why}` };
 }
 
 /** Includes the pull of the image. */

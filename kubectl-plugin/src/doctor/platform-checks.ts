@@ -4,9 +4,9 @@ import { type KubeObject, objectKey } from '@runtime-enforcer/kube/kube-object';
 import { isReady, nodeOf } from '../cluster/components.ts';
 import { labelsOf, numberOf, type Pod, type Workload } from '../base/kube-types.ts';
 import { chainCommands, shellWord } from '../output/shell-word.ts';
-import { type Cause, type ClusterFacts, type Finding, itemsOf, targetOf } from './facts.ts';
+import { type Cause, type ClusterFacts, type Finding, itemsOf, targetOf, toSentence } from './facts.ts';
 import { withChartRepair } from './chart-repair.ts';
-import { logsOf } from './installation-checks.ts';
+import { logsOf } from './stalled-pods.ts';
 import { kubectlPrefix } from '../base/programs.ts';
 
 export const PRIVILEGED_LABEL = 'pod-security.kubernetes.io/enforce=privileged';
@@ -15,25 +15,35 @@ export const PRIVILEGED_LABEL = 'pod-security.kubernetes.io/enforce=privileged';
 const NETWORK_FAILURE =
   /deadline exceeded|timeout(?!=)|timed out|no route|unreachable|connection refused|address is not allowed/i;
 
+/** How the API server reports a pod that a ResourceQuota or a LimitRange forbids. */
+const LIMIT_FAILURE = /\bquota\b|usage per (?:Container|Pod)|limit to request ratio/;
+
 /** Reports a webhook that the API server cannot call although a controller is ready. */
 export function checkWebhookCall(facts: ClusterFacts): readonly Finding[] {
   const { webhookFailure: failure } = facts;
   const base = { check: 'webhook-call', subject: 'webhook' };
-  if (!failure.ok) return [{ ...base, severity: 'note', message: `cannot be tried: ${failure.why}` }];
+  if (!failure.ok)
+    return [
+      {
+        ...base,
+        severity: 'note',
+        message: `The plugin could not test whether the API server reaches the controller's webhook: ${failure.why}`,
+      },
+    ];
   const controller = itemsOf(facts.controllers).find(isReady);
   if (failure.value === undefined || controller === undefined) return [];
-  const message = `the API server cannot call it, so nothing is learned (${failure.value})`;
+  const message = `The API server cannot call the controller's webhook (${failure.value}). The agents therefore cannot store proposals, and nothing is learned.`;
   if (!NETWORK_FAILURE.test(failure.value))
     return [{ ...base, severity: 'error', message, repair: logsOf(controller) }];
   const cause =
-    `the likely cause is a firewall: allow TCP port ${portOf(controller, 'webhook') ?? ''} from the ` +
-    "control plane to the controller's pods, or use the host network if it has no route to pods";
+    `The likely cause is a firewall: allow TCP port ${portOf(controller, 'webhook') ?? ''} from the ` +
+    "control plane to the controller's pods. If the control plane has no route to pods, run the controller on the host network instead.";
   const text = 'controller.hostNetwork=true,controller.webhook.port=9443';
   return [
     {
       ...base,
       severity: 'error',
-      ...withChartRepair(facts, `${message}; ${cause}`, { option: '--set', text }),
+      ...withChartRepair(facts, `${message} ${cause}`, { option: '--set', text }),
     },
   ];
 }
@@ -57,12 +67,15 @@ export function checkRefusedAgents(facts: ClusterFacts): readonly Finding[] {
     const base = { severity: 'error', subject: `DaemonSet ${objectKey(daemonSet)}` } as const;
     const level = /violates PodSecurity "(\w+)/.exec(event.message ?? '')?.[1];
     if (level === undefined) {
-      const message = `its pods are refused: ${event.message ?? ''}`;
-      const repair = `${kubectlPrefix()} describe daemonset ${name} -n ${namespace}`;
-      return hasAgents ? [] : [{ ...base, check: 'agents', message, repair }];
+      // If an agent was created after the refusal, the cause has been removed.
+      const isPast = itemsOf(facts.agents).some(
+        ({ metadata }) =>
+          Date.parse(metadata.creationTimestamp ?? '') > Date.parse(event.lastTimestamp ?? ''),
+      );
+      return isPast ? [] : [{ ...base, check: 'agents', ...describeRefusal(event.message ?? '', daemonSet) }];
     }
     if (itemsOf(facts.privilegedNamespaces).some(({ metadata }) => metadata.name === namespace)) return [];
-    const message = `its pods are refused, because the namespace enforces the Pod Security level ${level}`;
+    const message = `The API server refuses the agent's pods, because the namespace enforces the Pod Security level ${level}. The agent needs the level privileged. To set that level:`;
     // The restart ends the DaemonSet controller's backoff.
     const repair = chainCommands(
       `${kubectlPrefix()} label namespace ${namespace} ${PRIVILEGED_LABEL} --overwrite`,
@@ -72,6 +85,16 @@ export function checkRefusedAgents(facts: ClusterFacts): readonly Finding[] {
   });
 }
 
+function describeRefusal(reason: string, daemonSet: Workload): Cause {
+  const problem = `The API server refuses the agent's new pods, so a new node gets no agent, and an upgrade does not finish (${reason}).`;
+  if (!LIMIT_FAILURE.test(reason))
+    return { message: problem, repair: `${kubectlPrefix()} describe daemonset ${targetOf(daemonSet)}` };
+  return {
+    message: `${problem} Change the namespace's LimitRange or ResourceQuota, or the chart's value agent.resources. To see the limits:`,
+    repair: `${kubectlPrefix()} describe limitrange,resourcequota -n ${daemonSet.metadata.namespace ?? ''}`,
+  };
+}
+
 /** Explains an agent that waits for cert-manager's CSI driver. */
 export function missingDriverCause(facts: ClusterFacts, pod: Pod): Cause | undefined {
   const isOfNode = ({ metadata }: KubeObject): boolean => metadata.name === nodeOf(pod);
@@ -79,7 +102,8 @@ export function missingDriverCause(facts: ClusterFacts, pod: Pod): Cause | undef
   const csiNode = itemsOf(facts.csiNodes).find(isOfNode);
   const missing = node && csiNode && findMissingDriver({ pod, node, csiNode });
   if (missing === undefined) return undefined;
-  const { message, isTainted } = missing;
+  const { isTainted } = missing;
+  const message = toSentence(missing.message);
   const [driver] = daemonSets(facts, 'app.kubernetes.io/name', 'cert-manager-csi-driver');
   if (driver === undefined) return { message, repair: `${kubectlPrefix()} get csidrivers` };
   const target = `daemonset ${targetOf(driver)}`;

@@ -36,9 +36,9 @@ export function checkPods(facts: ClusterFacts): readonly Finding[] {
       const subject = isSummary
         ? `${group.length} pods of ${alike.length} workloads, such as ${podsSubject(pod, 1)}`
         : podsSubject(pod, group.length);
-      const which = pod.policies.length > 1 ? 'a policy' : `policy "${pod.policyName}"`;
-      const others = isSummary ? ' (for all of them, see "status --pods -A")' : '';
-      const message = `${which} is not enforced: ${pod.why}${others}`;
+      const which = pod.policies.length > 1 ? 'One of the policies' : `Policy "${pod.policyName}"`;
+      const others = isSummary ? ' The command "status --pods -A" lists all affected pods.' : '';
+      const message = `${which} is not enforced: ${pod.why.replace(/\.$/, '')}.${others}`;
       const repair = pod.policy
         ? `${kubectlPrefix()} describe pod ${pod.podName} -n ${pod.namespace}`
         : repairWithoutPolicy(pod, facts);
@@ -115,7 +115,7 @@ function problemsOf(pod: Pod): readonly Problem[] {
     const isOne = group.length === 1;
     const who = `${isOne ? 'container' : 'containers'} ${group.map(({ container }) => container).join(', ')}`;
     if (requirement !== undefined && requirement.plugins === undefined) {
-      const message = `the annotation ${requirement.annotation} is not a YAML list of names: a container runtime that reads it refuses ${who}`;
+      const message = `The annotation ${requirement.annotation} is not a YAML list of names, so a container runtime that reads the annotation refuses ${who}.`;
       return [{ severity: 'error', message }];
     }
     if (!asksForAgent || requirement?.plugins?.includes(AGENT_PLUGIN) === true) return [];
@@ -124,7 +124,7 @@ function problemsOf(pod: Pod): readonly Problem[] {
       annotation === undefined
         ? `no annotation ${REQUIRED_PLUGINS_ANNOTATION} applies to ${them}`
         : `the annotation ${annotation} applies to ${them} and does not list ${AGENT_PLUGIN}`;
-    const message = `${who} ${isOne ? 'starts' : 'start'} while no agent is connected: ${cause}`;
+    const message = `An annotation of the pod requires the agent, but the runtime starts ${who} even while no agent is connected, because ${cause}.`;
     return [{ severity: 'warning', message }];
   });
 }

@@ -1,6 +1,6 @@
 // Separates changes in progress from faults. A rollout or a new node is reported only when it takes too long.
 import { isReady, nodeOf } from '../cluster/components.ts';
-import type { Node, Pod } from '../base/kube-types.ts';
+import { isFinished, type Node, type Pod } from '../base/kube-types.ts';
 import { type ClusterFacts, controllerFlag, itemsOf } from './facts.ts';
 
 /** The time that a change of a policy may take to reach the nodes. */
@@ -43,8 +43,10 @@ export function isNew({ metadata }: Node, facts: ClusterFacts): boolean {
 }
 
 /** Whether an agent is being replaced, or is new and has neither been ready nor crashed. */
-export function isInRollout({ metadata, status }: Pod, facts: ClusterFacts): boolean {
+export function isInRollout(agent: Pod, facts: ClusterFacts): boolean {
+  const { metadata, status } = agent;
   if (isRecent(metadata.deletionTimestamp, START_GRACE_MS, facts)) return true;
+  if (isFinished(agent)) return false;
   const {
     containerStatuses = [],
     initContainerStatuses = [],

@@ -26,7 +26,7 @@ it('names the Prometheus and the missing label, and the values that add it', asy
       severity: 'warning',
       subject: 'Prometheus monitoring/main',
       message:
-        "alerts cannot fire, because it does not select the chart's ServiceMonitor, PrometheusRule: each needs the label release=stack",
+        "Runtime Enforcer's alerts cannot fire, because this server does not select the chart's ServiceMonitor, PrometheusRule. To be selected, each of these objects needs the label release=stack. To repair this:",
       repair: expect.stringMatching(
         / --set-string monitoring.serviceMonitor.labels.release=stack,monitoring.prometheusRule.labels.release=stack$/,
       ) as unknown,
@@ -57,7 +57,7 @@ it.each<[string, KubeObject[], Record<string, string>?]>([
 });
 
 it.each<[object, string, string]>([
-  [{ ruleSelector: undefined }, 'it has no ruleSelector', SHOW],
+  [{ ruleSelector: undefined }, 'The server has no ruleSelector', SHOW],
   [{ ruleNamespaceSelector: undefined }, 'it reads only its own namespace', SHOW],
   [
     { ruleNamespaceSelector: { matchLabels: { team: 'a' } } },
@@ -76,7 +76,7 @@ it.each<[object, string, string]>([
   ],
   [
     { ruleNamespaceSelector: { matchLabels: { 'openshift.io/cluster-monitoring': 'true' } } },
-    "PrometheusRule: it monitors only OpenShift's own namespaces; set enableUserWorkload: true",
+    "PrometheusRule. The server monitors only OpenShift's own namespaces. Set enableUserWorkload: true",
     SHOW,
   ],
   [{ ruleSelector: { matchLabels: { a: 'b,agent.nriFailopen=true' } } }, 'not a label selector', SHOW],
@@ -98,6 +98,10 @@ it.each<[object, string, string]>([
 
 it('notes that it may not read the objects', async () => {
   expect(await findings({ monitoring: { ok: false, why: 'forbidden', isForbidden: true } })).toMatchObject([
-    { severity: 'note', message: 'cannot be checked: forbidden' },
+    {
+      severity: 'note',
+      message:
+        "The plugin could not read the Prometheus operator's objects, so it skipped their checks: forbidden",
+    },
   ]);
 });

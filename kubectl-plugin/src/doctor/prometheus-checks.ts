@@ -3,7 +3,7 @@ import type { Requirement } from '@runtime-enforcer/api/policy/label-requirement
 import { isJsonObject, type KubeObject, objectKey } from '@runtime-enforcer/kube/kube-object';
 import { LabelSelectorError, matchesLabels, toLabelSelector } from '@runtime-enforcer/kube/label-selector';
 import { withChartRepair } from './chart-repair.ts';
-import { type ClusterFacts, type Finding, type Monitoring, targetOf } from './facts.ts';
+import { type ClusterFacts, describeUnreadable, type Finding, type Monitoring, targetOf } from './facts.ts';
 import { kubectlPrefix } from '../base/programs.ts';
 
 interface SelectedKind {
@@ -32,7 +32,7 @@ const CHART_LABEL = /^(helm\.sh\/chart|app\.kubernetes\.io\/(name|instance|versi
 /** Red Hat reserves this label for the namespaces of the platform. */
 const OPENSHIFT_PLATFORM_LABEL = 'openshift.io/cluster-monitoring';
 const OPENSHIFT_STEP =
-  "it monitors only OpenShift's own namespaces; set enableUserWorkload: true in the key config.yaml of the ConfigMap openshift-monitoring/cluster-monitoring-config";
+  "The server monitors only OpenShift's own namespaces. Set enableUserWorkload: true in the key config.yaml of the ConfigMap openshift-monitoring/cluster-monitoring-config";
 
 /** Why a server does not select an object. */
 interface Obstacle {
@@ -50,7 +50,7 @@ export function checkPrometheusSelectors(facts: ClusterFacts): readonly Finding[
         check,
         severity: 'note',
         subject: 'Prometheus',
-        message: `cannot be checked: ${facts.monitoring.why}`,
+        message: describeUnreadable("the Prometheus operator's objects", facts.monitoring.why),
       },
     ];
   const findings: Finding[] = [];
@@ -59,7 +59,7 @@ export function checkPrometheusSelectors(facts: ClusterFacts): readonly Finding[
     for (const [text, same] of Map.groupBy(own, ({ obstacle }) => obstacle.text)) {
       const kinds = [...new Set(same.map(({ object }) => object.kind))].join(', ');
       const values = [...new Set(same.flatMap(({ obstacle }) => obstacle.values))].join(',');
-      const message = `alerts cannot fire, because it does not select the chart's ${kinds}: ${text}`;
+      const message = `Runtime Enforcer's alerts cannot fire, because this server does not select the chart's ${kinds}. ${text}.`;
       const cause =
         values === ''
           ? { message, repair: `${kubectlPrefix()} get ${kind.toLowerCase()} ${targetOf(server)} -o yaml` }
@@ -96,7 +96,7 @@ function findObstacles(
   const spec = isJsonObject(server['spec']) ? server['spec'] : {};
   const selector = spec[`${prefix}Selector`];
   const namespaceSelector = spec[`${prefix}NamespaceSelector`];
-  if (!isJsonObject(selector)) return [{ text: `it has no ${prefix}Selector`, values: [] }];
+  if (!isJsonObject(selector)) return [{ text: `The server has no ${prefix}Selector`, values: [] }];
   const obstacles: Obstacle[] = [];
   try {
     const { name } = namespace.metadata;
@@ -105,19 +105,22 @@ function findObstacles(
       if (unmet.some(({ key, operator }) => key === OPENSHIFT_PLATFORM_LABEL && operator === 'In'))
         return [{ text: OPENSHIFT_STEP, values: [] }];
       if (unmet.length > 0)
-        obstacles.push({ text: `the namespace ${name} ${describeUnmet(unmet)}`, values: [] });
+        obstacles.push({ text: `To be selected, the namespace ${name} ${describeUnmet(unmet)}`, values: [] });
     } else if (name !== server.metadata.namespace) {
       obstacles.push({
-        text: 'it has no namespace selector, so it reads only its own namespace',
+        text: 'The server has no namespace selector, so it reads only its own namespace',
         values: [],
       });
     }
     const unmet = findUnmet(selector, object);
     if (unmet.length > 0)
-      obstacles.push({ text: `each ${describeUnmet(unmet)}`, values: toChartValues(value, unmet) });
+      obstacles.push({
+        text: `To be selected, each of these objects ${describeUnmet(unmet)}`,
+        values: toChartValues(value, unmet),
+      });
   } catch (error) {
     if (!(error instanceof LabelSelectorError)) throw error;
-    obstacles.push({ text: error.message, values: [] });
+    obstacles.push({ text: `The server's selector is invalid: ${error.message}`, values: [] });
   }
   return obstacles;
 }

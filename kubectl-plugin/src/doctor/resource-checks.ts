@@ -21,6 +21,7 @@ import {
   itemsOf,
   type KnownWorkload,
   targetOf,
+  toSentence,
 } from './facts.ts';
 import { findLostProtection } from './lost-protection.ts';
 import type { JudgedPod } from '../views/pod-protection.ts';
@@ -72,12 +73,12 @@ function checkWorkloadLabels({ workloads }: ClusterFacts): readonly Finding[] {
     const isJob = resource.kind === 'Job';
     if (isJob && !isActiveAndUnowned(object)) return [];
     const { namespace = '', name } = object.metadata;
-    const message = `the label ${POLICY_LABEL} has no effect on the workload; set it on the pod template`;
+    const message = `The label ${POLICY_LABEL} is on the workload itself, where it has no effect. Set the label on the pod template.`;
     const workload = `${resource.singular}/${name}`;
     const subject = `${resource.kind} ${objectKey(object)}`;
     const cause = isJob
       ? {
-          message: `${message} and recreate the Job`,
+          message: `${message} The template of a Job cannot be changed, so recreate the Job.`,
           repair: `${kubectlPrefix()} get ${workload} -n ${namespace} -o yaml`,
         }
       : adviseOnBinding(message, { resource, object }, label);
@@ -131,11 +132,11 @@ function adviseOnUnused(
   { metadata: { namespace, name }, spec }: WorkloadPolicy,
   workloads: readonly KnownWorkload[],
 ): Cause {
-  const message = 'no pod or workload uses the policy';
+  const message = 'No pod or workload uses the policy.';
   const target = spec.binding.workload ?? workloadOfProposal(name);
   // Custom workloads and ReplicaSets are not among the facts.
   if (target !== undefined && (target.kind.includes('.') || target.kind === 'ReplicaSet'))
-    return { message: `${message}; it is for ${target.kind} ${target.name}` };
+    return { message: `${message} The policy was written for ${target.kind} ${target.name}.` };
   const found = workloads.find(
     ({ resource, object: { metadata } }) =>
       metadata.namespace === namespace &&
@@ -143,20 +144,24 @@ function adviseOnUnused(
       resource.kind === (target?.kind ?? resource.kind),
   );
   if (found === undefined)
-    return { message, repair: `${kubectlPrefix()} delete workloadpolicy ${name} -n ${namespace}` };
+    return {
+      message: `${message} If you no longer need the policy, delete it:`,
+      repair: `${kubectlPrefix()} delete workloadpolicy ${name} -n ${namespace}`,
+    };
   const { resource, object } = found;
   const workload = `${resource.kind} ${object.metadata.name}`;
   const other = templatePolicy(object, resource);
-  if (other) return { message: `${message}; ${workload} uses ${other}` };
-  if (resource.kind === 'Job') return { message: `${message}; recreate ${workload} with the policy label` };
-  return adviseOnBinding(`${message}; ${workload} is not bound to it yet`, found, name);
+  if (other) return { message: `${message} ${workload} uses the policy ${other} instead.` };
+  if (resource.kind === 'Job')
+    return { message: `${message} To use the policy, recreate ${workload} with the policy label.` };
+  return adviseOnBinding(`${message} ${workload} is not bound to the policy yet.`, found, name);
 }
 
 function adviseOnBinding(problem: string, { resource, object }: KnownWorkload, policy: string): Cause {
   const { name, namespace = '' } = object.metadata;
   const workload = { operand: `${resource.singular}/${name}`, tool: findTool(object) };
   const { command, inGit } = findBindingStep(workload, { name: policy, namespace });
-  const message = inGit === undefined ? problem : `${problem}; ${inGit}`;
+  const message = inGit === undefined ? problem : `${problem} ${toSentence(inGit)}`;
   return { message, repair: `${pluginPrefix()} ${command.join(' ')}` };
 }
 
@@ -177,7 +182,7 @@ function checkProposals({ proposals }: ClusterFacts): readonly Finding[] {
     const failed = activeCondition(proposal, PROMOTION_FAILED_CONDITION);
     if (failed === undefined) return [];
     const subject = `WorkloadPolicyProposal ${objectKey(proposal)}`;
-    const message = `promotion failed: ${failed.message}`;
+    const message = `The controller could not promote this proposal to a policy: ${failed.message}`;
     const repair = `${kubectlPrefix()} describe workloadpolicyproposal ${targetOf(proposal)}`;
     return [{ check: 'promotions', severity: 'error', subject, message, repair }];
   });

@@ -10,10 +10,13 @@ const messageOf = (version: string, spec: object): string | undefined =>
     fieldsAfter(version).filter(({ kind }) => kind === KIND.kind),
   )?.message;
 
+const toNeed = (version: string, field: string): string =>
+  `The object needs ${version} for ${field}. Remove these settings before the rollback:`;
+
 it('distinguishes the two releases 0.1.0', () => {
   const spec = { rulesByContainer: { app: { executables: { imageFiles: 'All' } }, proxy: {} } };
   expect(messageOf('v0.1.0', spec)).toBe(
-    'needs 0.1.0+2 for spec.rulesByContainer.app.executables.imageFiles',
+    toNeed('0.1.0+2', 'spec.rulesByContainer.app.executables.imageFiles'),
   );
   expect(messageOf('0.1.0+2', spec)).toBeUndefined();
   expect(messageOf('0.1.0', { mode: 'protect', binding: { autoBind: true } })).toBeUndefined();
@@ -27,12 +30,14 @@ it.each([
   ['spec.exceptions.0.until', { exceptions: [{ namespace: 'a', until: '2026-01-01T00:00:00Z' }] }],
 ])('finds %s in a cluster policy, which 0.2.0 lacks', (path, spec) => {
   const fields = fieldsAfter('0.2.0').filter(({ kind }) => kind === 'ClusterWorkloadPolicy');
-  expect(findNewFields(policy(spec), fields)?.message).toBe(`needs 0.3.0 for ${path}`);
+  expect(findNewFields(policy(spec), fields)?.message).toBe(toNeed('0.3.0', path));
 });
 
 it('finds allowedShellCommands, which 0.3.0 lacks', () => {
   const spec = { exceptions: [{ executables: { allowedShellCommands: ['ping -c1 {}'] } }] };
-  expect(messageOf('0.3.0', spec)).toBe('needs 0.4.0 for spec.exceptions.0.executables.allowedShellCommands');
+  expect(messageOf('0.3.0', spec)).toBe(
+    toNeed('0.4.0', 'spec.exceptions.0.executables.allowedShellCommands'),
+  );
 });
 
 it('rejects an unknown version', () => {
@@ -41,11 +46,11 @@ it('rejects an unknown version', () => {
 
 it.each<[Omit<NewField, keyof typeof KIND>, object, string | undefined]>([
   [{ path: 'spec.level', default: 'low' }, { level: 'low' }, undefined],
-  [{ path: 'spec.level', default: 'low' }, { level: 'high' }, 'needs 0.3.0 for spec.level'],
+  [{ path: 'spec.level', default: 'low' }, { level: 'high' }, toNeed('0.3.0', 'spec.level')],
   [{ path: 'spec.mode', value: 'audit' }, { mode: 'protect' }, undefined],
-  [{ path: 'spec.mode', value: 'audit' }, { mode: 'audit' }, 'needs 0.3.0 for spec.mode: audit'],
-  [{ path: 'spec.rules[].when' }, { rules: [{}, { when: false }] }, 'needs 0.3.0 for spec.rules.1.when'],
-  [{ path: 'spec' }, {}, 'this kind needs 0.3.0'],
+  [{ path: 'spec.mode', value: 'audit' }, { mode: 'audit' }, toNeed('0.3.0', 'spec.mode: audit')],
+  [{ path: 'spec.rules[].when' }, { rules: [{}, { when: false }] }, toNeed('0.3.0', 'spec.rules.1.when')],
+  [{ path: 'spec' }, {}, 'This kind of object needs 0.3.0 or later. Delete the object before the rollback:'],
 ])('finds %j in %j', (field, spec, message) => {
   expect(findNewFields(policy(spec), [{ ...KIND, ...field }])?.message).toBe(message);
 });
@@ -58,7 +63,7 @@ it.each<[version: string, first: object, second: object, loss: RegExp | undefine
     '0.1.0+2',
     { reason: 'Denied' },
     { podName: 'b' },
-    /reason Denied, and deletes all violations: 7 occurrences/,
+    /reason Denied, and deletes all violations of this policy: 7 occurrences/,
   ],
   ['0.1.0+2', { reason: 'Changed' }, { podName: 'b' }, undefined],
   ['v0.1.0', { reason: 'Changed' }, { podName: 'b' }, /reason Changed/],

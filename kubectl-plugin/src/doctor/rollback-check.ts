@@ -121,7 +121,7 @@ function findTemporaryInitFiles(policy: KubeObject, version: string): Finding | 
     check: 'rollback',
     severity: 'error',
     subject: `${policy.kind ?? ''} ${objectKey(policy)}`,
-    message: `${version} refuses initFiles in a temporary exception. It then ignores all temporary exceptions and openings of the policy`,
+    message: `Version ${version} refuses initFiles in a temporary exception. That version would then ignore all temporary exceptions of the policy, including temporary monitor mode.`,
     repair: pruneCommand(version),
   };
 }
@@ -150,17 +150,19 @@ function findChangingExceptions(
   if (changing.length > 0) {
     const titles = shortList(changing.map(titleOf));
     effects.push(
-      `${version} does not know all fields of the exceptions of ${titles}. An exception that loses a field can cover more`,
+      `Version ${version} does not know all fields of the exceptions of ${titles}. An exception that loses a field in the rollback can apply to more containers than you intended.`,
     );
   }
   if (ending.length > 0)
-    effects.push(`${version} ignores the temporary exceptions of ${shortList(ending.map(titleOf))}`);
+    effects.push(
+      `Version ${version} ignores the temporary exceptions of ${shortList(ending.map(titleOf))}, so they end with the rollback.`,
+    );
   if (effects.length === 0) return undefined;
   return {
     check: 'rollback',
     severity: changing.length > 0 ? 'error' : 'warning',
     subject: 'Exceptions',
-    message: effects.join('. '),
+    message: effects.join(' '),
     repair: pruneCommand(version),
   };
 }
@@ -194,7 +196,7 @@ export function findStatusLoss(policy: KubeObject, version: string): Finding | u
   } as const;
   if (unknown !== undefined) {
     const lost = `${counted(violationCount, 'occurrence')} and ${counted(acknowledgedViolations.length, 'acknowledgement')}`;
-    const message = `the controller of ${version} does not know the reason ${unknown.reason}, and deletes all violations: ${lost}. Save them first`;
+    const message = `The controller of ${version} does not know the reason ${unknown.reason}, and deletes all violations of this policy: ${lost}. Save the violations before the rollback:`;
     return { ...base, message };
   }
   const groups = Map.groupBy(violations, (record) => {
@@ -207,10 +209,13 @@ export function findStatusLoss(policy: KubeObject, version: string): Finding | u
     ids.length > 0 &&
       `keeps one record for each executable, and deletes those with the IDs ${ids.join(', ')}; the total count stays`,
     status.mergedFromPacked !== undefined &&
-      'cannot read the cursors of more than 200 nodes, and counts the violations of running containers again',
+      'cannot read which violations of more than 200 nodes are already stored, and counts the violations of running containers again',
   ].filter((loss) => loss !== false);
   if (losses.length === 0) return undefined;
-  return { ...base, message: `the controller of ${version} ${losses.join('. It also ')}. Save them first` };
+  return {
+    ...base,
+    message: `The controller of ${version} ${losses.join('. That controller also ')}. Save the violations before the rollback:`,
+  };
 }
 
 /** @param fields of the object's kind */
@@ -234,13 +239,17 @@ export function findNewFields(object: KubeObject, fields: readonly NewField[]): 
   if (first.path === 'spec')
     return {
       ...base,
-      message: `this kind needs ${first.since}`,
+      message: `This kind of object needs ${first.since} or later. Delete the object before the rollback:`,
       repair: `${kubectlPrefix()} delete ${target}`,
     };
   const message = [...Map.groupBy(used, ({ since }) => since)]
-    .map(([since, group]) => `needs ${since} for ${group.map(describeField).join(', ')}`)
-    .join('; ');
-  return { ...base, message, repair: `${kubectlPrefix()} edit ${target}` };
+    .map(([since, group]) => `The object needs ${since} for ${group.map(describeField).join(', ')}.`)
+    .join(' ');
+  return {
+    ...base,
+    message: `${message} Remove these settings before the rollback:`,
+    repair: `${kubectlPrefix()} edit ${target}`,
+  };
 }
 
 function describeField({ path, value }: NewField): string {

@@ -48,7 +48,7 @@ export function findRefusedEntries(object: KubeObject, version: string): Finding
       const reason = findNewerSyntax(entry);
       if (reason === undefined) continue;
       add(
-        `${RELEASE} refuses ${formatShellCommand(entry)} in ${place}, because ${reason}. ${effect}`,
+        `Version ${RELEASE} refuses ${formatShellCommand(entry)} in ${place}, because ${reason}. ${effect}`,
         repair,
       );
     }
@@ -59,18 +59,19 @@ export function findRefusedEntries(object: KubeObject, version: string): Finding
       addEach(
         Array.isArray(value) ? value : [],
         path,
-        'It then rejects the whole object',
+        'That version would then reject the whole object.',
         isOfException(field) ? prune : edit,
       );
   }
   const temporary = readStoredExceptions(object.metadata).exceptions.flatMap(
     ({ executables }) => executables?.allowedShellCommands ?? [],
   );
-  const ending = 'It then ignores all temporary exceptions and openings of the policy';
+  const ending =
+    'That version would then ignore all temporary exceptions of the policy, including temporary monitor mode.';
   addEach([...new Set(temporary)], 'a temporary exception', ending, prune);
   if (loadedPolicies(object).some(({ spec }) => exceedsReleasedLimits(spec))) {
-    const cause = `the allowedShellCommands exceed the limits of ${RELEASE}, which counts those of all exceptions for each container`;
-    add(`${cause}. Remove entries or exceptions`, edit);
+    const cause = `The allowedShellCommands exceed the limits of ${RELEASE}, because that version counts the shell commands of all exceptions for each container`;
+    add(`${cause}. Remove some shell commands or exceptions before the rollback:`, edit);
   }
   return findings;
 }

@@ -52,7 +52,8 @@ export async function findDeniedFiles(
   const findings = describePolicies(objects);
   const containers = await fetchCheckedContainers(client, undefined);
   if (containers === undefined) {
-    const message = 'you may not list pods, so it is not known which workloads will be denied';
+    const message =
+      'You may not list pods, so the plugin cannot report in which workloads the older version will deny programs.';
     return [...findings, { check: 'rollback', severity: 'note', subject: 'Workloads', message }];
   }
   const mapping = findMappingContainers(objects);
@@ -85,14 +86,14 @@ function describePolicies(objects: readonly KubeObject[]): Finding[] {
     'Files of init containers',
     (settings) => isEnabled(settings, 'initFiles'),
     (titles) =>
-      `${RELEASE} denies them again under ${titles}. That starts when you remove initFiles, so repair the workloads first`,
+      `Version ${RELEASE} denies the files that init containers leave on a volume under ${titles}. The denials start as soon as you remove initFiles, so allow these files for each workload first.`,
   );
   add(
     'Shared mappings of memory files',
     allowsSharedMappings,
     (titles) =>
-      `${RELEASE} denies them again under ${titles}, where memoryFiles is absent. .NET and Erlang then need memoryFiles: Allow. ` +
-      'Only a running workload that was learned with such a mapping gets a warning',
+      `Version ${RELEASE} denies shared mappings of memory files under ${titles}, where memoryFiles is absent. .NET and Erlang then need memoryFiles: Allow. ` +
+      'This check warns only about running workloads in which learning has seen such a mapping.',
   );
   return findings;
 }
@@ -112,8 +113,8 @@ function findInitFiles(checked: CheckedContainer): Finding | undefined {
     severity: 'warning',
     subject: titleOf(checked),
     message:
-      `${RELEASE} denies the programs and libraries that its init containers leave in ${names}. ` +
-      'If there are any, exempt it until you have allowed its violations',
+      `Version ${RELEASE} denies the programs and libraries that this workload's init containers leave in ${names}. ` +
+      'If the workload uses such files, keep it in monitor mode until you have allowed its violations.',
     repair: exemptionCommand(checked),
   };
 }
@@ -128,7 +129,7 @@ function findSharedMappings(checked: CheckedContainer, mapping: ReadonlySet<stri
     check: 'rollback',
     severity: 'warning',
     subject: `${titleOf(checked)}, container ${container}`,
-    message: `${RELEASE} denies its shared mappings of memory files. The repair also lets it load libraries from memory files`,
+    message: `Version ${RELEASE} denies this container's shared mappings of memory files. Setting memoryFiles=Allow prevents that, but also lets the container load libraries from memory files.`,
     repair: scope && policyCommand('set', checked, [container, 'memoryFiles=Allow'], scope),
   };
 }

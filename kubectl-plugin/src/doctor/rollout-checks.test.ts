@@ -130,7 +130,12 @@ it('reports a controller that is down, and not the statuses that it left', async
 
 it.each([
   [20, []],
-  [600, ['it has not reported the latest change of shop/web']],
+  [
+    600,
+    [
+      'The controller has not reported the latest change of these policies for more than two minutes, so their statuses are out of date: shop/web.',
+    ],
+  ],
 ])('judges a policy that has no status after %i s', async (seconds, messages) => {
   const policy = policyOf({
     apiVersion: API_VERSION,
@@ -158,6 +163,6 @@ it('names every node of a finding about many', async () => {
     policies: known([policy]),
   });
   expect(found.find(({ subject }) => subject === '4 nodes, such as n2')?.message).toContain(
-    '(the other nodes: n3, n4, n5)',
+    'The other nodes are n3, n4, n5.',
   );
 });

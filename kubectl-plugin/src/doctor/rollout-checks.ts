@@ -13,7 +13,7 @@ import { statusErrorOf } from '../cluster/objects.ts';
 import { counted, shortList } from '../output/named.ts';
 import { showsOverride } from './agent-checks.ts';
 import { type ClusterFacts, type Finding, itemsOf } from './facts.ts';
-import { logsOf } from './installation-checks.ts';
+import { logsOf } from './stalled-pods.ts';
 import { CHANGE_GRACE_MS, isJoining, isLeaving, isRecent, servedNodes } from './progress.ts';
 import { groupsOf } from '../base/groups.ts';
 import { kubectlPrefix, pluginPrefix } from '../base/programs.ts';
@@ -49,12 +49,18 @@ export function checkRollouts(facts: ClusterFacts, explained: readonly Finding[]
       const where = issuesOf(policy)
         .filter(isOfPolicy)
         .map(({ nodeName, code, message = '' }) => `${nodeName}: ${code} ${message}`.trim());
-      return aboutPolicy(policy, `the policy failed to load on some nodes (${where.join('; ')})`);
+      return aboutPolicy(
+        policy,
+        `The policy failed to load on some nodes (${where.join('; ')}). To see the state of each node:`,
+      );
     });
   const unreadable = policies
     .filter((each) => statusErrorOf(each) !== undefined)
     .map((policy) =>
-      aboutPolicy(policy, 'its status cannot be read; use the plugin version that matches the cluster'),
+      aboutPolicy(
+        policy,
+        "The plugin cannot read this policy's status. Use the plugin version that matches the cluster.",
+      ),
     );
   const controller = itemsOf(facts.controllers).find(isReady);
   // Without a controller, every status is out of date. Another check reports the missing controller.
@@ -72,7 +78,7 @@ export function checkRollouts(facts: ClusterFacts, explained: readonly Finding[]
       check: 'controller',
       severity: 'error',
       subject: 'controller',
-      message: `it has not reported the latest change of ${names}`,
+      message: `The controller has not reported the latest change of these policies for more than two minutes, so their statuses are out of date: ${names}.`,
       repair: controller && logsOf(controller),
     });
   }
@@ -95,9 +101,12 @@ function checkNodes(facts: ClusterFacts, explained: readonly Finding[]): readonl
     );
   const isSummary = firsts.length > SHOWN_NODES;
   const names = firsts.map(({ nodeName }) => nodeName);
-  const others = isSummary ? ` (the other nodes: ${names.slice(1).join(', ')})` : '';
+  const others = isSummary ? ` The other nodes are ${names.slice(1).join(', ')}.` : '';
   return firsts.slice(0, isSummary ? 1 : undefined).map(({ nodeName, policy, code, message = code }) => ({
-    ...aboutPolicy(policy, `${code === 'Failed' ? '' : 'policies are not confirmed: '}${message}${others}`),
+    ...aboutPolicy(
+      policy,
+      `The node ${code === 'Failed' ? 'does not enforce' : 'has not confirmed'} its policies: ${message}.${others}`,
+    ),
     subject: isSummary ? `${firsts.length} nodes, such as ${nodeName}` : `node ${nodeName}`,
   }));
 }
@@ -152,7 +161,15 @@ export function checkClusterPolicies(facts: ClusterFacts): readonly Finding[] {
       const isNew = isRecent(object.metadata['creationTimestamp'], CHANGE_GRACE_MS, facts);
       return isNew
         ? []
-        : [{ ...base, severity: 'warning', message: 'no controller has applied it yet', repair }];
+        : [
+            {
+              ...base,
+              severity: 'warning',
+              message:
+                'No controller has applied this cluster policy yet, so it has no effect. To see its status:',
+              repair,
+            },
+          ];
     }
     const { failedNamespaces, selectedNamespaces, overriddenNamespaces, namespacesWithIssues } = status;
     if (status.phase === 'Failed') {
@@ -169,15 +186,15 @@ export function checkClusterPolicies(facts: ClusterFacts): readonly Finding[] {
       const ready = status.conditions.find(({ type }) => type === 'Ready');
       const message =
         failedNamespaces === 0
-          ? `it has failed: ${ready?.message ?? ''}`
-          : `it has failed in ${counted(failedNamespaces, 'namespace')} (${where.join('; ')})`;
+          ? `The cluster policy has failed: ${ready?.message ?? ''}`
+          : `The cluster policy has failed in ${counted(failedNamespaces, 'namespace')} (${where.join('; ')}).`;
       return [{ ...base, severity: 'error', message, repair }];
     }
     if (selectedNamespaces > overriddenNamespaces) return [];
     const message =
       selectedNamespaces === 0
-        ? 'it selects no namespace'
-        : 'other cluster policies override it in every namespace';
+        ? 'The cluster policy selects no namespace, so it has no effect.'
+        : 'The cluster policy has no effect, because other cluster policies override it in every namespace.';
     return [{ ...base, severity: 'note', message, repair }];
   });
 }

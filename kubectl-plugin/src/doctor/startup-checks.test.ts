@@ -32,7 +32,7 @@ describe('a node with the startup taint', () => {
 
   it('names the value if nothing removes the taint', async () => {
     const nodes = known([tainted('n1', 'runtimeenforcer.kubewarden.io/agent-not-ready')]);
-    expect((await findings({ nodes }))[0]?.message).toContain('set startupTaint.enabled');
+    expect((await findings({ nodes }))[0]?.message).toContain("Set the chart's value startupTaint.enabled");
   });
 });
 
@@ -48,12 +48,12 @@ describe('the window on new and rebooted nodes', () => {
     [
       'the defaults',
       { boundPods: known([workload(), waiting]) },
-      /^New nodes: .*unchecked.*set startupTaint.enabled.*\nRebooted nodes: .*unchecked.*requireNriPlugin.*replace 1 pod\.$/,
+      /^New nodes: .*unchecked.*set the chart's value startupTaint.enabled.*\nRebooted nodes: .*unchecked.*requireNriPlugin.*replace 1 pod\.$/,
     ],
     [
       'the taint alone',
       { ...TAINTING, boundPods: known([workload()]) },
-      /^New nodes: pods wait .* taint example.org\/new.*\nRebooted nodes: pods can restart unchecked/,
+      /^New nodes: Pods wait .* taint example.org\/new.*\nRebooted nodes: Pods can restart before the agent, and then run unchecked/,
     ],
     [
       'a runtime without a validator',
@@ -66,7 +66,7 @@ describe('the window on new and rebooted nodes', () => {
         ...controller('--exempt-namespaces=a,calico'),
         boundPods: known([waiting, workload({}, { hostNetwork: true }), workload({ namespace: 'calico' })]),
       },
-      /^New and rebooted nodes: pods wait .* if the runtime's validator is on .*, except 2 pods that/,
+      /^New and rebooted nodes: Pods wait .* if NRI's validator is enabled .* does not apply to 2 pods that/,
     ],
   ])('with %s', async (_, change, expected) => {
     expect(startupLines({ ...(await healthy()), ...change }).join('\n')).toMatch(expected);

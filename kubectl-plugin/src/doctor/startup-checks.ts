@@ -8,7 +8,7 @@ import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { labelsOf, type Pod, textsOf } from '../base/kube-types.ts';
 import { counted } from '../output/named.ts';
 import { type ClusterFacts, controllerFlag, type Finding, itemsOf } from './facts.ts';
-import { logsOf } from './installation-checks.ts';
+import { toInspectCommand } from './stalled-pods.ts';
 import { isLeaving, isNew, servedNodes } from './progress.ts';
 
 const DEFAULT_TAINT = 'runtimeenforcer.kubewarden.io/agent-not-ready';
@@ -28,11 +28,16 @@ export function checkStartupTaints(facts: ClusterFacts): readonly Finding[] {
   if (tainted.length === 0) return [];
   const subject = tainted.length === 1 ? `node ${tainted.join('')}` : counted(tainted.length, 'node');
   const base = { check: 'startup-taint', severity: 'warning', subject } as const;
-  const effect = `the taint ${key} keeps workloads away although the agent is ready`;
+  const effect = `The taint ${key} keeps workloads away although the agent is ready.`;
   if (configured === undefined)
-    return [{ ...base, message: `${effect}; set startupTaint.enabled, so that the controller removes it` }];
-  const message = `${effect}; the controller cannot read the agent or patch the node`;
-  return [{ ...base, message, repair: logsOf(controller) }];
+    return [
+      {
+        ...base,
+        message: `${effect} Set the chart's value startupTaint.enabled, so that the controller removes the taint.`,
+      },
+    ];
+  const message = `${effect} The controller should have removed the taint, but probably cannot reach the agent or patch the node. To see why:`;
+  return [{ ...base, message, repair: toInspectCommand(controller, facts) }];
 }
 
 /** Whether pods under a policy can start before the agent of a new or rebooted node, and the step that prevents it. */
@@ -49,21 +54,23 @@ export function startupLines(facts: ClusterFacts): readonly string[] {
   const taint = controllerFlag(facts, 'startup-taint');
   const isRequired = others.length === 0 && withoutValidator.length === 0;
   const essential =
-    early.length === 0 ? '' : `, except ${counted(early.length, 'pod')} that nodes may need first`;
-  const required = `pods wait for the agent if the runtime's validator is on (see doctor --nodes)${essential}`;
+    early.length === 0
+      ? ''
+      : `. That does not apply to ${counted(early.length, 'pod')} that a node may need before its agent can start`;
+  const required = `Pods wait for the agent if NRI's validator is enabled in the container runtime, which "doctor --nodes" checks${essential}`;
   if (isRequired && taint === undefined) return [`New and rebooted nodes: ${required}.`];
   const joining =
     taint === undefined
-      ? 'pods can start unchecked before the agent; to prevent it, set startupTaint.enabled and taint new nodes'
-      : `pods wait for the agent if the node joins with the taint ${taint}, unless they tolerate it`;
+      ? "Pods can start before the agent, and then run unchecked. To prevent that, set the chart's value startupTaint.enabled, and give new nodes the startup taint"
+      : `Pods wait for the agent if the node joins with the taint ${taint}, unless they tolerate that taint`;
   const versions = Object.entries(VALIDATOR_SINCE).map(([name, since]) => `${name} ${since.join('.')}`);
   const step =
     withoutValidator.length > 0
       ? `first upgrade ${counted(withoutValidator.length, 'node')} to ${versions.join(' or ')}`
-      : `enable the runtime's validator, set admission.requireNriPlugin, and then replace ${counted(others.length, 'pod')}`;
+      : `enable NRI's validator in the container runtime, set the chart's value admission.requireNriPlugin, and then replace ${counted(others.length, 'pod')}`;
   const rebooting = isRequired
     ? required
-    : `pods can restart unchecked before the agent; to prevent it, ${step}`;
+    : `Pods can restart before the agent, and then run unchecked. To prevent that, ${step}`;
   return [`New nodes: ${joining}.`, `Rebooted nodes: ${rebooting}.`];
 }
 

@@ -43,16 +43,16 @@ export function checkTemplatePolicies(facts: ClusterFacts): readonly Finding[] {
 
 function adviseOnMissing({ resource, object }: KnownWorkload, policy: string): Cause {
   const { name, namespace = '' } = object.metadata;
-  const problem = `its pod template names the missing policy ${quote(policy)}, so its next pods will not start`;
+  const problem = `The pod template names the missing policy ${quote(policy)}, so the workload's next pods will not start.`;
   const tool = findTool(object);
   if (tool !== undefined)
     return {
-      message: `${problem}; ${tool} manages the workload, so commit the policy, or the removal of the label`,
+      message: `${problem} Because ${tool} manages the workload, add the policy in git, or remove the policy label there.`,
     };
   // The template of a Job cannot be changed.
-  if (resource.kind === 'Job') return { message: `${problem}; create the policy` };
+  if (resource.kind === 'Job') return { message: `${problem} Create the policy.` };
   const repair = `${pluginPrefix()} unbind ${resource.singular}/${name} -n ${namespace}`;
-  return { message: `${problem}; create the policy, or else remove the label`, repair };
+  return { message: `${problem} Create the policy, or remove the policy label with this command:`, repair };
 }
 
 export function isActiveAndUnowned(job: KubeObject): boolean {
@@ -80,21 +80,22 @@ export function checkAutoBinding(facts: ClusterFacts): readonly Finding[] {
     const pods = podsBySubject.get(subject);
     if (pods === undefined) return [];
     const base = { check: 'auto-bind', severity: 'error', subject } as const;
-    const problem = `autoBind has missed ${counted(pods.length, 'pod')}, so policy ${quote(name)} does not apply there`;
+    const problem = `Policy ${quote(name)} has autoBind, but does not apply to ${counted(pods.length, 'pod')} of this workload, because the policy label is missing there.`;
     if (isUnavailable) {
-      const remedy = `the chart is installed without automatic binding, so set the label ${POLICY_LABEL}=${name} in the pod template`;
-      return [{ ...base, message: `${problem}; ${remedy}` }];
+      const remedy = `The chart is installed without automatic binding, so set the label ${POLICY_LABEL}=${name} in the pod template.`;
+      return [{ ...base, message: `${problem} ${remedy}` }];
     }
     const found = itemsOf(facts.workloads).find(
       ({ resource, object }) => `${resource.kind} ${objectKey(object)}` === subject,
     );
     const object = found && toWorkloadObject(found.object, found.resource);
     const command = findReplacement({ ...target, namespace }, object, pods);
-    if (command === undefined) return [{ ...base, message: `${problem}; its next run is bound` }];
+    if (command === undefined)
+      return [{ ...base, message: `${problem} The workload's next pod will get the label.` }];
     return [
       {
         ...base,
-        message: `${problem}; only new pods get the label`,
+        message: `${problem} Only new pods get the label, so replace the pods:`,
         repair: formatClusterCommand(command),
       },
     ];

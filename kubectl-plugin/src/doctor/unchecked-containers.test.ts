@@ -27,12 +27,14 @@ it('names the containers that an agent reports, also one that is not ready, with
       check: 'unchecked-containers',
       severity: 'error',
       subject: 'container shop/dns/app on node node-1',
-      message: 'it runs unchecked: the agent could not get a policy of the namespace from the API server',
+      message:
+        "A policy is not enforced in this container, because the agent could not get a policy of the namespace from the API server. The agent's log has the details:",
       repair: expect.stringMatching(/^kubectl logs .*agent-1/) as unknown,
     },
     expect.objectContaining({
       subject: expect.stringMatching(/^2 containers: shop\/a\/app on node node-1.* shop\/b\/app/) as unknown,
-      message: 'they run unchecked: the agent reports the cause other',
+      message:
+        "A policy is not enforced in these containers, because the agent reports the cause other. The agent's log has the details:",
     }),
   ]);
 });

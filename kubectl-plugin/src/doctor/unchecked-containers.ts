@@ -9,7 +9,7 @@ import { isReady, nodeOf } from '../cluster/components.ts';
 import { counted, shortList } from '../output/named.ts';
 import { parseMetrics } from './agent-checks.ts';
 import { type ClusterFacts, type Finding, itemsOf, targetOf } from './facts.ts';
-import { logsOf } from './installation-checks.ts';
+import { logsOf } from './stalled-pods.ts';
 import { kubectlPrefix } from '../base/programs.ts';
 
 const CHECK = 'unchecked-containers';
@@ -21,6 +21,8 @@ interface Unchecked {
   readonly cause: string;
   readonly agent: Pod;
 }
+
+type AgentEvidence = Pick<ClusterFacts, 'agents' | 'agentMetrics' | 'boundPods'>;
 
 export function checkUncheckedContainers(facts: ClusterFacts): readonly Finding[] {
   // The check `unbound-pods` names these.
@@ -37,20 +39,21 @@ export function checkUncheckedContainers(facts: ClusterFacts): readonly Finding[
       check: CHECK,
       severity: 'error',
       subject: subjectOf(group),
-      message: `${group.length === 1 ? 'it runs' : 'they run'} unchecked: ${describeUncheckedCause(cause)}`,
+      message: `A policy is not enforced in ${nameContainers(group)}, because ${describeUncheckedCause(cause)}. The agent's log has the details:`,
       repair: logsOf(agent),
     };
   });
   const unseen = findStartedWithoutAgent(facts);
   const [first] = unseen;
   if (first === undefined) return findings;
-  const they = unseen.length === 1 ? 'it' : 'they';
-  const message = `${they} started while the agent of the node was not running, and may run unchecked until the agent is back`;
+  const message =
+    `The node's agent was not running at the start of ${nameContainers(unseen)}. ` +
+    'Until the agent is back, any program may be able to start there. To see why the agent is not running:';
   const repair = `${kubectlPrefix()} describe pod ${targetOf(first.agent)}`;
   return [...findings, { check: CHECK, severity: 'warning', subject: subjectOf(unseen), message, repair }];
 }
 
-function reportedBy(agent: Pod, { agentMetrics }: ClusterFacts): readonly Unchecked[] {
+function reportedBy(agent: Pod, { agentMetrics }: AgentEvidence): readonly Unchecked[] {
   return itemsOf(parseMetrics(agentMetrics.get(objectKey(agent))))
     .filter(({ name }) => name === 'unchecked_container_info')
     .map(({ labels }) => ({
@@ -61,8 +64,8 @@ function reportedBy(agent: Pod, { agentMetrics }: ClusterFacts): readonly Unchec
     }));
 }
 
-/** The running containers of bound pods that are younger than the failure of their node's agent. */
-function findStartedWithoutAgent(facts: ClusterFacts): readonly Omit<Unchecked, 'cause'>[] {
+/** Returns the running containers of bound pods that started after the agent of their node had failed. */
+export function findStartedWithoutAgent(facts: AgentEvidence): readonly Omit<Unchecked, 'cause'>[] {
   const answers = (agent: Pod): boolean =>
     isReady(agent) || facts.agentMetrics.get(objectKey(agent))?.ok === true;
   const agentsByNode = Map.groupBy(itemsOf(facts.agents), nodeOf);
@@ -71,14 +74,24 @@ function findStartedWithoutAgent(facts: ClusterFacts): readonly Omit<Unchecked, 
     const agents = agentsByNode.get(nodeOf(pod)) ?? [];
     const [agent] = agents;
     if (agent === undefined || agents.some(answers)) continue;
-    const ready = agent.status?.conditions?.find(({ type }) => type === 'Ready');
-    const failedAtMs = Date.parse(String(ready?.lastTransitionTime));
-    for (const { name, state } of pod.status?.containerStatuses ?? []) {
+    const failedAtMs = Math.min(...agents.map(unreadySinceMs));
+    const { initContainerStatuses = [], containerStatuses = [] } = pod.status ?? {};
+    for (const { name, state } of [...initContainerStatuses, ...containerStatuses]) {
       if (Date.parse(String(state?.running?.startedAt)) >= failedAtMs)
         found.push({ pod: objectKey(pod), container: name, agent });
     }
   }
   return found;
+}
+
+/** A pod that the kubelet has rejected has no conditions, and has never been ready. */
+function unreadySinceMs({ metadata, status }: Pod): number {
+  const ready = status?.conditions?.find(({ type }) => type === 'Ready');
+  return Date.parse(String(ready?.lastTransitionTime ?? metadata.creationTimestamp)) || Infinity;
+}
+
+function nameContainers(containers: readonly unknown[]): string {
+  return containers.length === 1 ? 'this container' : 'these containers';
 }
 
 function subjectOf(containers: readonly Omit<Unchecked, 'cause'>[]): string {

@@ -16,7 +16,7 @@ import {
   type NamedReadiness,
 } from '../views/listed-readiness.ts';
 import { fetchWorkloadFacts, isParsed, orError } from '../views/protection-facts.ts';
-import { type ClusterFacts, type Finding, itemsOf } from './facts.ts';
+import { type ClusterFacts, describeUnreadable, type Finding, itemsOf } from './facts.ts';
 
 const LISTING = 'workloads -A -o wide';
 
@@ -67,7 +67,13 @@ export function checkWaiting(facts: ClusterFacts): readonly Finding[] {
 function checkWorkloads({ waiting }: ClusterFacts): readonly Finding[] {
   const finding = { check: 'waiting', severity: 'note', repair: `${pluginPrefix()} ${LISTING}` } as const;
   if (waiting?.ok === false)
-    return [{ ...finding, subject: 'waiting workloads', message: `cannot be checked: ${waiting.why}` }];
+    return [
+      {
+        ...finding,
+        subject: 'waiting workloads',
+        message: describeUnreadable('the workloads that stay in monitor mode', waiting.why),
+      },
+    ];
   if (waiting === undefined || waiting.value.length === 0) return [];
   const counts: string[] = [];
   const titles: string[] = [];
@@ -76,6 +82,8 @@ function checkWorkloads({ waiting }: ClusterFacts): readonly Finding[] {
     if (own.length > 0) counts.push(`${name}: ${own.length}`);
     titles.push(...own.map(({ title }) => title));
   }
-  const message = `waiting in monitor mode, which neither denies nor pages (${counts.join(', ')}): ${shortList(titles, LISTING)}`;
+  const message =
+    `These workloads stay in monitor mode until they are ready for protect mode: ${shortList(titles, LISTING)}. ` +
+    `Their violations are not denied, and are not sent to the pager. Workloads by reason: ${counts.join(', ')}. To see the next step for each workload:`;
   return [{ ...finding, subject: counted(titles.length, 'workload'), message }];
 }

@@ -376,7 +376,7 @@ it('breaks glass without automatic syncs, and the next one restores git', async 
   await expectApplication('shop', { sync: 'OutOfSync' });
   expect(await readPolicy(shell, 'web-v2')).toMatch(/^monitor /);
   const [finding] = await findingsOf('admission-policy');
-  expect(finding?.message).toContain('apply the chart again');
+  expect(finding?.message).toContain('Apply the chart again');
   expect(await run(finding?.repair ?? 'false')).toContain('argocd.argoproj.io/tracking-id');
 
   for (const name of ['shop', PRODUCT]) await run(stopSyncs.replace('shop', name).replace('false', 'true'));

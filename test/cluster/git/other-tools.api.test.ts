@@ -104,7 +104,7 @@ it("has no repair that deletes a parent chart's other objects", async () => {
   await succeed(shell, 'kubectl delete validatingadmissionpolicybinding base-execguard-managed-policy');
   const findings = await createDoctorRunner(shell).diagnose();
   expect(findings.find(({ check }) => check === 'admission-policy')?.message).toContain(
-    'apply the chart again',
+    'Apply the chart again',
   );
   const repairs = new Set(findings.flatMap(({ repair }) => repair ?? []));
   expect([...repairs].join()).not.toContain('helm');

@@ -50,7 +50,7 @@ describe('without the custom resources', () => {
 
   it('doctor finds it', async () => {
     const { code, stdout } = await shell.plugin('doctor');
-    expect(stdout).toContain('Runtime Enforcer: it is not installed');
+    expect(stdout).toContain('Runtime Enforcer is not installed');
     expect(code).toBe(3);
   });
 });
@@ -103,7 +103,7 @@ describe('with the custom resources', () => {
       expect(denied.stderr).toContain('kubectl auth can-i');
       expect(denied.code).toBe(1);
       const seen = await shell.plugin('doctor', { env });
-      expect(seen.stdout).toContain('cannot be checked: ');
+      expect(seen.stdout).toContain('Some checks were skipped, because you may not list ');
       expect(seen.code).toBe(3);
     });
 

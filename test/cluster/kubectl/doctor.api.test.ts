@@ -114,9 +114,7 @@ describe('a cluster without Runtime Enforcer', () => {
     const session = createSession(shell);
     await session.enforcer('doctor', 3);
     const missing = await doctor.diagnose();
-    expect(missing.map(findingLine)).toEqual([
-      expect.stringContaining('Runtime Enforcer: it is not installed'),
-    ]);
+    expect(missing.map(findingLine)).toEqual([expect.stringContaining('Runtime Enforcer is not installed')]);
     // doctor must not upgrade a release of another chart that has this name.
     const readme = (await readFile('README.md', 'utf8')).replace('helm upgrade --install', 'helm install');
     expect(readme.replaceAll(/ \\\n +/g, ' ')).toContain(missing[0]?.repair);
@@ -134,28 +132,31 @@ describe('a deleted component', () => {
   const cases = [
     [
       'crd workloadpolicyproposals.runtimeenforcer.kubewarden.io',
-      'workloadpolicyproposals: the custom resource is not installed',
+      'workloadpolicyproposals: This CustomResourceDefinition is not installed',
     ],
     [
       `deployment -n ${NAMESPACE} -l app.kubernetes.io/component=controller`,
-      'controller: no controller pods found',
+      'controller: The cluster has no controller pods',
     ],
     [
       'crd clusterworkloadpolicies.runtimeenforcer.kubewarden.io',
-      'clusterworkloadpolicies: the custom resource is not installed',
+      'clusterworkloadpolicies: This CustomResourceDefinition is not installed',
     ],
-    [`daemonset -n ${NAMESPACE} -l app.kubernetes.io/component=agent`, 'agent: no agent pods found'],
+    [
+      `daemonset -n ${NAMESPACE} -l app.kubernetes.io/component=agent`,
+      'agent: The cluster has no agent pods',
+    ],
     [
       'mutatingwebhookconfiguration -l app.kubernetes.io/name=runtime-enforcer',
-      'MutatingWebhookConfiguration: not installed',
+      "The chart's MutatingWebhookConfiguration is not installed",
     ],
     [
       'validatingwebhookconfiguration -l app.kubernetes.io/name=runtime-enforcer',
-      'ValidatingWebhookConfiguration: not installed',
+      "The chart's ValidatingWebhookConfiguration is not installed",
     ],
     [
       'validatingadmissionpolicy -l app.kubernetes.io/name=runtime-enforcer',
-      'ValidatingAdmissionPolicy: not installed, so the policy label',
+      "ValidatingAdmissionPolicy: The chart's admission policies are not installed, so the policy label",
     ],
   ] as const;
 
@@ -171,8 +172,8 @@ describe('a deleted component', () => {
 
 describe('component pods', () => {
   it.each([
-    ['agent', 'the pod is not ready (Running)'],
-    ['controller', 'no controller is ready'],
+    ['agent', "The agent's pod is not ready (Running)"],
+    ['controller', 'No controller is ready'],
   ])('are reported if not ready: %s', async (component, text) => {
     const [pod] = await pods(component);
     if (pod === undefined) throw new Error(`no pod of the ${component} runs`);
@@ -192,7 +193,7 @@ describe('component pods', () => {
     const fewer = `${install} --reset-then-reuse-values --set-json 'agent.tolerations=[]'`;
     expect((await shell.command(fewer)).code).toBe(0);
     expect((await shell.command(taint)).code).toBe(0);
-    const finding = await doctor.found('node node-2: the node has no agent, so no policy is enforced on it');
+    const finding = await doctor.found('node node-2: The node has no agent, so no policy is enforced on it');
     expect(finding.severity).toBe('error');
     await doctor.repaired(finding);
     await doctor.green();
@@ -215,18 +216,24 @@ describe('agent metrics', () => {
       'nri_connected 1',
       'nri_connected 0',
       'error',
-      'the agent is not connected to the container runtime',
+      'The agent is not connected to the container runtime',
+      'check',
+    ],
+    ['degraded 0', 'degraded 1', 'warning', "This kernel can skip the agent's check (lsm on 6.12)", 'check'],
+    [
+      'misses_total 0',
+      'misses_total 7',
+      'warning',
+      "The kernel skipped the agent's eBPF program 7 times",
       'check',
     ],
     [
-      'degraded 0',
-      'degraded 1',
+      '"none"',
+      '"monitor"',
       'warning',
-      'an exec can pass unchecked on this kernel (lsm on 6.12)',
-      'check',
+      'Somebody ran "agent override", which sets all policies on the node to monitor',
+      'override',
     ],
-    ['misses_total 0', 'misses_total 7', 'warning', 'the kernel skipped the program 7 times', 'check'],
-    ['"none"', '"monitor"', 'warning', 'an override sets all policies on the node to monitor', 'override'],
   ])('cause a finding when %s becomes %s', async (from, to, severity, text, command) => {
     metrics.text = HEALTHY_METRICS.replace(from, to);
     const finding = await doctor.found(`agent on node node-1: ${text}`);
@@ -238,7 +245,9 @@ describe('agent metrics', () => {
   it('reveal a detached program, and the repair replaces the agent', async () => {
     const before = await agentOf('node-1');
     metrics.text = HEALTHY_METRICS.replace('attached 1', 'attached 0');
-    const finding = await doctor.found('agent on node node-1: the BPF program was detached from the kernel');
+    const finding = await doctor.found(
+      "agent on node node-1: The agent's eBPF program was detached from the kernel",
+    );
     expect(finding.severity).toBe('error');
     await doctor.repaired(finding);
     await eventually('another agent runs', async () =>
@@ -253,11 +262,13 @@ describe('agent metrics', () => {
       '"released"} 0',
       '"released"} 1',
     );
-    const finding = await doctor.found('enforcement was removed from the node (agent release)');
+    const finding = await doctor.found(
+      'No policy is enforced on the node, because somebody ran "agent release"',
+    );
     expect(finding.severity).toBe('error');
     expectAgentCommand(finding.repair, 'resume');
     metrics.text = HEALTHY_METRICS;
-    expect((await doctor.found('the pod is not ready (Running)')).repair).toContain('kubectl logs');
+    expect((await doctor.found("The agent's pod is not ready (Running)")).repair).toContain('kubectl logs');
     await setReady(agent, 'True');
   });
 
@@ -269,7 +280,7 @@ describe('agent metrics', () => {
       (response) => void response.end('x 1\n'.repeat(2_000_000)),
       'the response exceeds 4194304 bytes',
     ],
-    ['resets the connection', (response) => void response.destroy(), 'no metrics can be read'],
+    ['resets the connection', (response) => void response.destroy(), 'cannot read the metrics of any agent'],
     [
       'returns control characters',
       (response) => void response.end('\u001b]52;c;eA==\u0007\0{{{'),
@@ -287,7 +298,7 @@ describe('agent metrics', () => {
   it('reveal an expiring certificate', async () => {
     const end = Math.floor(Date.now() / 1_000) + 3_600;
     metrics.text = `${HEALTHY_METRICS}runtime_enforcer_certificate_end_timestamp_seconds{certificate="grpc"} ${end}\n`;
-    const finding = await doctor.found('agent on node node-1: the certificate expires within a day');
+    const finding = await doctor.found('agent on node node-1: The certificate expires within a day');
     expect(finding.severity).toBe('warning');
     expect((await shell.command(finding.repair ?? 'false')).stdout).toContain('agent-tls');
   });
@@ -305,7 +316,7 @@ describe('the runtime of a node', () => {
     };
     await runtime('containerd://1.7.24');
     const finding = await doctor.found(
-      '1 node with containerd before 2.2: containers that start while no agent',
+      '1 node with containerd before 2.2: This version of the runtime cannot make containers wait',
     );
     expect(finding.severity).toBe('note');
     expect((await shell.plugin('doctor')).code).toBe(0);
@@ -316,7 +327,7 @@ describe('the runtime of a node', () => {
 
 it('names a firewall if the webhook does not respond to the API server', async () => {
   webhook.isSilent = true;
-  const { severity } = await doctor.found(`the likely cause is a firewall: allow TCP port ${webhook.port}`);
+  const { severity } = await doctor.found(`The likely cause is a firewall: allow TCP port ${webhook.port}`);
   expect(severity).toBe('error');
   webhook.isSilent = false;
   await doctor.green();
@@ -330,7 +341,7 @@ describe('the webhook CA', () => {
     const patch = JSON.stringify([{ op: 'remove', path: '/webhooks/0/clientConfig/caBundle' }]);
     const command = `kubectl patch mutatingwebhookconfiguration ${name} --type=json -p '${patch}'`;
     expect((await shell.command(command)).code).toBe(0);
-    const finding = await doctor.found('has no CA: the API server cannot call it');
+    const finding = await doctor.found('has no CA bundle, so the API server cannot call it');
     expect(finding.severity).toBe('error');
     await doctor.repaired(finding);
     await doctor.green();
@@ -339,8 +350,8 @@ describe('the webhook CA', () => {
   if (!IS_WHOLE_SUITE) return;
 
   it.each([
-    [3, 'warning', 'the certificate expires in 2 days'],
-    [-1, 'error', 'the certificate has expired'],
+    [3, 'warning', 'The certificate expires in 2 days'],
+    [-1, 'error', 'The certificate has expired'],
   ])('is reported %d days before it expires', async (days, severity, text) => {
     const install = 'helm upgrade runtime-enforcer charts/runtime-enforcer -n runtime-enforcer';
     expect(
@@ -382,7 +393,7 @@ describe('a generated certificate', () => {
       patchType: 'application/merge-patch+json',
       body: { data: { 'tls.crt': Buffer.from(certificate).toString('base64') } },
     });
-    const finding = await doctor.found(`Secret ${NAMESPACE}/${names[1] ?? ''}: the certificate has expired`);
+    const finding = await doctor.found(`Secret ${NAMESPACE}/${names[1] ?? ''}: The certificate has expired`);
     expect(finding.severity).toBe('error');
     const [before] = await pods('controller');
     await doctor.repaired(finding);

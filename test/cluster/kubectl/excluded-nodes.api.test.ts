@@ -151,7 +151,9 @@ it('shows their pods as not enforceable, with the reason', async () => {
   const report = await run('kubectl runtime-enforcer doctor');
   expect(report).toContain('No problems found.');
   for (const [node, reason] of Object.entries(REASONS))
-    expect(report).toContain(`node ${node}: ${reason}, so policies are not enforceable for 1 pod`);
+    expect(report).toContain(
+      `node ${node}: No agent is expected here, because ${reason}. Policies are therefore not enforceable for 1 pod`,
+    );
   expect(await run('kubectl runtime-enforcer workloads -A --state not-enforceable -o wide')).toContain(
     REASONS.fargate,
   );

@@ -310,7 +310,7 @@ it('names the label of a stack with another release name, and its repair works',
   const [finding] = await findings();
   expect(finding).toMatchObject({ severity: 'warning', subject: 'Prometheus default/stack' });
   expect(finding?.message).toContain(
-    'ServiceMonitor, PodMonitor, PrometheusRule: each needs the label release=stack',
+    'ServiceMonitor, PodMonitor, PrometheusRule. To be selected, each of these objects needs the label release=stack',
   );
   await components.withoutWebhooks(() => run(finding?.repair ?? 'false'));
   expect(await listSelected(plane.admin.client, 'stack')).toHaveLength(4);

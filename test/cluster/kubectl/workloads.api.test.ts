@@ -237,7 +237,7 @@ describe('doctor', () => {
   it('reports missing components and exits with 3', async () => {
     const { code, stdout } = await shell.plugin('doctor');
     expect(code).toBe(3);
-    expect(stdout).toContain('Runtime Enforcer: it is not installed');
+    expect(stdout).toContain('Runtime Enforcer is not installed');
     expect(stdout).toMatch(/\d+ problems found\.\n$/);
   });
 
@@ -269,7 +269,7 @@ describe('doctor', () => {
       expect(proposed?.repair).toBe('kubectl runtime-enforcer promote absent -n bound');
       expect((await shell.command(proposed?.repair ?? 'false')).code).toBe(0);
       expect((await diagnose()).map(({ message }) => message)).not.toContainEqual(
-        expect.stringContaining('policy "absent" is not enforced: the policy does not exist'),
+        expect.stringContaining('Policy "absent" is not enforced: the policy does not exist'),
       );
     } finally {
       await promotion.stop();
@@ -304,7 +304,8 @@ describe('doctor', () => {
     const finding = await about('policies', 'bound/failed');
     expect(finding).toMatchObject({
       severity: 'error',
-      message: 'the policy failed to load on some nodes (node-9: Failed a table is full)',
+      message:
+        'The policy failed to load on some nodes (node-9: Failed a table is full). To see the state of each node:',
     });
     expect((await shell.command(finding?.repair ?? 'false')).stdout).toContain('a table is full');
     await cluster.remove(WORKLOAD_POLICIES, 'failed');

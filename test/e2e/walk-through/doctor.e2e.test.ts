@@ -116,14 +116,18 @@ it('is healthy according to doctor and the debugger', async () => {
 it('recovers from an override with the command that doctor suggests', async () => {
   await operator.exec(`daemonset/${AGENTS}`, 'agent', 'override', '--mode', 'monitor');
   expect((await tenant.exec('pod/till', CAT, '/etc/passwd')).code).toBe(0);
-  await doctor.repaired(await doctor.found('an override sets all policies on the node to monitor'));
+  await doctor.repaired(
+    await doctor.found('Somebody ran "agent override", which sets all policies on the node to monitor'),
+  );
   await nothingWrong();
   expect((await tenant.exec('pod/till', CAT, '/etc/passwd')).text).toMatch(DENIED);
 });
 
 it('recovers from a release, which the debugger detects, with the command that doctor suggests', async () => {
   await operator.exec(`daemonset/${AGENTS}`, 'agent', 'release');
-  const finding = await doctor.found('enforcement was removed from the node (agent release)');
+  const finding = await doctor.found(
+    'No policy is enforced on the node, because somebody ran "agent release"',
+  );
   expect((await tenant.exec('pod/till', CAT, '/etc/passwd')).code).toBe(0);
   const { code, text } = await compareOnce();
   expect(text).toMatch(/^=== Node "[^"]+": found differences$/m);
@@ -147,7 +151,7 @@ it('gets working diagnostic commands where doctor has no repair', async () => {
 
 it('recovers from a detached program with the command that doctor suggests', async () => {
   await cluster.node.read('rm', '-r', PROGRAMS);
-  await doctor.repaired(await doctor.found('the BPF program was detached from the kernel'));
+  await doctor.repaired(await doctor.found("The agent's eBPF program was detached from the kernel"));
   await waitForAgent(operator);
   await nothingWrong();
   expect((await tenant.exec('pod/till', CAT, '/etc/passwd')).text).toMatch(DENIED);
@@ -187,14 +191,14 @@ async function replaceNode(append: string): Promise<void> {
 
 it('is reported when its kernel can skip or has skipped checks, until it boots as doctor suggests', async () => {
   await replaceNode(WITHOUT_LSM);
-  const able = await doctor.found('an exec can pass unchecked on this kernel (fmod_ret');
+  const able = await doctor.found("This kernel can skip the agent's check (fmod_ret");
   expect(able.message).toContain('lsm=');
   await looked(able, /^limited +hook .*Boot with lsm=\S*,bpf\b/m);
 
   // Skips are rare, so no forbidden exec may have run.
   await tenant.exec('pod/till', STORM, ...PREEMPTING);
-  const skipped = await doctor.found('the kernel skipped the program');
-  expect(skipped.message).toMatch(/skipped the program [1-9]\d* times \(recursion_misses\)/);
+  const skipped = await doctor.found("The kernel skipped the agent's eBPF program");
+  expect(skipped.message).toMatch(/skipped the agent's eBPF program [1-9]\d* times? \(recursion_misses\)/);
   await looked(skipped, /^limited +hook /m);
 
   await replaceNode('');

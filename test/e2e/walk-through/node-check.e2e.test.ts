@@ -36,7 +36,8 @@ it('passes a node before the installation', async () => {
 
 it('names an image that is not on the node', async () => {
   const { code, stdout } = await checkNodes('-n shop --image localhost/runtime-enforcer/agent:missing');
-  expect(stdout).toContain(`node ${NODE_NAME}: not checked: no registry serves the image`);
+  expect(stdout).toContain(`node ${NODE_NAME}: The node could not be checked. The image`);
+  expect(stdout).toContain('no registry serves that name');
   expect(code).toBe(3);
   await expectNothingLeft();
 });
@@ -62,7 +63,7 @@ it('doctor names the images of an installation that are not on the node', async 
   const values = 'certificates.mode=generated,telemetry.collectorStrategy=none,controller.image.tag=missing';
   await helm(cluster, 'install', RELEASE, CHART, '--create-namespace', '--set', values);
   const { repair } = await createDoctorRunner(cluster.user).found(
-    'no registry serves the image localhost/runtime-enforcer/controller:missing',
+    'The image localhost/runtime-enforcer/controller:missing is not on the node, and no registry serves',
   );
   expect(repair).toMatch(/^npm run images -- --push .* && helm upgrade /);
 });

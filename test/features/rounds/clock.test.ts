@@ -146,7 +146,9 @@ describe.each([
         throw new Error('the API server is busy');
     };
     await commit(cluster, SHELLS);
-    await expect(cluster.run(ROUND)).rejects.toThrow('changed nothing, because the status in namespace shop');
+    await expect(cluster.run(ROUND)).rejects.toThrow(
+      "changed nothing, because the policy's status in namespace shop",
+    );
     busyUntilMs = Date.now() + 2_000;
     expect(await cluster.run(ROUND)).toContain('every container app with the image example.org/etl');
   });

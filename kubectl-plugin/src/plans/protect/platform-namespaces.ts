@@ -50,13 +50,13 @@ export async function previewPlatform(
 
   const selector = withoutNamespaces(spec.namespaceSelector, names);
   const advice = {
-    text: 'To leave these namespaces out, with all of their pods:',
+    text: 'To leave these namespaces out of the policy, with all of their pods:',
     commands: [`${pluginPrefix()} protect ${clusterScope(metadata.name)} -l ${shellWord(selector)}`],
   };
   return [
     {
       warning:
-        'the policy applies to software that nodes may depend on. Such software often starts files of the host, or files that it writes, and a denial can stop a node:',
+        'the policy applies to software that nodes may depend on. Such software often runs programs from the host, or programs that it has written itself. If protect mode denies such a program, that can make a node unusable:',
       details: [...lines, ...formatParagraphs([advice])].map(indentLine),
     },
   ];

@@ -28,12 +28,14 @@ export async function readRoundDraft(readDraft: () => Promise<ProtectionDraft>):
   const draft = await readDraft();
   const namespace = findStaleNamespace(draft);
   if (namespace === undefined) return { draft };
-  const cause = `the status in namespace ${namespace} is older than the last edit of the policy`;
+  const cause = `the policy's status in namespace ${namespace} is older than the last edit of the policy`;
   const failure = toRoundRefusal(
     cause,
     `repeat the command, or check the controller: ${pluginPrefix()} doctor`,
   );
-  const warnings = toWarnings([`${cause}, so a workload without a pod may be missing from this round`]);
+  const warnings = toWarnings([
+    `${cause}, so this preview may leave out a workload that has no pod at the moment`,
+  ]);
   return {
     draft: { ...draft, notes: [...(draft.notes ?? []), ...warnings] },
     refusal: { steps: [{ findFailure: () => failure }] },

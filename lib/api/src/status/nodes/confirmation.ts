@@ -234,14 +234,14 @@ function problemFromNodeLists(status: WorkloadPolicyStatus, node: PodNode): Enfo
   if (listedExclusion(status, node.name) !== undefined)
     return notConfirmed('the new agent of the node has not reported the policy yet');
   if (omitsExcludedNodes(status) && node.hasReadyAgent !== true)
-    return notConfirmed('more nodes cannot have an agent than its status can name');
+    return notConfirmed("more nodes cannot have an agent than the policy's status can name");
   return undefined;
 }
 
 function findTruncationProblem(status: WorkloadPolicyStatus | undefined): EnforcementProblem | undefined {
   if (status === undefined || Math.max(status.failedNodes, countTransitioning(status)) < MAX_STATUS_NODES)
     return undefined;
-  const problem = notConfirmed('more nodes have an issue than its status can name');
+  const problem = notConfirmed("more nodes have an issue than the policy's status can name");
   return lacksOnlyUnreachableNodes(status) ? { ...problem, isUnreachable: true } : problem;
 }
 

@@ -2,8 +2,8 @@
 const CAUSES = {
   policyUnread: 'the agent could not get a policy of the namespace from the API server',
   policyNotLoaded: 'a policy is missing, or has failed to load on the node',
-  notEnforceable: 'a policy cannot be enforced there',
-  refused: 'the container runtime ignored a refusal of the agent',
+  notEnforceable: 'the agent cannot check such a container, for example one that runs on a separate kernel',
+  refused: 'the container runtime continued with a start that the agent had refused',
 } as const;
 
 export type UncheckedCause = keyof typeof CAUSES;

@@ -1,0 +1,70 @@
+// Reports the programs that an agent found running although protect mode denies them. An agent looks for such programs when
+// it binds a running container, and when a policy gets stricter.
+import { isTrial } from '@runtime-enforcer/api/policy/applied-policies';
+import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
+import { modeOf } from '@runtime-enforcer/api/status/violations/violation-alerts';
+import { hasEscapedProtection } from '@runtime-enforcer/api/status/violations/violation-rank';
+import { objectKey } from '@runtime-enforcer/kube/kube-object';
+import { groupsOf } from '../base/groups.ts';
+import { pluginPrefix } from '../base/programs.ts';
+import { counted, shortList } from '../output/named.ts';
+import { type ClusterFacts, type Finding, itemsOf } from './facts.ts';
+
+interface RunningProgram {
+  readonly namespace: string;
+  readonly record: ViolationRecord;
+}
+
+/** For each namespace, returns one warning for the programs that are not from the image, and one note for the others. */
+export function checkRunningPrograms(facts: ClusterFacts): readonly Finding[] {
+  const isSuspicious = ({ record }: RunningProgram): boolean =>
+    hasEscapedProtection({ record, mode: 'protect' });
+  const groups = groupsOf(listRunningPrograms(facts), (each) => `${each.namespace} ${isSuspicious(each)}`);
+  return groups.map((group): Finding => {
+    const [first] = group;
+    const { namespace } = first;
+    const listing = `violations -n ${namespace}`;
+    const pods = [...new Set(group.map(({ record }) => record.podName))];
+    const paths = shortList([...new Set(group.map(({ record }) => record.executablePath))], listing);
+    const subject =
+      pods.length === 1
+        ? `Pod ${namespace}/${first.record.podName}`
+        : `${counted(pods.length, 'pod')} in ${namespace} (${shortList(pods, listing)})`;
+    const base = { check: 'running-programs', subject, repair: `${pluginPrefix()} ${listing}` };
+    if (!isSuspicious(first)) {
+      const message =
+        `The agent found programs running that protect mode denies: ${paths}. ` +
+        'That is expected after a policy became stricter, because a policy does not stop a running program. Their next start will be denied. ' +
+        'To review the violations:';
+      return { ...base, severity: 'note', message };
+    }
+    const message =
+      `The agent found programs running that are not from the image, although protect mode denies them: ${paths}. This may be an attack. ` +
+      'The programs started before the policy was enforced in the container, and may still be running. ' +
+      'Investigate, and then delete the affected pods or acknowledge the violations. To see the violations:';
+    return { ...base, severity: 'warning', message };
+  });
+}
+
+/** Leaves out the violations that are acknowledged, and those whose pod has ended. */
+function listRunningPrograms({ policies, boundPods }: ClusterFacts): RunningProgram[] {
+  const pods = new Map(itemsOf(boundPods).map((pod) => [objectKey(pod), pod]));
+  function mayStillRun({ namespace, record }: RunningProgram): boolean {
+    if (!boundPods.ok) return true;
+    const pod = pods.get(`${namespace}/${record.podName}`);
+    if (pod === undefined) return false;
+    // The next pod of a StatefulSet has the same name.
+    const createdMs = Date.parse(pod.metadata.creationTimestamp ?? '') || 0;
+    return createdMs <= Date.parse(record.lastObservedTimestamp);
+  }
+
+  const programs: RunningProgram[] = [];
+  for (const policy of itemsOf(policies)) {
+    const rules = { spec: policy.spec, isTrial: isTrial(policy) };
+    for (const record of policy.status?.violations ?? []) {
+      if (record.origin === 'snapshot' && modeOf(record, rules) === 'protect')
+        programs.push({ namespace: policy.metadata.namespace, record });
+    }
+  }
+  return programs.filter(mayStillRun);
+}

@@ -1,0 +1,46 @@
+// Explains why a pod of Runtime Enforcer does not run, from what the kubelet and the scheduler have written into its status.
+import { isFinished, type Node, type Pod } from '../base/kube-types.ts';
+import { kubectlPrefix } from '../base/programs.ts';
+import { nodeOf } from '../cluster/components.ts';
+import { type ClusterFacts, itemsOf, targetOf } from './facts.ts';
+
+/** Whether the kubelet has stopped reporting, because the node is switched off or cut off. */
+export function isUnreachable({ status }: Node): boolean {
+  return status?.conditions?.some((each) => each.type === 'Ready' && each.status === 'Unknown') === true;
+}
+
+/** Returns the reason with its message, such as `Evicted: Pod was rejected: …`, or else the phase. */
+export function describePodState({ status }: Pod): string {
+  const { initContainerStatuses = [], containerStatuses = [], conditions = [] } = status ?? {};
+  const ofContainers = [...initContainerStatuses, ...containerStatuses].map(
+    ({ state }) => state?.waiting ?? state?.terminated,
+  );
+  const unscheduled = conditions.find((each) => each.type === 'PodScheduled' && each.status === 'False');
+  const cause = [status, unscheduled, ...ofContainers].find(
+    (each) => each?.reason && each.reason !== 'Completed',
+  );
+  if (cause === undefined) return status?.phase ?? 'unknown';
+  return [cause.reason, cause.message?.trim().replace(/\.$/, '')].filter(Boolean).join(': ');
+}
+
+/** Returns the command that shows the log of a pod. For a pod without a log, the command shows its status and Events. */
+export function toInspectCommand(pod: Pod, { nodes }: Pick<ClusterFacts, 'nodes'>): string {
+  const node = itemsOf(nodes).find(({ metadata }) => metadata.name === nodeOf(pod));
+  const isReadable = hasLogs(pod) && (node === undefined || !isUnreachable(node));
+  return isReadable ? logsOf(pod) : `${kubectlPrefix()} describe pod ${targetOf(pod)}`;
+}
+
+/** The kubelet removes the containers of an evicted pod, and never creates those of a rejected one. */
+function hasLogs(pod: Pod): boolean {
+  if (isFinished(pod)) return false;
+  if (pod.status?.phase !== 'Pending') return true;
+  const { initContainerStatuses = [] } = pod.status;
+  return initContainerStatuses.some(
+    ({ state, restartCount }) => restartCount > 0 || state?.running !== undefined,
+  );
+}
+
+/** Only for a pod that is known to run. Otherwise use {@link toInspectCommand}. */
+export function logsOf({ metadata }: Pod): string {
+  return `${kubectlPrefix()} logs -n ${metadata.namespace ?? ''} ${metadata.name} --all-containers --tail=50`;
+}
