@@ -28,13 +28,13 @@ export function createControllerMetrics({ isLeader, promotionDepth }: MetricsSou
   const registers = [registry];
   new Gauge({
     name: 'runtime_enforcer_controller_build_info',
-    help: 'The version of the controller.',
+    help: "Always 1. The label gives the version of the controller.",
     labelNames: ['version'],
     registers,
   }).set({ version: PRODUCT_VERSION }, 1);
   new Gauge({
     name: 'runtime_enforcer_controller_leader',
-    help: '1 if this process is the leader.',
+    help: "1 if this replica of the controller is the leader, which writes statuses and promotes proposals, and otherwise 0.",
     registers,
     collect() {
       this.set(isLeader() ? 1 : 0);
@@ -42,7 +42,7 @@ export function createControllerMetrics({ isLeader, promotionDepth }: MetricsSou
   });
   new Gauge({
     name: 'runtime_enforcer_controller_promotion_queue_depth',
-    help: 'Proposals that are waiting to be reconciled.',
+    help: "The number of proposals that are waiting for the controller to check whether they are to be promoted.",
     registers,
     collect() {
       this.set(promotionDepth());
@@ -50,26 +50,26 @@ export function createControllerMetrics({ isLeader, promotionDepth }: MetricsSou
   });
   const outcomes = new Counter({
     name: 'runtime_enforcer_controller_promotions_total',
-    help: 'Reconciled proposals, by outcome.',
+    help: "Times that the controller checked whether a proposal is to be promoted, by outcome.",
     labelNames: ['outcome'],
     registers,
   });
   const promotions = new Histogram({
     name: 'runtime_enforcer_controller_promotion_duration_seconds',
-    help: 'Duration of a promotion, until the proposal is deleted.',
+    help: "How long it took to turn a proposal into a policy and to delete the proposal, in seconds.",
     buckets: SECONDS,
     registers,
   });
   const reviews = new Histogram({
     name: 'runtime_enforcer_controller_admission_duration_seconds',
-    help: 'Duration of admission reviews, by path and result.',
+    help: "How long the controller took to answer an admission webhook, in seconds, by the webhook's path and the result.",
     labelNames: ['path', 'result'],
     buckets: SECONDS,
     registers,
   });
   const lostSessions = new Counter({
     name: 'runtime_enforcer_controller_sessions_lost_total',
-    help: 'Sessions of kubectl exec and kubectl debug that were not kept, by reason: limit, version or damaged. Damaged content counts as one.',
+    help: "Calls of kubectl exec and kubectl debug whose record was lost, so that a violation cannot name their user. The reason is limit (too many calls in a namespace), version (the ConfigMap of these records has an unknown version) or damaged (its content was unreadable, which counts once).",
     labelNames: ['reason'],
     registers,
   });
@@ -90,7 +90,7 @@ export function observeClusterPolicies(
 ): void {
   new Gauge({
     name: 'runtime_enforcer_cluster_policy_namespaces',
-    help: 'Namespaces that a cluster policy selects, by state: ready, transitioning, failed or overridden.',
+    help: "The number of namespaces that a cluster policy selects, by state: ready, transitioning (nodes are still loading it), failed, or overridden (another cluster policy applies instead).",
     labelNames: ['policy_name', 'state'],
     registers: [registry],
     collect() {
@@ -106,7 +106,7 @@ export function observeClusterPolicies(
 export function observeStartupTaints(registry: Registry, taintedNodes: () => readonly string[]): void {
   new Gauge({
     name: 'runtime_enforcer_controller_startup_taint',
-    help: '1 for each node that still has the startup taint.',
+    help: "1 for each node that still has the startup taint, which keeps workloads off the node until its agent is ready.",
     labelNames: ['node_name'],
     registers: [registry],
     collect() {
@@ -119,7 +119,7 @@ export function observeStartupTaints(registry: Registry, taintedNodes: () => rea
 export function observeExportLosses(registry: Registry, exporter: Pick<LogExport, 'counts'>): void {
   new Counter({
     name: 'runtime_enforcer_controller_export_lost_records_total',
-    help: 'OTLP records that were not exported, by reason.',
+    help: "Log records that the controller could not export over OTLP, by the reason for the loss.",
     labelNames: ['reason'],
     registers: [registry],
     collect() {

@@ -49,23 +49,23 @@ groups:
           container: '{{ $labels.container_name }}'
         annotations:
           summary: >-
-            Denied {{ or $labels.executable "further programs" }} in
+            Denied {{ or $labels.executable "other programs" }} in
             {{ $labels.workload_kind }} {{ $labels.k8s_namespace_name }}/{{ $labels.workload }}
           description: &violation-description >-
             {{ if eq $labels.caller "Runtime" "FirstProgram" }}The container runtime{{ else }}{{ or $labels.caller "An unknown program" }}{{ end }}
             {{ if eq $labels.outcome "denied" }}tried to {{ if eq $labels.loaded_as "Library" }}load{{ else }}start{{ end }}
             {{- else if eq $labels.loaded_as "Library" }}loaded{{ else }}started{{ end }}
-            {{ or $labels.executable "further programs" }} in container {{ $labels.container_name }}.
+            {{ or $labels.executable "other programs" }} in container {{ $labels.container_name }}.
             Policy {{ $labels.k8s_namespace_name }}/{{ $labels.policy_name }}
-            {{ if eq $labels.outcome "denied" }}denied it{{ else }}reported it, and did not deny it{{ end }}
+            {{ if eq $labels.outcome "denied" }}denied this{{ else }}does not allow this, but only reported it{{ end }}
             (reason: {{ or $labels.reason "unknown" }}).
-            {{- if eq $labels.cause "droppedProgram" }} The file is in a writable place, or was changed after the container started.
-            {{- else if eq $labels.cause "applicationShell" }} The application asked for a shell.
+            {{- if eq $labels.cause "droppedProgram" }} The file is in a writable place, or was changed after the container started, so an attacker may have put it there.
+            {{- else if eq $labels.cause "applicationShell" }} A shell that an application starts may be a command injection.
             {{- else if eq $labels.cause "session" }} The command probably came from kubectl exec or kubectl debug.
             {{- end }}
-            {{- if $labels.open }} The workload was open: {{ or $labels.opened_by "an unknown user" }} opened it until {{ $labels.open_until }}.{{ end }}
-            {{- with $labels.image }} This alert covers all pods of the image {{ . }} that run once.{{ end }}
-            To explain it, run: kubectl runtime-enforcer
+            {{- if $labels.open }} The workload was in temporary monitor mode, which {{ or $labels.opened_by "an unknown user" }} had switched on until {{ $labels.open_until }}.{{ end }}
+            {{- with $labels.image }} This alert covers all Jobs and other one-off pods of the image {{ . }}.{{ end }}
+            For the details and the next steps, run: kubectl runtime-enforcer
             {{ if and (match "^/[\\w./+-]+$" $labels.executable) (match "^(Unlisted|UnlistedContainer|Changed|Denied|Caller)$" $labels.reason)
             (match "^(/[\\w./+-]+|Runtime|FirstProgram|)$" $labels.caller) (match "^(Deployment|StatefulSet|DaemonSet|CronJob)$" $labels.workload_kind) -}}
             explain {{ toLower $labels.workload_kind }}/{{ $labels.workload }} {{ $labels.executable }}
@@ -85,8 +85,8 @@ groups:
         labels: *violation-labels
         annotations:
           summary: >-
-            Ran {{ or $labels.executable "further programs" }} in
-            {{ $labels.workload_kind }} {{ $labels.k8s_namespace_name }}/{{ $labels.workload }}, against its policy{{ if $labels.open }}, while it was open{{ end }}
+            Ran {{ or $labels.executable "other programs" }} in
+            {{ $labels.workload_kind }} {{ $labels.k8s_namespace_name }}/{{ $labels.workload }}, against its policy{{ if $labels.open }}, during temporary monitor mode{{ end }}
           description: *violation-description
       - alert: RuntimeEnforcerViolationsOmitted
         expr: max by (cluster, k8s_namespace_name, severity, mode) (runtime_enforcer_violation_series_omitted) > 0
@@ -96,10 +96,11 @@ groups:
           severity: '{{ $labels.severity }}'
           namespace: '{{ $labels.k8s_namespace_name }}'
         annotations:
-          summary: Namespace {{ $labels.k8s_namespace_name }} has more violations than alerts
+          summary: Namespace {{ $labels.k8s_namespace_name }} has too many violations to alert on each of them
           description: >-
-            {{ printf "%.0f" $value }} violations have no alert of their own, because a limit is reached.
-            To list them, run: kubectl runtime-enforcer violations -n {{ $labels.k8s_namespace_name }} --since 1h -o wide
+            The number of alerts is limited, so {{ printf "%.0f" $value }} recent violations in namespace
+            {{ $labels.k8s_namespace_name }} have no alert of their own. An attack could be among them. To list the
+            violations, run: kubectl runtime-enforcer violations -n {{ $labels.k8s_namespace_name }} --since 1h -o wide
       - alert: RuntimeEnforcerViolationsOpen
         expr: max by (cluster, k8s_namespace_name, policy_name) (last_over_time(runtime_enforcer_active_violations[5m])) > 0
         for: 1h
@@ -109,8 +110,10 @@ groups:
         annotations:
           summary: Policy {{ $labels.k8s_namespace_name }}/{{ $labels.policy_name }} has unresolved violations
           description: >-
-            {{ printf "%.0f" $value }} violations have been open for an hour. Allow or acknowledge them.
-            To list them, run: kubectl runtime-enforcer violations -n {{ $labels.k8s_namespace_name }} --policy {{ $labels.policy_name }}
+            Policy {{ $labels.k8s_namespace_name }}/{{ $labels.policy_name }} has had unresolved violations for an hour, and
+            now has {{ printf "%.0f" $value }}. Allow each program that the workload needs, and acknowledge the other
+            violations. To list them, run: kubectl runtime-enforcer violations -n {{ $labels.k8s_namespace_name }} --policy
+            {{ $labels.policy_name }}
       - alert: RuntimeEnforcerExceptionEnding
         expr: |
           min by (cluster, k8s_namespace_name, policy_name, covers) (runtime_enforcer_exception_end_timestamp_seconds{announced!="false"}) - time() < 86400
@@ -122,7 +125,10 @@ groups:
           summary: >-
             An exception of {{ with $labels.k8s_namespace_name }}policy {{ . }}/{{ else }}cluster policy {{ end }}{{ $labels.policy_name }}
             ends within a day
-          description: It covers {{ $labels.covers }}. What it allows will be denied again.
+          description: >-
+            The exception applies to {{ $labels.covers }}. When the exception ends, the programs that only it allows become
+            violations again, and protect mode denies them. Renew the exception if they are still needed. To list the
+            exceptions, run: kubectl runtime-enforcer policy exceptions -A
 
   - name: runtime-enforcer.nodes
     rules:
@@ -193,8 +199,9 @@ groups:
         annotations:
           summary: The agent {{ $labels.pod }}{{ with $labels.node }} of node {{ . }}{{ end }} is not ready
           description: >-
-            Bound containers stay enforced. New containers start unchecked, unless the container runtime requires the
-            agent.
+            The agent has not been ready for five minutes. Containers that it has already bound to their policies stay
+            protected. New containers on its node start unchecked, unless the container runtime is configured to require the
+            agent. To find the cause, run: kubectl runtime-enforcer doctor
       # 1 for a reachable node that should have an agent and has no ready agent pod.
       # The controller names the nodes that cannot have an agent. A kubelet can report any operating system, so a node
       # is left out for running Windows only while no controller is scraped.
@@ -234,8 +241,12 @@ groups:
           severity: critical
           namespace: RELEASE-NAMESPACE
         annotations:
-          summary: Node {{ $labels.node }} has no agent
-          description: The node has no enforcement or learning. Check its taints and free resources.
+          summary: Node {{ $labels.node }} has no working agent
+          description: >-
+            Node {{ $labels.node }} has had no ready agent of Runtime Enforcer for more than ten of the last 15 minutes, so
+            new containers there can start unchecked. The kubelet may be rejecting the agent's pods because its disk is
+            full, or a taint, a quota or missing resources may keep them off the node. To find the cause, run: kubectl
+            runtime-enforcer doctor
       # The agent restarts and reattaches within a minute. A release detaches the program just before the role changes.
       - alert: RuntimeEnforcerAgentDetached
         expr: |
@@ -248,10 +259,11 @@ groups:
           severity: critical
           namespace: RELEASE-NAMESPACE
         annotations:
-          summary: The BPF program was detached on node {{ $labels.node }}
+          summary: The eBPF program that enforces policies was removed on node {{ $labels.node }}
           description: >-
-            The program was removed without "agent release". Nothing is enforced until the agent restarts and reattaches
-            it, within a minute.
+            Something other than the command "agent release" removed the eBPF program from the kernel of node
+            {{ $labels.node }}. No policy is enforced there until the agent restarts and attaches the program again, which
+            it does within a minute. If this happens again, find out what deletes /sys/fs/bpf/runtime-enforcer on the node.
       - alert: RuntimeEnforcerProgramNotCalled
         expr: min by (cluster, node, pod) (runtime_enforcer_program_called) == 0
         for: 1m
@@ -260,8 +272,11 @@ groups:
           severity: critical
           namespace: RELEASE-NAMESPACE
         annotations:
-          summary: The kernel of node {{ $labels.node }} does not call the attached program
-          description: Nothing is enforced on the node. Run "agent status" for the cause and the remedy.
+          summary: The kernel of node {{ $labels.node }} does not run the eBPF program that enforces policies
+          description: >-
+            The eBPF program is attached on node {{ $labels.node }}, but the kernel does not call it when a program starts,
+            so no policy is enforced there. To see the cause and how to repair it, run: kubectl -n RELEASE-NAMESPACE exec
+            {{ $labels.pod }} -- agent status
       - alert: RuntimeEnforcerNodeReleased
         expr: max by (cluster, node, pod) (runtime_enforcer_role{role="released"}) == 1
         for: 1m
@@ -270,8 +285,10 @@ groups:
           severity: warning
           namespace: RELEASE-NAMESPACE
         annotations:
-          summary: Node {{ $labels.node }} was released
-          description: An operator ran "agent release", so nothing is enforced. Run "agent resume" to restore enforcement.
+          summary: Enforcement was switched off on node {{ $labels.node }}
+          description: >-
+            Somebody ran "agent release" on node {{ $labels.node }}, so no policy is enforced there. To enforce the policies
+            again, run: kubectl -n RELEASE-NAMESPACE exec {{ $labels.pod }} -- agent resume
       - alert: RuntimeEnforcerPoliciesOverridden
         expr: max by (cluster, node, pod, override) (runtime_enforcer_override_info{override!="none"}) == 1
         for: 1m
@@ -280,8 +297,13 @@ groups:
           severity: warning
           namespace: RELEASE-NAMESPACE
         annotations:
-          summary: All policies of node {{ $labels.node }} are overridden to {{ $labels.override }}
-          description: An operator ran "agent override". Run "agent override --mode clear" to end the override.
+          summary: >-
+            All policies on node {{ $labels.node }} were switched {{ if eq $labels.override "off" }}off{{ else }}to
+            {{ $labels.override }} mode{{ end }}
+          description: >-
+            Somebody ran "agent override" on node {{ $labels.node }}, so no policy denies anything there. To give each
+            policy its own mode again, run: kubectl -n RELEASE-NAMESPACE exec {{ $labels.pod }} -- agent override --mode
+            clear
       - alert: RuntimeEnforcerRuntimeDisconnected
         expr: min by (cluster, node, pod) (runtime_enforcer_nri_connected) == 0
         for: 2m
@@ -291,7 +313,10 @@ groups:
           namespace: RELEASE-NAMESPACE
         annotations:
           summary: The container runtime of node {{ $labels.node }} is not connected to the agent
-          description: New containers can run unchecked until the agent binds them. Check the agent's log and the NRI socket.
+          description: >-
+            The agent on node {{ $labels.node }} has lost its NRI connection, through which the container runtime announces
+            new containers. New containers can therefore run unchecked until the agent finds them. To test the connection,
+            run: kubectl -n RELEASE-NAMESPACE exec {{ $labels.pod }} -- agent check
       - alert: RuntimeEnforcerNodeDegraded
         expr: max by (cluster, node, pod) (runtime_enforcer_degraded) == 1
         for: 5m
@@ -300,8 +325,11 @@ groups:
           severity: warning
           namespace: RELEASE-NAMESPACE
         annotations:
-          summary: Executions can run unchecked on node {{ $labels.node }}
-          description: The kernel can preempt and skip the BPF program. Run "agent status" for the remedy.
+          summary: Programs can start unchecked on node {{ $labels.node }}
+          description: >-
+            The kernel of node {{ $labels.node }} is configured so that it can skip the eBPF program that enforces policies.
+            A forbidden program can then start without being denied or reported. To see how to repair the node, run: kubectl
+            -n RELEASE-NAMESPACE exec {{ $labels.pod }} -- agent status
       # An exec is unchecked only if the kernel has skipped the program and each of its copies. A file check has no copy.
       - alert: RuntimeEnforcerExecChecksMissed
         expr: |
@@ -317,10 +345,12 @@ groups:
           severity: critical
           namespace: RELEASE-NAMESPACE
         annotations:
-          summary: An exec may have run unchecked on node {{ $labels.node }}
+          summary: A program may have started unchecked on node {{ $labels.node }}
           description: >-
-            The kernel skipped checks. Within ten minutes, up to {{ printf "%.0f" $value }} execs or library loads may have been
-            unchecked. The kernel does not record whether they were in a container.
+            The kernel of node {{ $labels.node }} skipped the eBPF program that enforces policies. Within the last ten
+            minutes, up to {{ printf "%.0f" $value }} programs or libraries may have been started or loaded without a check.
+            The kernel does not record whether that happened in a container. To see how to repair the node, run: kubectl -n
+            RELEASE-NAMESPACE exec {{ $labels.pod }} -- agent status
       - alert: RuntimeEnforcerContainersRefused
         expr: sum by (cluster, node, pod) (runtime_enforcer:agent_events:increase10m{event="refused"})
         keep_firing_for: 5m
@@ -328,8 +358,11 @@ groups:
           severity: warning
           namespace: RELEASE-NAMESPACE
         annotations:
-          summary: Containers were refused on node {{ $labels.node }}
-          description: Their policy does not exist or cannot be enforced. See the ContainerRefused Events of the pods.
+          summary: The agent prevented containers from starting on node {{ $labels.node }}
+          description: >-
+            The agent on node {{ $labels.node }} refused to start containers because it could not apply their policy, for
+            example because the policy does not exist. To see the pods and the causes, run: kubectl get events -A
+            --field-selector reason=ContainerRefused
       - alert: RuntimeEnforcerContainersUnenforced
         expr: sum by (cluster, node, pod) (runtime_enforcer:agent_events:increase10m{event=~"failed_open|bound_late"})
         keep_firing_for: 5m
@@ -337,8 +370,12 @@ groups:
           severity: warning
           namespace: RELEASE-NAMESPACE
         annotations:
-          summary: Containers started unenforced on node {{ $labels.node }}
-          description: The runtime did not call the agent, a policy arrived late, or agent.nriFailopen is set. See the Events of the pods.
+          summary: Containers started without their policy on node {{ $labels.node }}
+          description: >-
+            Containers on node {{ $labels.node }} ran unchecked, at least for a while. Either they started before the agent
+            was connected or had their policy, or a setting such as agent.nriFailopen let them start without it. The Events
+            ContainerBoundLate, ContainerUnchecked and ContainerUnenforced name the pods. Delete such a pod if you doubt
+            what it ran.
       - alert: RuntimeEnforcerRecordsDropped
         expr: sum by (cluster, node, pod, place) (runtime_enforcer:agent_events:increase10m{event=~"drops|kernel_drops"})
         keep_firing_for: 5m
@@ -346,8 +383,11 @@ groups:
           severity: warning
           namespace: RELEASE-NAMESPACE
         annotations:
-          summary: Records were dropped on node {{ $labels.node }} ({{ $labels.place }})
-          description: '{{ printf "%.0f" $value }} records were dropped. The executions were still checked and counted.'
+          summary: The agent on node {{ $labels.node }} dropped records ({{ $labels.place }})
+          description: >-
+            Within the last ten minutes, the agent on node {{ $labels.node }} dropped {{ printf "%.0f" $value }} records at
+            the stage "{{ $labels.place }}". Policies were still enforced, but programs can be missing from violations,
+            proposals, logs or exported records. The runbook of this alert gives the usual cause for each stage.
       - alert: RuntimeEnforcerLearningFull
         expr: sum by (cluster, node, pod) (runtime_enforcer:agent_events:increase10m{event="learning_full"})
         keep_firing_for: 50m
@@ -355,8 +395,12 @@ groups:
           severity: info
           namespace: RELEASE-NAMESPACE
         annotations:
-          summary: A proposal is full (seen on node {{ $labels.node }})
-          description: Find the proposal with the Full condition and complete its allow-list manually.
+          summary: A proposal cannot hold all programs that node {{ $labels.node }} has learned
+          description: >-
+            The agent on node {{ $labels.node }} left programs out of a proposal, because the proposal has reached a size
+            limit or their paths are invalid. A policy that is promoted from that proposal would not allow them. Find the
+            proposal that has the condition Full, and add the missing programs to its policy before you switch to protect
+            mode.
 
   - name: runtime-enforcer.policies
     rules:
@@ -368,8 +412,11 @@ groups:
           severity: critical
           namespace: RELEASE-NAMESPACE
         annotations:
-          summary: '{{ printf "%.0f" $value }} policies failed to load on node {{ $labels.node }}'
-          description: The status of each policy lists the affected nodes and the cause.
+          summary: Node {{ $labels.node }} cannot load {{ printf "%.0f" $value }} policies
+          description: >-
+            The agent on node {{ $labels.node }} failed to load {{ printf "%.0f" $value }} policies into the kernel, so
+            their current rules are not enforced there. The status of each such policy names the node and the cause. To find
+            the policies with the status Failed, run: kubectl runtime-enforcer policy list -A
       - alert: RuntimeEnforcerClusterPolicyFailed
         expr: max by (cluster, policy_name) (runtime_enforcer_cluster_policy_namespaces{state="failed"}) > 0
         for: 5m
@@ -379,7 +426,10 @@ groups:
           namespace: RELEASE-NAMESPACE
         annotations:
           summary: 'Cluster policy {{ $labels.policy_name }} has failed in {{ printf "%.0f" $value }} namespaces'
-          description: The status of the cluster policy lists the namespaces and the cause.
+          description: >-
+            The current rules of cluster policy {{ $labels.policy_name }} are not fully in force in
+            {{ printf "%.0f" $value }} namespaces. To see these namespaces and the causes, read status.namespacesWithIssues
+            in the output of: kubectl get clusterworkloadpolicy {{ $labels.policy_name }} -o yaml
       # Not for a platform on which no agent can run: there, no setting could protect the pod.
       - alert: RuntimeEnforcerPodOnExcludedNode
         expr: max by (cluster, k8s_namespace_name, reason) (runtime_enforcer_pods_on_excluded_nodes{reason=~"NodeSelector|Affinity"}) > 0
@@ -388,10 +438,12 @@ groups:
           severity: warning
           namespace: '{{ $labels.k8s_namespace_name }}'
         annotations:
-          summary: Pods in namespace {{ $labels.k8s_namespace_name }} run unchecked on an excluded node
+          summary: Pods in namespace {{ $labels.k8s_namespace_name }} run unchecked on a node without an agent
           description: >-
-            Their policy is in protect mode, but the agent's {{ if eq $labels.reason "Affinity" }}affinity{{ else }}nodeSelector{{ end }} excludes their node.
-            To find them, run: kubectl runtime-enforcer workloads -n {{ $labels.k8s_namespace_name }}
+            These pods have a policy in protect mode, but the chart value
+            agent.{{ if eq $labels.reason "Affinity" }}affinity{{ else }}nodeSelector{{ end }} keeps the agent off their
+            node, so nothing enforces the policy. Move the pods, or let the agent run on that node. To find their workloads,
+            run: kubectl runtime-enforcer workloads -n {{ $labels.k8s_namespace_name }}
       # 1 for each protection that a running workload had within the last hour, but not within the last five minutes.
       # The label policy_name is missing where the workload as a whole is no longer protected.
       - record: runtime_enforcer:workload_lost_protection:bool
@@ -440,8 +492,11 @@ groups:
           severity: critical
           namespace: RELEASE-NAMESPACE
         annotations:
-          summary: No controller is the leader
-          description: Proposals are not promoted and statuses are not updated. Nodes continue to enforce.
+          summary: No controller of Runtime Enforcer is active
+          description: >-
+            No controller has been the leader for five minutes, or Prometheus cannot scrape the leader. Without a leader,
+            proposals are not promoted and new violations do not appear in the status of a policy. The nodes continue to
+            enforce their policies. To find the cause, run: kubectl runtime-enforcer doctor
       - alert: RuntimeEnforcerAgentsSilent
         expr: |
           max by (cluster, node_name) (runtime_enforcer_controller_silent_node)
@@ -458,7 +513,10 @@ groups:
           namespace: RELEASE-NAMESPACE
         annotations:
           summary: The agent of node {{ $labels.node_name }} is not reporting to the controller
-          description: Violations of the node raise no alert until the agent reports. Check the certificates and NetworkPolicies.
+          description: >-
+            The controller has had no report from the agent on node {{ $labels.node_name }} for five minutes, so violations
+            on that node raise no alert. The usual causes are a wrong certificate and a NetworkPolicy that blocks the
+            agent's port. To see the error, run: kubectl -n RELEASE-NAMESPACE logs -l app.kubernetes.io/component=controller
       - alert: RuntimeEnforcerNodeTainted
         expr: max by (cluster, node_name) (runtime_enforcer_controller_startup_taint) > 0
         for: 10m
@@ -467,8 +525,11 @@ groups:
           severity: warning
           namespace: RELEASE-NAMESPACE
         annotations:
-          summary: Node {{ $labels.node_name }} still has its startup taint
-          description: Its agent does not enforce or does not report to the controller, so the node gets no workloads.
+          summary: Node {{ $labels.node_name }} is still waiting for its agent
+          description: >-
+            Node {{ $labels.node_name }} has had the startup taint of Runtime Enforcer for ten minutes, so no workloads are
+            scheduled there. The controller removes the taint once the node's agent reports that it enforces policies. To
+            find the cause, run: kubectl runtime-enforcer doctor
       - alert: RuntimeEnforcerStatusBehind
         expr: max by (cluster) (runtime_enforcer_controller_oldest_unstored_entry_seconds) > 300
         for: 5m
@@ -477,8 +538,12 @@ groups:
           severity: warning
           namespace: RELEASE-NAMESPACE
         annotations:
-          summary: Agent reports have been pending for {{ printf "%.0f" $value }} s
-          description: The API server rejects or delays status updates of a policy or proposal. Check the controller's log.
+          summary: >-
+            The controller is {{ printf "%.0f" $value }} seconds behind with the statuses of policies or proposals
+          description: >-
+            The controller has not been able to store what the agents reported {{ printf "%.0f" $value }} seconds ago, so
+            violations or learned programs appear late. The API server may be rejecting or delaying its status updates. To
+            see the error, run: kubectl -n RELEASE-NAMESPACE logs -l app.kubernetes.io/component=controller
       # Fires when the remaining lifetime is under a quarter of its six-day maximum: in the last quarter of a short
       # lifetime, or the last two days of a long one.
       - alert: RuntimeEnforcerCertificateEnding
@@ -493,7 +558,10 @@ groups:
           namespace: RELEASE-NAMESPACE
         annotations:
           summary: The certificate {{ $labels.certificate }} of pod {{ $labels.pod }} expires soon or has expired
-          description: Renewal is overdue. Connections to this component fail once the certificate expires.
+          description: >-
+            The certificate {{ $labels.certificate }} of pod {{ $labels.pod }} is missing, or should have been renewed by
+            now. Without a valid certificate, connections to or from that pod fail. Check cert-manager, the controller or
+            your own Secret, depending on the chart value certificates.mode.
 
   - name: runtime-enforcer.sources
     rules:
@@ -512,8 +580,11 @@ groups:
           severity: critical
           namespace: RELEASE-NAMESPACE
         annotations:
-          summary: No alert on a violation can fire
-          description: Prometheus does not scrape the leading controller, or the controller cannot read the policies. Nodes continue to enforce.
+          summary: Violations cannot raise alerts, because the controller's metrics are missing
+          description: >-
+            For ten minutes, Prometheus has had no metrics about violations. Either Prometheus does not scrape the leading
+            controller, or the controller cannot read the policies. The nodes continue to enforce their policies. Check the
+            controller's target in Prometheus, and run: kubectl runtime-enforcer doctor
       # Compares with the lowest number of agents in ten minutes, because Prometheus finds a new agent later than the controller.
       - alert: RuntimeEnforcerNodeMetricsMissing
         expr: |
@@ -529,7 +600,10 @@ groups:
           namespace: RELEASE-NAMESPACE
         annotations:
           summary: Prometheus does not scrape {{ printf "%.0f" $value }} agents
-          description: No alert on the enforcement of their nodes can fire. Check the PodMonitor and networkPolicy.metricsFrom.
+          description: >-
+            Prometheus has no metrics of {{ printf "%.0f" $value }} running agents of Runtime Enforcer, so it cannot alert
+            if enforcement fails on their nodes. Check that Prometheus selects the chart's PodMonitor, and that the chart
+            value networkPolicy.metricsFrom lets Prometheus reach the agents.
       - alert: RuntimeEnforcerKubeStateMetricsMissing
         expr: |
           (
@@ -546,7 +620,10 @@ groups:
           namespace: RELEASE-NAMESPACE
         annotations:
           summary: Prometheus has no metrics of kube-state-metrics
-          description: RuntimeEnforcerAgentDown and RuntimeEnforcerNodeWithoutAgent cannot fire.
+          description: >-
+            The alerts RuntimeEnforcerAgentDown and RuntimeEnforcerNodeWithoutAgent need the metrics of nodes and pods from
+            kube-state-metrics. Without them, these alerts cannot tell which nodes have a working agent. Install
+            kube-state-metrics, and let Prometheus scrape it.
       - alert: RuntimeEnforcerCollectorDown
         expr: |
           (
@@ -562,5 +639,9 @@ groups:
           severity: warning
           namespace: RELEASE-NAMESPACE
         annotations:
-          summary: The bundled collector is unavailable
-          description: Violations do not reach its exporters. Alerts on violations do not depend on the collector.
+          summary: The OpenTelemetry Collector of Runtime Enforcer is unavailable
+          description: >-
+            Prometheus has been unable to reach the chart's OpenTelemetry Collector for ten minutes. While the collector is
+            down, violations are not exported, and their records can be lost. Enforcement and the alerts on violations still
+            work. To see the collector's errors, run: kubectl -n RELEASE-NAMESPACE logs -l
+            app.kubernetes.io/component=otel-collector

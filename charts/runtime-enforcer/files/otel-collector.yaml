@@ -26,7 +26,7 @@ connectors:
     logs:
       # The `count` attribute is the number of violations in the record.
       - name: runtime_enforcer_violations
-        description: Executions that a policy does not allow.
+        description: The number of times that a container ran, or tried to run, a program that its policy does not allow.
         conditions:
           - log.body == "policy_violation"
         include_resource_attributes: &none
@@ -41,7 +41,7 @@ connectors:
           value: Int(log.attributes["count"])
           monotonic: true
       - name: runtime_enforcer_acknowledge
-        description: Acknowledged violations.
+        description: The number of violations that users have acknowledged.
         conditions:
           - log.body == "policy_violation_acknowledged"
         include_resource_attributes: *none

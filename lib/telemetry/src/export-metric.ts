@@ -4,7 +4,7 @@ import { Gauge, type Registry } from '@prometheus-io/client';
 export function observeExportSettings(registry: Registry, isMisconfigured: () => boolean): void {
   new Gauge({
     name: 'runtime_enforcer_export_misconfigured',
-    help: '1 if a setting or a certificate file of the OTLP export is invalid; the log names it.',
+    help: "1 if a setting or a certificate file for the export to an OTLP collector is invalid. The pod's log names the setting or the file.",
     registers: [registry],
     collect() {
       this.set(Number(isMisconfigured()));

@@ -250,8 +250,8 @@ describe('the alert of a denial', () => {
       'a dropped program',
       {},
       'Denied /tmp/miner in Deployment shop/web',
-      '/usr/bin/node tried to start /tmp/miner in container app. Policy shop/cluster-policy denied it (reason: Changed). ' +
-        'The file is in a writable place, or was changed after the container started. To explain it, run: ' +
+      '/usr/bin/node tried to start /tmp/miner in container app. Policy shop/cluster-policy denied this (reason: Changed). ' +
+        'The file is in a writable place, or was changed after the container started, so an attacker may have put it there. For the details and the next steps, run: ' +
         'kubectl runtime-enforcer explain deployment/web /tmp/miner -n shop -c app --caller /usr/bin/node --changed',
     ],
     [
@@ -264,20 +264,20 @@ describe('the alert of a denial', () => {
         severity: 'warning',
       },
       'Denied /bin/a b in Deployment shop/web',
-      'The container runtime tried to start /bin/a b in container app. Policy shop/cluster-policy denied it (reason: Unlisted). ' +
-        'The command probably came from kubectl exec or kubectl debug. To explain it, run: ' +
+      'The container runtime tried to start /bin/a b in container app. Policy shop/cluster-policy denied this (reason: Unlisted). ' +
+        'The command probably came from kubectl exec or kubectl debug. For the details and the next steps, run: ' +
         'kubectl runtime-enforcer violations -n shop --workload web -o wide',
     ],
     [
       'pods that run once',
       { workload_kind: 'Pod', workload: 'load-1', image: 'example.org/tasks', cause: 'other' },
       'Denied /tmp/miner in Pod shop/load-1',
-      '/usr/bin/node tried to start /tmp/miner in container app. Policy shop/cluster-policy denied it (reason: Changed). ' +
-        'This alert covers all pods of the image example.org/tasks that run once. To explain it, run: ' +
+      '/usr/bin/node tried to start /tmp/miner in container app. Policy shop/cluster-policy denied this (reason: Changed). ' +
+        'This alert covers all Jobs and other one-off pods of the image example.org/tasks. For the details and the next steps, run: ' +
         'kubectl runtime-enforcer violations -n shop --policy cluster-policy --since 1h -o wide',
     ],
     [
-      'an open workload',
+      'a workload in temporary monitor mode',
       {
         outcome: 'ran',
         mode: 'monitor',
@@ -286,17 +286,17 @@ describe('the alert of a denial', () => {
         opened_by: 'ann',
         open_until: '2026-05-20T12:00:00Z',
       },
-      'Ran /tmp/miner in Deployment shop/web, against its policy, while it was open',
-      '/usr/bin/node started /tmp/miner in container app. Policy shop/cluster-policy reported it, and did not deny it (reason: Changed). ' +
-        'The workload was open: ann opened it until 2026-05-20T12:00:00Z. To explain it, run: ' +
+      'Ran /tmp/miner in Deployment shop/web, against its policy, during temporary monitor mode',
+      '/usr/bin/node started /tmp/miner in container app. Policy shop/cluster-policy does not allow this, but only reported it (reason: Changed). ' +
+        'The workload was in temporary monitor mode, which ann had switched on until 2026-05-20T12:00:00Z. For the details and the next steps, run: ' +
         'kubectl runtime-enforcer explain deployment/web /tmp/miner -n shop -c app --caller /usr/bin/node --changed',
     ],
     [
       'a library that was loaded',
       { executable: '/a.so', outcome: 'ran', loaded_as: 'Library', cause: 'other', caller: '/app' },
       'Ran /a.so in Deployment shop/web, against its policy',
-      '/app loaded /a.so in container app. Policy shop/cluster-policy reported it, and did not deny it (reason: Changed). ' +
-        'To explain it, run: kubectl runtime-enforcer explain deployment/web /a.so -n shop -c app --caller /app --changed --library',
+      '/app loaded /a.so in container app. Policy shop/cluster-policy does not allow this, but only reported it (reason: Changed). ' +
+        'For the details and the next steps, run: kubectl runtime-enforcer explain deployment/web /a.so -n shop -c app --caller /app --changed --library',
     ],
   ])('describes %s', async (name, labels, summary, description) => {
     const series = violation(labels);

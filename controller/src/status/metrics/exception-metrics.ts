@@ -39,7 +39,7 @@ interface EndingGroup extends ExceptionGroup {
 export function observeExceptions(registry: Registry, sources: ExceptionSources): void {
   new Gauge({
     name: 'runtime_enforcer_exceptions',
-    help: 'Active exceptions of a policy or cluster policy, by kind: exception or opening. The namespace is empty for those that cover all namespaces.',
+    help: "The number of exceptions that are in force for a policy or a cluster policy. The label kind is \"opening\" for temporary monitor mode, and otherwise \"exception\". The namespace is empty for an exception that applies to all namespaces.",
     labelNames: ['k8s_namespace_name', 'policy_name', 'kind'],
     registers: [registry],
     collect() {
@@ -52,7 +52,7 @@ export function observeExceptions(registry: Registry, sources: ExceptionSources)
   });
   new Gauge({
     name: 'runtime_enforcer_exception_end_timestamp_seconds',
-    help: `When the next ${MAX_ENDS} exceptions of a policy end, unless the end changes nothing. Those of a cluster policy appear under its managed policies, or once with an empty namespace if they cover all. An opening and an exception for at most a day are not announced.`,
+    help: `The times at which the next ${MAX_ENDS} exceptions of a policy end, in seconds since 1970. An end that changes nothing is left out. An exception of a cluster policy appears under the policy's copy in its namespace, or once with an empty namespace if it applies to all namespaces. The label announced is false for temporary monitor mode and for exceptions that last at most a day, whose ends raise no alert.`,
     labelNames: ['k8s_namespace_name', 'policy_name', 'covers', 'kind', 'announced'],
     registers: [registry],
     collect() {

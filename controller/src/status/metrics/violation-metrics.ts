@@ -39,7 +39,7 @@ export function observeViolations(
   const reader = new ViolationReader(readPolicies, new AlertOpenings(readClusterPolicies));
   new Gauge({
     name: 'runtime_enforcer_violation_last_timestamp_seconds',
-    help: 'When a program last violated a policy in a container of a workload. A series ends after an hour, or when the violation is acknowledged or allowed.',
+    help: "The time at which a program last violated a policy in a container of a workload, in seconds since 1970. The series ends an hour later, or when the violation is acknowledged or allowed.",
     labelNames: VIOLATION_LABELS,
     registers,
     async collect() {
@@ -50,7 +50,7 @@ export function observeViolations(
   });
   new Gauge({
     name: 'runtime_enforcer_violation_series_omitted',
-    help: 'Recent violations that have no series of their own, because a limit of the series or of a status is reached.',
+    help: "The number of recent violations that have no series of their own and so raise no alert of their own, because there are too many series or the policy's status is full.",
     labelNames: ['k8s_namespace_name', 'severity', 'mode'],
     registers,
     async collect() {
@@ -62,7 +62,7 @@ export function observeViolations(
   });
   new Gauge({
     name: 'runtime_enforcer_controller_violations_synced',
-    help: '1 if this scrape has the series of violations: the process is the leader, and has read all policies.',
+    help: "1 if this replica of the controller exports the metrics about violations, which it does when it is the leader and has read all policies.",
     registers,
     async collect() {
       this.set((await reader.read()) === undefined ? 0 : 1);
