@@ -58,7 +58,7 @@ describe.each(['cluster', 'namespace shop'])('of the policy of the %s', (scope) 
       expect.stringMatching(/does not belong in git.* export$/),
     ]);
     expect(await messagesOf('ExceptionGranted')).toContainEqual(
-      expect.stringMatching(/Deployment web .* granted by git/),
+      expect.stringMatching(/Deployment web .* added by git/),
     );
     expect(await messagesOf('ExceptionWithdrawn')).toContainEqual(expect.stringContaining('Deployment cart'));
     expect([web.exec(...MINER), cart.exec(...MINER)]).toEqual(['reported', 'denied']);
@@ -69,7 +69,7 @@ describe.each(['cluster', 'namespace shop'])('of the policy of the %s', (scope) 
     const { cluster, file, messagesOf } = await startWithSavedOpening();
     await cluster.run('unprotect deploy/web --for 10m');
     expect(await cluster.apply(file)).toContainEqual(expect.stringContaining(`extends ${openingOf('web')}`));
-    expect(await messagesOf('ExceptionExtended')).toEqual([expect.stringContaining('granted by git')]);
+    expect(await messagesOf('ExceptionExtended')).toEqual([expect.stringContaining('added by git')]);
   });
 
   it('makes the next clean file remove the openings, which a clean file otherwise keeps', async () => {

@@ -36,9 +36,9 @@ it('keeps an opening that is written while the controller removes an ended excep
   expect(stored).toContain('incident');
   expect(stored).not.toContain('/tmp/tool');
   expect(cluster.events().filter(({ reason }) => String(reason).startsWith('Exception'))).toMatchObject([
-    { reason: 'ExceptionGranted', message: expect.stringMatching(/granted by bob.*\/tmp\/tool/) as string },
-    { reason: 'ExceptionGranted', message: expect.stringMatching(/granted by alice.*incident/) as string },
-    { reason: 'ExceptionEnded', message: expect.stringMatching(/granted by bob.*\/tmp\/tool/) as string },
+    { reason: 'ExceptionGranted', message: expect.stringMatching(/added by bob.*\/tmp\/tool/) as string },
+    { reason: 'ExceptionGranted', message: expect.stringMatching(/added by alice.*incident/) as string },
+    { reason: 'ExceptionEnded', message: expect.stringMatching(/added by bob.*\/tmp\/tool/) as string },
   ]);
 });
 

@@ -133,7 +133,7 @@ it('names the caller of a denial, and never its arguments', async () => {
   notices.violation({ ...violation, reason: 'Command', caller: 'Runtime', arguments: ['id', 'secret'] });
   await notices.flush();
   expect(events[0]?.message).toMatch(
-    /denied\. Started by the runtime\. Cause: .* only with a listed command\. If this is intended, ask the policy's owner to allow the command\./,
+    / denied .*\. The caller was the runtime\. Cause: .* only with a listed command\. If the workload is meant to do this, ask the policy's owner to allow the command\./,
   );
   expect(JSON.stringify(events)).not.toContain('secret');
 });
@@ -160,6 +160,8 @@ it.each<[Partial<typeof violation>, RegExp]>([
   await notices.flush();
   expect(events[0]?.message).toMatch(expected);
   expect(events[0]?.message).not.toContain('secret');
+  // The limit of an Event's length has not cut off the last sentence.
+  expect(events[0]?.message).toMatch(/in the manual of Runtime Enforcer\.$/);
 });
 
 it('escapes the path of a denial and ignores overflow entries', async () => {
@@ -170,11 +172,11 @@ it('escapes the path of a denial and ignores overflow entries', async () => {
   expect(events.map(({ reason, message }) => [reason, message])).toEqual([
     [
       'ExecutableDenied',
-      String.raw`"/bin/id\n" in container main is not allowed by policy web and was denied. If this is intended, ask the policy's owner to allow it. If not, report it as a possible attack. See docs/guides/for-developers.md in the manual of Runtime Enforcer.`,
+      String.raw`Policy web denied "/bin/id\n" in container main. If the workload is meant to do this, ask the policy's owner to allow the file. If not, report the denial as a possible attack. See docs/guides/for-developers.md in the manual of Runtime Enforcer.`,
     ],
     [
       'ExecutableNotAllowed',
-      String.raw`"/bin/id\n" in container main is not allowed by policy web; it was not denied.`,
+      String.raw`Policy web does not allow "/bin/id\n" in container main. The violation was only reported, and nothing was denied.`,
     ],
   ]);
   expect(events[0]?.involvedObject['uid']).toBe(UID);

@@ -10,9 +10,8 @@ import {
   describeUncheckedStart,
 } from '@runtime-enforcer/api/resources/container-event';
 import { quote } from '@runtime-enforcer/api/schema/field-error';
-import { describeCaller } from '@runtime-enforcer/api/resources/exec-origin';
 import { isDnsLabel, isDnsSubdomain } from '@runtime-enforcer/api/schema/kubernetes-name';
-import { describeDeveloperStep, describeEventCause } from '@runtime-enforcer/api/advice/event-cause';
+import { describeDeveloperStep, describeEventDetails } from '@runtime-enforcer/api/advice/event-cause';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { createEventRecorder } from '@runtime-enforcer/kube/event-recorder';
 import type { EventSubject } from '@runtime-enforcer/kube/event-series';
@@ -117,9 +116,9 @@ export function createPodNotices(parts: {
       noteContainer(pod, name, CONTAINER_EVENT.refused, `was prevented from starting: ${reason}`);
     },
     boundAfterRefusal: (pod, { name }) =>
-      noteContainer(pod, name, CONTAINER_EVENT.bound, 'is bound and starts'),
+      noteContainer(pod, name, CONTAINER_EVENT.bound, 'was refused earlier, but is now bound to its policy and may start'),
     unenforced(pod, { name }, reason, chartValue = 'nriFailopen') {
-      const text = `starts unchecked because of ${chartValue}: ${reason}`;
+      const text = `starts unchecked, because the chart value agent.${chartValue} lets a container start although its policy cannot be applied: ${reason}`;
       noteContainer(pod, name, CONTAINER_EVENT.unenforced, text);
     },
     boundLate(container, unchecked) {
@@ -129,8 +128,8 @@ export function createPodNotices(parts: {
       if (!isOwed && !takeToken(container)) return;
       renewAt.delete(container.containerId);
       const what =
-        unchecked === undefined ? 'ran before it was bound to its policy' : describeUncheckedStart(unchecked);
-      noteRunning(container, CONTAINER_EVENT.boundLate, `${what}; it is checked from now on`);
+        unchecked === undefined ? 'was already running when its policy was applied, so the programs that it had started until then were not checked' : describeUncheckedStart(unchecked);
+      noteRunning(container, CONTAINER_EVENT.boundLate, `${what}. The container is checked from now on`);
     },
     notEnforceable(container) {
       if (takeToken(container)) noteNotEnforceable(container);
@@ -144,7 +143,7 @@ export function createPodNotices(parts: {
         if (container === undefined) renewAt.delete(id);
         else if (!UNCHECKED_STATES.includes(container.state) && revoked++ < MAX_RENEWALS) {
           renewAt.delete(id);
-          noteRunning(container, CONTAINER_EVENT.bound, 'is bound as its policies require');
+          noteRunning(container, CONTAINER_EVENT.bound, 'no longer has the problem that an earlier Event reported, and is now bound as its policies require');
         }
       }
       const dueAt = ({ containerId }: BoundContainer): number => renewAt.get(containerId) ?? 0;
@@ -161,24 +160,23 @@ export function createPodNotices(parts: {
       const budget = violation.action === 'protect' ? hasBudget : hasMonitorBudget;
       if (violation.overflow === true || !takeToken(violation, budget)) return;
       const { namespace, podName: name, containerName, containerId } = violation;
-      const { executablePath, action, policyName, caller } = violation;
-      const what = `${quote(executablePath)} in container ${shownName(containerName)}`;
-      const by = `is not allowed by policy ${shownName(policyName)}`;
+      const { executablePath, action, policyName } = violation;
       const { podUid: uid = '', policies = [] } = parts.container(containerId) ?? {};
       const pod = { namespace, name, uid };
+      const policy = `Policy ${shownName(policyName)}`;
+      const what = `${quote(executablePath)} in container ${shownName(containerName)}`;
+      const details = describeEventDetails(violation);
+      if (action === 'protect') {
+        const sentences = [`${policy} denied ${what}.`, ...details, describeDeveloperStep(violation)];
+        note(pod, 'ExecutableDenied', sentences.join(' '));
+        return;
+      }
       // Another policy of the container may have denied the same exec.
       const outcome =
-        enforcedForAllPods({ policies }).length === 0 ? 'it was not denied' : 'this policy did not deny it';
-      const cause = describeEventCause(violation);
-      const starter = caller === undefined ? '' : ` Started by ${describeCaller(caller)}.`;
-      const end = `.${starter}${cause === undefined ? '' : ` Cause: ${cause}.`}`;
-      if (action === 'protect')
-        note(
-          pod,
-          'ExecutableDenied',
-          `${what} ${by} and was denied${end} ${describeDeveloperStep(violation)}`,
-        );
-      else note(pod, 'ExecutableNotAllowed', `${what} ${by}; ${outcome}${end}`);
+        enforcedForAllPods({ policies }).length === 0
+          ? 'The violation was only reported, and nothing was denied.'
+          : 'This policy only reported the violation, and did not deny it.';
+      note(pod, 'ExecutableNotAllowed', [`${policy} does not allow ${what}.`, outcome, ...details].join(' '));
     },
     counters() {
       const { written, suppressed, lost } = recorder.counters();

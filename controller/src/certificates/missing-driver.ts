@@ -33,7 +33,8 @@ export function createMissingDriverReporter(options: {
     const missing = findMissingDriver({ pod, node: await read(NODES), csiNode: await read(CSI_NODES) });
     if (missing === undefined) return;
     const subject = { apiVersion: 'v1', kind: 'Pod', namespace, name, uid };
-    events.record({ subject, type: 'Warning', reason: 'CertificateDriverMissing', message: missing.message });
+    const message = `The agent cannot start: ${missing.message}.`;
+    events.record({ subject, type: 'Warning', reason: 'CertificateDriverMissing', message });
   }
 
   const queue = createWorkQueue({

@@ -94,7 +94,7 @@ export async function updateManagedPolicy(
   if (isCopyOf(await readCopy(stored), policy)) return;
   throw new Error(
     `the API server changed WorkloadPolicy ${name} while storing it; upgrade the CustomResourceDefinitions, ` +
-      'and exclude managed policies from mutating webhooks',
+      'and keep mutating webhooks away from the copies of cluster policies',
   );
 }
 

@@ -91,7 +91,7 @@ export function createExceptionExpiry({ client, events, log }: ExpiryOptions): L
     recordGranted(value, previous?.exceptions ?? []);
     if (previous !== undefined) recordRemoved(previous, value.exceptions);
     if (value.problem !== undefined) {
-      const message = escapeUnprintable(value.problem);
+      const message = escapeUnprintable(`The temporary exceptions of this policy are not valid: ${value.problem}`);
       events.record({ subject: value.subject, type: 'Warning', reason: 'InvalidExceptions', message });
     }
     queue.add(key);
@@ -199,11 +199,14 @@ function describeEvent(
 ): string {
   const { namespace = subject.namespace } = exception;
   const scope = describeScope(namespace === undefined ? exception : { ...exception, namespace });
-  const grant = `granted by ${user ?? 'a user who was not recorded'}${since === undefined ? '' : ` at ${since}`}`;
-  const parts = [`the exception for ${scope} ${state}`, grant];
-  return escapeUnprintable(
-    [...parts, `reason: ${reason ?? 'none given'}`, describeException(exception)].join('; '),
-  );
+  const time = since === undefined ? '' : ` at ${since}`;
+  const sentences = [
+    `The exception for ${scope} ${state}.`,
+    `The exception was added by ${user ?? 'a user who was not recorded'}${time}.`,
+    reason === undefined ? 'No reason was given.' : `The reason given is: ${reason}.`,
+    `Its settings are: ${describeException(exception)}`,
+  ];
+  return escapeUnprintable(sentences.join(' '));
 }
 
 /** Unlike an update, a patch does not conflict with writes of the status. It fails if the exceptions have changed. */

@@ -117,13 +117,13 @@ export function createPromotion(options: PromotionOptions): Promotion {
           subject: policyUid === undefined ? policy : { ...policy, uid: policyUid },
           type: 'Normal',
           reason: 'Promoted',
-          message: `created from proposal ${name} in ${mode} mode`,
+          message: `This policy was created in ${mode} mode by promoting the proposal ${name}.`,
         });
         log.info({ ...about, mode }, 'proposal promoted');
         return;
       }
       case 'leftoverRemoved': {
-        const message = `deleted because policy ${result.policyName} was created from a proposal with this name; edit the policy instead`;
+        const message = `This proposal was deleted without being promoted, because policy ${result.policyName} was created from an earlier proposal of the same name. To allow more programs, edit that policy.`;
         if (result.wasAsked) events.record({ subject, type: 'Normal', reason: 'AlreadyPromoted', message });
         log.info({ ...about, policy: result.policyName }, 'deleted a proposal that was already promoted');
         return;
@@ -134,7 +134,7 @@ export function createPromotion(options: PromotionOptions): Promotion {
           subject,
           type: 'Warning',
           reason: 'PromotionFailed',
-          message: `${result.failure.reason}: ${result.failure.message}`,
+          message: `The proposal could not be promoted to a policy (${result.failure.reason}): ${result.failure.message}`,
         });
         log.warn({ ...about, ...result.failure }, 'the proposal could not be promoted');
     }

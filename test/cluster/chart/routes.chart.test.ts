@@ -29,7 +29,7 @@ const VIOLATIONS = [
 ];
 const CRITICAL = [
   'shop: [critical] Denied /tmp/miner in Deployment shop/attacked',
-  'shop: [critical] Namespace shop has more violations than alerts',
+  'shop: [critical] Namespace shop has too many violations to alert on each of them',
   'shop: [critical] Ran /tmp/miner in Deployment shop/found-running, against its policy',
   'shop: [critical] Ran /tmp/miner in Deployment shop/monitored, against its policy',
 ];

@@ -138,7 +138,7 @@ describe('a violation', () => {
   it("names the user whose session fits it, also in the pod's Event", async () => {
     violate('/bin/id');
     await expect.poll(() => violationOf('/bin/id')).toMatchObject({ matchedUsers: ['ann'] });
-    const { uid } = (await read(POD)).metadata;
+    const { name, uid } = (await read(POD)).metadata;
     await expect
       .poll(
         async () =>
@@ -147,7 +147,7 @@ describe('a violation', () => {
       .toMatchObject([
         {
           reason: 'PolicyViolation',
-          message: 'WorkloadPolicy web: /bin/id was denied in container app, likely run by ann',
+          message: `Policy web denied /bin/id in container app of pod ${name}. The command was probably run by ann.`,
         },
       ]);
     expect(JSON.stringify(await read(SESSIONS))).not.toContain('/bin/id');

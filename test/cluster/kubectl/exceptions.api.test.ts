@@ -215,10 +215,10 @@ describe('an opening and an exception with an end', () => {
       .poll(() => messages('ExceptionEnded'))
       .toMatch(
         new RegExp(
-          `(the exception for ${scope} ended at 20\\S+; granted by admin at 20\\S+; reason: incident 4712.*){2}`,
+          `(The exception for ${scope} ended at 20\\S+\\. The exception was added by admin at 20\\S+\\. The reason given is: incident 4712.*){2}`,
         ),
       );
-    expect(await messages('ExceptionWithdrawn')).toContain('reason: incident 4711');
+    expect(await messages('ExceptionWithdrawn')).toContain('The reason given is: incident 4711');
     await run('kubectl patch wp/own --type merge -p \'{"spec":{"binding":{"allPods":false}}}\'');
   });
 });

@@ -59,7 +59,7 @@ const PROBLEMS: Readonly<Record<AgentCallProblem, string>> = {
   unreachable: 'cannot be reached',
   deadline: 'does not answer',
   forbidden: 'rejects the certificate of the controller',
-  cancelled: 'is no longer read',
+  cancelled: 'is no longer queried by the controller',
   incompatible: 'uses an incompatible protocol version',
   failed: 'answered with an error',
 };
@@ -175,7 +175,7 @@ export class AgentStream {
   notReadyReason(stored?: string): string {
     const agent = `the agent ${this.pod.name}`;
     if (this.#reportsOtherNode()) return `${agent} reports another node name`;
-    if (this.#isPaused) return `${agent} is paused: its entries cannot be stored`;
+    if (this.#isPaused) return `${agent} is not queried for now, because the controller cannot store its earlier reports`;
     if (this.#lastError !== undefined) return `${agent} ${PROBLEMS[this.#lastError.problem]}`;
     if (this.isReporting() && this.#node?.policiesLoaded === false)
       return `${agent} has not loaded its policies`;

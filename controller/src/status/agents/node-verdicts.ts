@@ -30,7 +30,7 @@ const ROLES_UNCONFIRMED: NodeVerdict = {
 const OWNERS_UNKNOWN: NodeVerdict = {
   code: 'Transitioning',
   reason: 'AgentTooOld',
-  message: 'the agent cannot apply an exception for this kind of workload; upgrade it',
+  message: 'the agent is too old to apply an exception for this kind of workload; upgrade the agent',
 };
 
 type WantedPolicy = Parameters<typeof nodeVerdict>[0];

@@ -1,7 +1,6 @@
 import type { Writable } from '@runtime-enforcer/api/base/writable';
 import { toViolationAttributes } from '@runtime-enforcer/telemetry/violation-attributes';
 import { API_VERSION, WORKLOAD_POLICY_KIND } from '@runtime-enforcer/api/resources/api-names';
-import { describeCaller } from '@runtime-enforcer/api/resources/exec-origin';
 import type { StatusOutcome } from '@runtime-enforcer/api/status/merge-status';
 import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
 import { isConditionReason, type ViolationRecord } from '@runtime-enforcer/api/resources/violation';
@@ -9,7 +8,7 @@ import type {
   AcknowledgedViolation,
   WorkloadPolicyStatus,
 } from '@runtime-enforcer/api/resources/workload-policy-status';
-import { describeEventCause } from '@runtime-enforcer/api/advice/event-cause';
+import { describeEventDetails } from '@runtime-enforcer/api/advice/event-cause';
 import type { EventRecorder } from '@runtime-enforcer/kube/event-recorder';
 import type { EventNote, EventSubject } from '@runtime-enforcer/kube/event-series';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
@@ -42,12 +41,12 @@ export function recordPolicyEvents(
   }
   const [acknowledgement] = acknowledged;
   if (acknowledgement !== undefined) {
-    const more = acknowledged.length > 1 ? `, and ${acknowledged.length - 1} more` : '';
+    const more = acknowledged.length > 1 ? `, together with ${acknowledged.length - 1} more` : '';
     const { violation, reason } = acknowledgement;
     record(
       'Normal',
       'ViolationAcknowledged',
-      `violation ${violation.id} (${violation.executablePath})${more}: ${reason}`,
+      `Violation ${violation.id} (${violation.executablePath}) was acknowledged${more}. The reason given is: ${reason}`,
     );
   }
   const [unknown] = unknownRequests;
@@ -55,7 +54,7 @@ export function recordPolicyEvents(
     record(
       'Warning',
       'NoSuchViolation',
-      `${unknown.annotation}: the status has no violation with this id; list the violations again`,
+      `The annotation ${unknown.annotation} acknowledged nothing, because the policy has no violation with that ID. To see the current IDs, run: kubectl runtime-enforcer violations -n ${subject.namespace ?? ''} --policy ${subject.name}`,
     );
   }
 }
@@ -83,30 +82,26 @@ function recordNewViolations(
       reason: 'PolicyViolation',
       message: escapeUnprintable(message),
     });
-  const { executablePath, containerName, podName, matchedUsers, caller } = first;
-  const verb = first.action === 'protect' ? 'was denied' : 'is not allowed';
-  const what = `${executablePath || 'an executable'} ${verb} in container ${containerName}`;
-  const remedy = describeEventCause(first);
-  let details = '';
-  if (caller !== undefined) details += `, started by ${describeCaller(caller)}`;
-  if (remedy !== undefined) details += ` (${remedy})`;
-  if (matchedUsers !== undefined) details += `, likely run by ${matchedUsers.join(' or ')}`;
-  const more = others.length > 0 ? `, and ${others.length} more new violations` : '';
-  record(subjectOf(policy), `${what} of pod ${podName}${details}${more}`);
-
   const { namespace = '', name } = policy.metadata;
+  const { executablePath, containerName, podName, matchedUsers } = first;
+  const what = `${executablePath || 'a program'} in container ${containerName} of pod ${podName}`;
+  const sentences = [
+    first.action === 'protect' ? `Policy ${name} denied ${what}.` : `Policy ${name} does not allow ${what}, but only reported it.`,
+    ...describeEventDetails(first),
+  ];
+  if (matchedUsers !== undefined) sentences.push(`The command was probably run by ${matchedUsers.join(' or ')}.`);
+  const more = others.length > 0 ? [`The policy has ${others.length + 1} new violations in all.`] : [];
+  record(subjectOf(policy), [...sentences, ...more].join(' '));
+
   const uid = pods.uidOf(`${namespace}/${podName}`);
   if (uid === undefined) return;
-  record(
-    { apiVersion: 'v1', kind: 'Pod', namespace, name: podName, uid },
-    `WorkloadPolicy ${name}: ${what}${details}`,
-  );
+  record({ apiVersion: 'v1', kind: 'Pod', namespace, name: podName, uid }, sentences.join(' '));
 }
 
 /** Records on the policy that its status is out of date. */
 export function recordNotStored(events: EventRecorder, policy: KubeObject, error: unknown): void {
   const message = escapeUnprintable(
-    `the status is out of date because it cannot be written: ${String(error)}`,
+    `The controller cannot write the status of this policy, so the status is out of date and new violations can be missing from it. The error is: ${String(error)}`,
   );
   events.record({ subject: subjectOf(policy), type: 'Warning', reason: 'StatusNotStored', message });
 }

@@ -306,7 +306,7 @@ export class PolicyReconciler {
   #computeStatus(known: KnownPolicy, stored: StoredStatus, change: StatusChange): ComputedStatus {
     if (stored.problem !== undefined)
       throw new Error(
-        `the stored status cannot be read; upgrade the controller, or correct it: ${stored.problem}`,
+        `the controller cannot read the stored status; upgrade the controller, or correct the status: ${stored.problem}`,
       );
     const { pods, fleet, exclusions } = this.#context;
     const { key, isNew, batches, now } = change;

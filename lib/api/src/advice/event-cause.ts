@@ -2,6 +2,7 @@ import { type EffectiveRules, toProtectingRules } from '../policy/effective-rule
 import { asViolation, listablePath, mayBeDropped, type RecordedExec } from '../policy/recorded-exec.ts';
 import type { Writable } from '../base/writable.ts';
 import { withExecutables } from '../resources/container-rules.ts';
+import { describeCaller } from '../resources/exec-origin.ts';
 import { isChanged } from '../resources/file-state.ts';
 import type { Settings } from '../resources/rule-settings.ts';
 import { isConditionReason } from '../resources/violation.ts';
@@ -36,12 +37,21 @@ export function describeEventCause(exec: RecordedExec): string | undefined {
     .join('; ');
 }
 
+/** Returns the sentences of an Event that name the caller and the cause of a violation, as far as these are known. */
+export function describeEventDetails(exec: RecordedExec): string[] {
+  const sentences: string[] = [];
+  if (exec.caller !== undefined) sentences.push(`The caller was ${describeCaller(exec.caller)}.`);
+  const cause = describeEventCause(exec);
+  if (cause !== undefined) sentences.push(`Cause: ${cause}.`);
+  return sentences;
+}
+
 /**
  * What a developer can do about a denial, as sentences. They need neither the plugin nor a right over policies, and
  * quote nothing of the exec.
  */
 export function describeDeveloperStep(exec: RecordedExec): string {
-  return `If this is intended, ${findDeveloperStep(exec)}. If not, report it as a possible attack. See ${DEVELOPER_PAGE} in the manual of Runtime Enforcer.`;
+  return `If the workload is meant to do this, ${findDeveloperStep(exec)}. If not, report the denial as a possible attack. See ${DEVELOPER_PAGE} in the manual of Runtime Enforcer.`;
 }
 
 function findDeveloperStep(exec: RecordedExec): string {
@@ -51,7 +61,7 @@ function findDeveloperStep(exec: RecordedExec): string {
   const cause = causeOf(exec);
   if (cause === 'droppedProgram') return 'put the file into the image, and do not change it in the container';
   if (cause === 'applicationShell') return `call the program without a shell, or ${asking} the shell command`;
-  return `${asking} it`;
+  return `${asking} the file`;
 }
 
 function impliedRules(exec: RecordedExec): EffectiveRules {

@@ -98,7 +98,7 @@ export function policyExists(name: string): PromotionFailure {
 export function policyRefused(response: string): PromotionFailure {
   return promotionFailure(
     'PolicyRefused',
-    `the policy was refused: ${escapeUnprintable(response)}; the controller retries every few minutes`,
+    `the API server refused to create the policy: ${escapeUnprintable(response)}; the controller retries every few minutes`,
   );
 }
 

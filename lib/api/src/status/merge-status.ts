@@ -163,14 +163,14 @@ function policyConditions(
 function namespaceDefault(supersededBy: string | undefined): ConditionState {
   if (supersededBy === undefined)
     return { status: 'True', reason: 'Selected', message: 'the policy applies to pods that name no policy' };
-  const message = `the older policy ${supersededBy} is the default; remove binding.namespaceDefault from one of them`;
+  const message = `this policy is not the default of its namespace, because the older policy ${supersededBy} also sets binding.namespaceDefault; remove that field from one of the two policies`;
   return { status: 'False', reason: 'Superseded', message };
 }
 
 function allPods(supersededBy: string | undefined): ConditionState {
   if (supersededBy === undefined)
     return { status: 'True', reason: 'Selected', message: 'the policy applies to all pods of the namespace' };
-  const message = `the older policy ${supersededBy} applies to all pods instead; remove binding.allPods from one of them`;
+  const message = `this policy does not apply to all pods of its namespace, because the older policy ${supersededBy} also sets binding.allPods; remove that field from one of the two policies`;
   return { status: 'False', reason: 'Superseded', message };
 }
 
@@ -181,16 +181,16 @@ function ready(
 ): ConditionState {
   if (!reading.ok) return { status: 'False', reason: INVALID_POLICY, message: reading.problem };
   if (totalNodes === 0) {
-    return { status: 'False', reason: 'NoNodes', message: 'no agent runs on any node' };
+    return { status: 'False', reason: 'NoNodes', message: 'no node enforces the policy, because no agent is running in the cluster' };
   }
   if (phase === 'Ready') {
     const lostNodes = totalNodes - successfulNodes;
     const loss =
-      lostNodes === 0 ? '' : `; ${nodesThat(lostNodes, 'is', 'are')} unreachable: see nodesTransitioning`;
+      lostNodes === 0 ? '' : `; ${nodesThat(lostNodes, 'is', 'are')} unreachable (see status.nodesTransitioning)`;
     const gap =
       excludedNodes === 0
         ? ''
-        : `; ${ofNodes(excludedNodes)} with its pods cannot have an agent: see nodesExcluded`;
+        : `; pods of the policy run unchecked on ${ofNodes(excludedNodes)} that cannot have an agent (see status.nodesExcluded)`;
     return {
       status: 'True',
       reason: 'AllNodesReady',
@@ -199,18 +199,18 @@ function ready(
   }
   const reason = failedNodes > 0 ? 'NodesFailed' : 'NodesTransitioning';
   const message =
-    `the policy is confirmed by ${successfulNodes} of ${ofNodes(totalNodes)}: ` +
-    `see ${failedNodes > 0 ? 'nodesWithIssues' : 'nodesTransitioning'}`;
+    `the current version of the policy is confirmed by ${successfulNodes} of ${ofNodes(totalNodes)}; ` +
+    `status.${failedNodes > 0 ? 'nodesWithIssues' : 'nodesTransitioning'} gives the cause for each node`;
   return { status: 'False', reason, message };
 }
 
 function progressing({ phase, totalNodes, transitioningNodes }: NodeStatus): ConditionState {
-  if (totalNodes === 0) return { status: 'True', reason: 'NoNodes', message: 'waiting for an agent' };
+  if (totalNodes === 0) return { status: 'True', reason: 'NoNodes', message: 'the policy will be loaded as soon as an agent is running' };
   return transitioningNodes > 0 && phase !== 'Ready'
     ? {
         status: 'True',
         reason: 'NodesTransitioning',
-        message: `${nodesThat(transitioningNodes, 'is', 'are')} changing`,
+        message: `${nodesThat(transitioningNodes, 'has', 'have')} not yet confirmed the current version of the policy`,
       }
     : { status: 'False', reason: 'Settled', message: 'no node is changing' };
 }
@@ -218,13 +218,13 @@ function progressing({ phase, totalNodes, transitioningNodes }: NodeStatus): Con
 function degraded({ failedNodes }: NodeStatus, weaknesses: ReadonlyMap<string, string>): ConditionState {
   const [first] = weaknesses;
   if (failedNodes > 0) {
-    const message = `${nodesThat(failedNodes, 'has', 'have')} an issue with the policy: see nodesWithIssues`;
+    const message = `${nodesThat(failedNodes, 'has', 'have')} a problem with the policy; status.nodesWithIssues gives the cause for each node`;
     return { status: 'True', reason: 'NodesFailed', message };
   }
   if (first === undefined) return { status: 'False', reason: 'AsExpected', message: 'no node has issues' };
   const [nodeName, why] = first;
   const message = statusMessage(
-    `${nodesThat(weaknesses.size, 'enforces less than it', 'enforce less than they')} should: ${nodeName}: ${why}`,
+    `${ofNodes(weaknesses.size)} cannot fully enforce the policy; on node ${nodeName}, the cause is: ${why}`,
   );
   return { status: 'True', reason: 'NodesWeakened', message };
 }
