@@ -28,13 +28,13 @@ export function createControllerMetrics({ isLeader, promotionDepth }: MetricsSou
   const registers = [registry];
   new Gauge({
     name: 'runtime_enforcer_controller_build_info',
-    help: "Always 1. The label gives the version of the controller.",
+    help: 'Always 1. The label gives the version of the controller.',
     labelNames: ['version'],
     registers,
   }).set({ version: PRODUCT_VERSION }, 1);
   new Gauge({
     name: 'runtime_enforcer_controller_leader',
-    help: "1 if this replica of the controller is the leader, which writes statuses and promotes proposals, and otherwise 0.",
+    help: '1 if this replica of the controller is the leader, which writes statuses and promotes proposals, and otherwise 0.',
     registers,
     collect() {
       this.set(isLeader() ? 1 : 0);
@@ -42,7 +42,7 @@ export function createControllerMetrics({ isLeader, promotionDepth }: MetricsSou
   });
   new Gauge({
     name: 'runtime_enforcer_controller_promotion_queue_depth',
-    help: "The number of proposals that are waiting for the controller to check whether they are to be promoted.",
+    help: 'The number of proposals that are waiting for the controller to check whether they are to be promoted.',
     registers,
     collect() {
       this.set(promotionDepth());
@@ -50,13 +50,13 @@ export function createControllerMetrics({ isLeader, promotionDepth }: MetricsSou
   });
   const outcomes = new Counter({
     name: 'runtime_enforcer_controller_promotions_total',
-    help: "Times that the controller checked whether a proposal is to be promoted, by outcome.",
+    help: 'Times that the controller checked whether a proposal is to be promoted, by outcome.',
     labelNames: ['outcome'],
     registers,
   });
   const promotions = new Histogram({
     name: 'runtime_enforcer_controller_promotion_duration_seconds',
-    help: "How long it took to turn a proposal into a policy and to delete the proposal, in seconds.",
+    help: 'How long it took to turn a proposal into a policy and to delete the proposal, in seconds.',
     buckets: SECONDS,
     registers,
   });
@@ -69,7 +69,7 @@ export function createControllerMetrics({ isLeader, promotionDepth }: MetricsSou
   });
   const lostSessions = new Counter({
     name: 'runtime_enforcer_controller_sessions_lost_total',
-    help: "Calls of kubectl exec and kubectl debug whose record was lost, so that a violation cannot name their user. The reason is limit (too many calls in a namespace), version (the ConfigMap of these records has an unknown version) or damaged (its content was unreadable, which counts once).",
+    help: 'Calls of kubectl exec and kubectl debug whose record was lost, so that a violation cannot name their user. The reason is limit (too many calls in a namespace), version (the ConfigMap of these records has an unknown version) or damaged (its content was unreadable, which counts once).',
     labelNames: ['reason'],
     registers,
   });
@@ -90,7 +90,7 @@ export function observeClusterPolicies(
 ): void {
   new Gauge({
     name: 'runtime_enforcer_cluster_policy_namespaces',
-    help: "The number of namespaces that a cluster policy selects, by state: ready, transitioning (nodes are still loading it), failed, or overridden (another cluster policy applies instead).",
+    help: 'The number of namespaces that a cluster policy selects, by state: ready, transitioning (nodes are still loading it), failed, or overridden (another cluster policy applies instead).',
     labelNames: ['policy_name', 'state'],
     registers: [registry],
     collect() {
@@ -106,7 +106,7 @@ export function observeClusterPolicies(
 export function observeStartupTaints(registry: Registry, taintedNodes: () => readonly string[]): void {
   new Gauge({
     name: 'runtime_enforcer_controller_startup_taint',
-    help: "1 for each node that still has the startup taint, which keeps workloads off the node until its agent is ready.",
+    help: '1 for each node that still has the startup taint, which keeps workloads off the node until its agent is ready.',
     labelNames: ['node_name'],
     registers: [registry],
     collect() {
@@ -119,7 +119,7 @@ export function observeStartupTaints(registry: Registry, taintedNodes: () => rea
 export function observeExportLosses(registry: Registry, exporter: Pick<LogExport, 'counts'>): void {
   new Counter({
     name: 'runtime_enforcer_controller_export_lost_records_total',
-    help: "Log records that the controller could not export over OTLP, by the reason for the loss.",
+    help: 'Log records that the controller could not export over OTLP, by the reason for the loss.',
     labelNames: ['reason'],
     registers: [registry],
     collect() {

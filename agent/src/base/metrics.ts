@@ -13,42 +13,64 @@ import type { NriCounters, NriCounter } from './nri-counters.ts';
 
 /** Names and help texts of the counters without labels. */
 const COUNTERS = {
-  containers_refused: "Containers that the agent prevented from starting, because it could not apply their policy.",
-  containers_unchecked: "Containers that run unchecked, because the container runtime started them although the agent had refused them.",
-  containers_failed_open: "Containers whose policy could not be applied, and that a fail-open setting such as NRI_FAILOPEN allowed to start unchecked.",
-  containers_bound_late: "Containers that were already running when the agent applied their policy, so that their first programs were not checked.",
-  containers_repaired: "Containers whose entries in the eBPF maps were missing or wrong, and that the agent has repaired.",
-  strays_removed: "Leftover entries that the agent removed from the eBPF maps, because they belonged to no known container.",
-  containers_unbindable: "Failed attempts to apply a policy to a container that was running or was allowed to start anyway.",
-  running_unlisted: "Programs that a policy does not allow, and that were already running when the agent applied the policy to their container.",
-  policy_files_broken: "Policy files that a standalone agent rejected as invalid.",
-  policy_files_unreadable: "Failed attempts of a standalone agent to read a policy file or the directory of these files.",
-  policies_failed: "Failed attempts to load a policy into the kernel.",
-  events_learned: "Records of started programs that the agent has read from the kernel for learning.",
-  events_violation: "Records of violations that the agent has read from the kernel.",
-  events_without_container: "Records from the kernel whose container had already been removed when the agent read them.",
-  events_failed: "Records from the kernel that the agent could not process because of an error.",
-  learned_paths_refused: "Programs that were left out of a proposal, because their path is invalid or the proposal has reached a size limit.",
-  learned_workloads_refused: "Containers whose programs are not learned, because no proposal can be created for their workload.",
-  learned_containers_lost: "Containers whose programs were not learned, because their pod was deleted before the agent had looked up its workload.",
-  learned_paths_lost: "Programs that were not learned, because their pod or workload was deleted or a queue of the agent was full.",
-  learned_callers_lost: "Learned programs whose callers could not be recorded, because a caller has no usable path or there are too many callers.",
-  learning_lookup_failures: "Requests to the API server that the agent made for learning and that failed.",
-  observations_refused: "Reports on how a learned program was started that the agent dropped, because it had reached its limit for the node.",
-  proposal_writes: "Times that the agent wrote newly learned programs to a proposal.",
-  proposal_failures: "Failed attempts to read or write a proposal.",
-  violations_over_quota: "Violations that were counted without the program's path, because their container already had too many different violations.",
-  violation_lines_written: "Lines that the agent has written to the violations file.",
-  violation_lines_dropped: "Lines that the agent could not write to the violations file.",
-  violation_lines_dropped_stdout: "Lines about violations that the agent dropped, because its standard output was blocked.",
-  violation_write_errors: "Failed attempts to write to the violations file.",
-  journal_write_errors: "Failed writes to the violation log, in which the agent keeps violations on the node's disk for the controller.",
+  containers_refused:
+    'Containers that the agent prevented from starting, because it could not apply their policy.',
+  containers_unchecked:
+    'Containers that run unchecked, because the container runtime started them although the agent had refused them.',
+  containers_failed_open:
+    'Containers whose policy could not be applied, and that a fail-open setting such as NRI_FAILOPEN allowed to start unchecked.',
+  containers_bound_late:
+    'Containers that were already running when the agent applied their policy, so that their first programs were not checked.',
+  containers_repaired:
+    'Containers whose entries in the eBPF maps were missing or wrong, and that the agent has repaired.',
+  strays_removed:
+    'Leftover entries that the agent removed from the eBPF maps, because they belonged to no known container.',
+  containers_unbindable:
+    'Failed attempts to apply a policy to a container that was running or was allowed to start anyway.',
+  running_unlisted:
+    'Programs that a policy does not allow, and that were already running when the agent applied the policy to their container.',
+  policy_files_broken: 'Policy files that a standalone agent rejected as invalid.',
+  policy_files_unreadable:
+    'Failed attempts of a standalone agent to read a policy file or the directory of these files.',
+  policies_failed: 'Failed attempts to load a policy into the kernel.',
+  events_learned: 'Records of started programs that the agent has read from the kernel for learning.',
+  events_violation: 'Records of violations that the agent has read from the kernel.',
+  events_without_container:
+    'Records from the kernel whose container had already been removed when the agent read them.',
+  events_failed: 'Records from the kernel that the agent could not process because of an error.',
+  learned_paths_refused:
+    'Programs that were left out of a proposal, because their path is invalid or the proposal has reached a size limit.',
+  learned_workloads_refused:
+    'Containers whose programs are not learned, because no proposal can be created for their workload.',
+  learned_containers_lost:
+    'Containers whose programs were not learned, because their pod was deleted before the agent had looked up its workload.',
+  learned_paths_lost:
+    'Programs that were not learned, because their pod or workload was deleted or a queue of the agent was full.',
+  learned_callers_lost:
+    'Learned programs whose callers could not be recorded, because a caller has no usable path or there are too many callers.',
+  learning_lookup_failures: 'Requests to the API server that the agent made for learning and that failed.',
+  observations_refused:
+    'Reports on how a learned program was started that the agent dropped, because it had reached its limit for the node.',
+  proposal_writes: 'Times that the agent wrote newly learned programs to a proposal.',
+  proposal_failures: 'Failed attempts to read or write a proposal.',
+  violations_over_quota:
+    "Violations that were counted without the program's path, because their container already had too many different violations.",
+  violation_lines_written: 'Lines that the agent has written to the violations file.',
+  violation_lines_dropped: 'Lines that the agent could not write to the violations file.',
+  violation_lines_dropped_stdout:
+    'Lines about violations that the agent dropped, because its standard output was blocked.',
+  violation_write_errors: 'Failed attempts to write to the violations file.',
+  journal_write_errors:
+    "Failed writes to the violation log, in which the agent keeps violations on the node's disk for the controller.",
   journal_lines_broken: "Corrupt lines that the agent found in its violation log on the node's disk.",
-  journal_entries_forgotten: "Violations of ended containers that the agent dropped from its violation log before the controller had read them.",
-  journal_entries_not_kept: "Violations that the agent keeps only in memory, because its violation log on disk has reached its size limit.",
-  log_lines_dropped: "Log lines that the agent dropped, because its standard error was blocked.",
+  journal_entries_forgotten:
+    'Violations of ended containers that the agent dropped from its violation log before the controller had read them.',
+  journal_entries_not_kept:
+    'Violations that the agent keeps only in memory, because its violation log on disk has reached its size limit.',
+  log_lines_dropped: 'Log lines that the agent dropped, because its standard error was blocked.',
   output_errors: "Errors while writing to the agent's standard output or standard error.",
-  flush_failures: "Failures of the agent's periodic work on the eBPF maps, such as reading the counts of violations.",
+  flush_failures:
+    "Failures of the agent's periodic work on the eBPF maps, such as reading the counts of violations.",
 } as const;
 
 export type CounterName = keyof typeof COUNTERS;
@@ -142,7 +164,7 @@ export function startMetrics(): AgentMetrics {
   const owned = new Registry();
   const failureCounter = new Counter({
     name: 'runtime_enforcer_failures_total',
-    help: "Errors after which the agent kept running, by the part of the agent in which they occurred.",
+    help: 'Errors after which the agent kept running, by the part of the agent in which they occurred.',
     labelNames: ['place'],
     registers: [registry],
   });
@@ -160,18 +182,26 @@ export function startMetrics(): AgentMetrics {
 
   for (const [name, help] of Object.entries(COUNTERS) as [CounterName, string][])
     add(`${name}_total`, help, [], () => counters.value(name));
-  add('build_info', "Always 1. The labels give the versions of the agent and of Node.js.", ['version', 'node'], () => [
-    [PRODUCT_VERSION, process.version, 1],
-  ]);
-  add('resident_memory_bytes', "The resident memory of the agent's process, in bytes.", [], () => process.memoryUsage.rss());
+  add(
+    'build_info',
+    'Always 1. The labels give the versions of the agent and of Node.js.',
+    ['version', 'node'],
+    () => [[PRODUCT_VERSION, process.version, 1]],
+  );
+  add('resident_memory_bytes', "The resident memory of the agent's process, in bytes.", [], () =>
+    process.memoryUsage.rss(),
+  );
   add(
     'start_time_seconds',
     "The time at which the agent started, in seconds since 1970. The agent's counters began at 0 then, but those that the kernel keeps continue from the previous agent.",
     [],
     () => performance.timeOrigin / 1_000,
   );
-  add('role', "1 for the current role of the agent, and 0 for the other roles. An owner enforces the policies of its node, a standby agent waits for another agent to exit, and a released agent waits for the command \"agent resume\".", ['role'], () =>
-    ROLES.map((role) => [role, role === currentRole]),
+  add(
+    'role',
+    '1 for the current role of the agent, and 0 for the other roles. An owner enforces the policies of its node, a standby agent waits for another agent to exit, and a released agent waits for the command "agent resume".',
+    ['role'],
+    () => ROLES.map((role) => [role, role === currentRole]),
   );
 
   return {
@@ -184,20 +214,30 @@ export function startMetrics(): AgentMetrics {
     observeReports: (source) => observeReports(addOwned, source),
     observe(source) {
       observeEnforcer(addOwned, source);
-      addOwned('drops_total', "Records and log lines that were dropped, by the buffer or output that could not take them. Dropping a record does not affect enforcement.", ['place'], async () => {
-        const outcomes = await source.outcomes().catch(() => failures('metrics'));
-        return Object.entries(DROPS).flatMap(([place, by]): Sample[] => {
-          if (typeof by === 'string') return [[place, counters.value(by)]];
-          return outcomes === undefined ? [] : [[place, outcomes[by.outcome] ?? 0]];
-        });
-      });
+      addOwned(
+        'drops_total',
+        'Records and log lines that were dropped, by the buffer or output that could not take them. Dropping a record does not affect enforcement.',
+        ['place'],
+        async () => {
+          const outcomes = await source.outcomes().catch(() => failures('metrics'));
+          return Object.entries(DROPS).flatMap(([place, by]): Sample[] => {
+            if (typeof by === 'string') return [[place, counters.value(by)]];
+            return outcomes === undefined ? [] : [[place, outcomes[by.outcome] ?? 0]];
+          });
+        },
+      );
     },
     observeServer: (server) =>
-      addOwned('grpc_connections_total', "Connections to the agent's gRPC server, which the controller and the debugger read, by result.", ['result'], () => [
-        ['accepted', server.accepted],
-        ['handshake_failed', server.handshakesFailed],
-        ['refused', server.connectionsRefused],
-      ]),
+      addOwned(
+        'grpc_connections_total',
+        "Connections to the agent's gRPC server, which the controller and the debugger read, by result.",
+        ['result'],
+        () => [
+          ['accepted', server.accepted],
+          ['handshake_failed', server.handshakesFailed],
+          ['refused', server.connectionsRefused],
+        ],
+      ),
     unobserve: () => owned.clear(),
     text: async () => `${await registry.metrics()}${await owned.metrics()}`,
     contentType: registry.contentType,
@@ -230,67 +270,159 @@ function createMetricAdder(registry: Registry, failures: AgentMetrics['failures'
 
 function observeEnforcer(add: AddMetric, source: MetricsSource): void {
   const { kind, programs, adopted, kernel } = source.attachment;
-  add('exec_outcomes_total', "Program starts that the eBPF program has seen on the node, by outcome.", ['outcome'], async () =>
-    Object.entries(await source.outcomes()),
+  add(
+    'exec_outcomes_total',
+    'Program starts that the eBPF program has seen on the node, by outcome.',
+    ['outcome'],
+    async () => Object.entries(await source.outcomes()),
   );
-  add('recursion_misses_total', "Times that the kernel skipped an eBPF program of the agent. Each time, a program may have started unchecked.", [], () =>
-    source.recursionMisses(),
+  add(
+    'recursion_misses_total',
+    'Times that the kernel skipped an eBPF program of the agent. Each time, a program may have started unchecked.',
+    [],
+    () => source.recursionMisses(),
   );
   add(
     'program_misses_total',
-    "Times that the kernel skipped each eBPF program of the agent. A program can start unchecked only if the kernel skips all eBPF programs whose names begin with check_.",
+    'Times that the kernel skipped each eBPF program of the agent. A program can start unchecked only if the kernel skips all eBPF programs whose names begin with check_.',
     ['program'],
     () => source.missesByProgram(),
   );
-  add('attachment_info', "Always 1. The labels say how the eBPF programs are attached to the kernel, whether the agent took them over from a previous agent, and the kernel's version.", ['kind', 'programs', 'adopted', 'kernel'], () => [
-    [kind, programs, adopted, kernel, 1],
-  ]);
-  add('degraded', "1 if the kernel of the node can skip the eBPF program, so that a program can start unchecked. The command \"agent status\" says how to repair the node.", [], () => source.degraded);
-  add('override_info', "Always 1. The label gives the mode that the command \"agent override\" has forced on all policies of the node, or none.", ['override'], () => [[source.override(), 1]]);
-  add('policies', "The number of policies that the agent knows, by whether it could load them into the kernel.", ['state'], () => source.policies());
-  add('containers', "The number of containers on the node, by whether and how the agent checks them.", ['state'], () => source.containers());
+  add(
+    'attachment_info',
+    "Always 1. The labels say how the eBPF programs are attached to the kernel, whether the agent took them over from a previous agent, and the kernel's version.",
+    ['kind', 'programs', 'adopted', 'kernel'],
+    () => [[kind, programs, adopted, kernel, 1]],
+  );
+  add(
+    'degraded',
+    '1 if the kernel of the node can skip the eBPF program, so that a program can start unchecked. The command "agent status" says how to repair the node.',
+    [],
+    () => source.degraded,
+  );
+  add(
+    'override_info',
+    'Always 1. The label gives the mode that the command "agent override" has forced on all policies of the node, or none.',
+    ['override'],
+    () => [[source.override(), 1]],
+  );
+  add(
+    'policies',
+    'The number of policies that the agent knows, by whether it could load them into the kernel.',
+    ['state'],
+    () => source.policies(),
+  );
+  add(
+    'containers',
+    'The number of containers on the node, by whether and how the agent checks them.',
+    ['state'],
+    () => source.containers(),
+  );
   const uncheckedLabels = ['namespace', 'pod', 'container', 'cause'];
   add(
     'unchecked_container_info',
-    "1 for each container in which one of its policies is not enforced. The label cause says why.",
+    '1 for each container in which one of its policies is not enforced. The label cause says why.',
     uncheckedLabels,
     function* () {
       for (const { namespace, podName, containerName, cause } of source.uncheckedContainers())
         yield [namespace, podName, containerName, cause, 1];
     },
   );
-  add('nri_connected', "1 while the agent is connected to the container runtime through NRI, and otherwise 0.", [], () => source.nriConnected());
-  add('oversized_pods', "The number of pods whose environment variables are too large for the NRI messages that the container runtime sends to the agent.", [], () => source.oversizedPods());
-  add('oversized_pod_environment_bytes', "The size of the environment variables of the pods that are too large for NRI, in bytes. Only the largest pods have a series.", ['namespace', 'pod'], () =>
-    source.largestPods().map((pod) => [pod.namespace, pod.podName, pod.environmentBytes]),
+  add(
+    'nri_connected',
+    '1 while the agent is connected to the container runtime through NRI, and otherwise 0.',
+    [],
+    () => source.nriConnected(),
+  );
+  add(
+    'oversized_pods',
+    'The number of pods whose environment variables are too large for the NRI messages that the container runtime sends to the agent.',
+    [],
+    () => source.oversizedPods(),
+  );
+  add(
+    'oversized_pod_environment_bytes',
+    'The size of the environment variables of the pods that are too large for NRI, in bytes. Only the largest pods have a series.',
+    ['namespace', 'pod'],
+    () => source.largestPods().map((pod) => [pod.namespace, pod.podName, pod.environmentBytes]),
   );
   const labels = ['runtime', 'version', 'oci_runtime', 'cgroup_driver'] as const;
-  add('container_runtime_info', "Always 1. The labels describe the node's container runtime, and are empty where the agent does not know the value.", [...labels], () => [
-    [...labels.map((label) => source.containerRuntime()[label]), 1],
-  ]);
-  add('attached', "1 while the eBPF program is attached to the kernel. 0 means that something has removed the program, so that no policy is enforced on the node.", [], () => source.attached());
-  add('program_called', "1 while the kernel calls the attached eBPF program. 0 means that it does not, so that no policy is enforced on the node.", [], () => source.called());
+  add(
+    'container_runtime_info',
+    "Always 1. The labels describe the node's container runtime, and are empty where the agent does not know the value.",
+    [...labels],
+    () => [[...labels.map((label) => source.containerRuntime()[label]), 1]],
+  );
+  add(
+    'attached',
+    '1 while the eBPF program is attached to the kernel. 0 means that something has removed the program, so that no policy is enforced on the node.',
+    [],
+    () => source.attached(),
+  );
+  add(
+    'program_called',
+    '1 while the kernel calls the attached eBPF program. 0 means that it does not, so that no policy is enforced on the node.',
+    [],
+    () => source.called(),
+  );
 }
 
 /** One exported record can stand for many occurrences of the same violation. */
-const EXPORT_UNITS = { records: 'Log records about violations', occurrences: 'Single occurrences of violations' };
+const EXPORT_UNITS = {
+  records: 'Log records about violations',
+  occurrences: 'Single occurrences of violations',
+};
 
 function observeReports(add: AddMetric, { logs, store, export: exporter }: ReportSource): void {
   const sizes = (unit: 'keys' | 'entries') => (): Sample[] =>
     Object.entries(logs).map(([log, { size }]) => [log, size[unit]]);
-  add('log_keys', "The number of different violations, or of different reports on learned programs, that the agent holds for the controller.", ['log'], sizes('keys'));
-  add('log_entries', "The number of entries that the agent holds for the controller. A violation can have several entries until the controller confirms that it has stored them.", ['log'], sizes('entries'));
-  add('queue_depth', "The number of items that are waiting to be written to the violation log (journal) or to be exported over OTLP (export).", ['queue'], function* () {
-    if (store) yield ['journal', store.waiting];
-    if (exporter) yield ['export', exporter.waiting];
-  });
-  if (store) add('journal_bytes', "The size of the agent's violation log on the node's disk, in bytes.", [], () => store.bytes);
+  add(
+    'log_keys',
+    'The number of different violations, or of different reports on learned programs, that the agent holds for the controller.',
+    ['log'],
+    sizes('keys'),
+  );
+  add(
+    'log_entries',
+    'The number of entries that the agent holds for the controller. A violation can have several entries until the controller confirms that it has stored them.',
+    ['log'],
+    sizes('entries'),
+  );
+  add(
+    'queue_depth',
+    'The number of items that are waiting to be written to the violation log or to be exported over OTLP, by queue.',
+    ['queue'],
+    function* () {
+      if (store) yield ['journal', store.waiting];
+      if (exporter) yield ['export', exporter.waiting];
+    },
+  );
+  if (store)
+    add(
+      'journal_bytes',
+      "The size of the agent's violation log on the node's disk, in bytes.",
+      [],
+      () => store.bytes,
+    );
   if (exporter === undefined) return;
-  add('export_failures_total', "Requests to the OTLP collector that failed.", [], () => exporter.counts().failures);
+  add(
+    'export_failures_total',
+    'Requests to the OTLP collector that failed.',
+    [],
+    () => exporter.counts().failures,
+  );
   for (const unit of ['records', 'occurrences'] as const) {
-    add(`export_${unit}_total`, `${EXPORT_UNITS[unit]} that the agent has exported over OTLP.`, [], () => exporter.counts().exported[unit]);
-    add(`export_lost_${unit}_total`, `${EXPORT_UNITS[unit]} that the agent could not export over OTLP, by the reason for the loss.`, ['reason'], () =>
-      Object.entries(exporter.counts().lost).map(([reason, lost]) => [reason, lost[unit]]),
+    add(
+      `export_${unit}_total`,
+      `${EXPORT_UNITS[unit]} that the agent has exported over OTLP.`,
+      [],
+      () => exporter.counts().exported[unit],
+    );
+    add(
+      `export_lost_${unit}_total`,
+      `${EXPORT_UNITS[unit]} that the agent could not export over OTLP, by the reason for the loss.`,
+      ['reason'],
+      () => Object.entries(exporter.counts().lost).map(([reason, lost]) => [reason, lost[unit]]),
     );
   }
 }
@@ -302,14 +434,36 @@ function createNriCounters(registry: Registry): NriCounters {
   const createCounter = (name: string, help: string, labelNames: string[]): Counter<string> =>
     new Counter({ name: `runtime_enforcer_nri_${name}_total`, help, labelNames, registers: [registry] });
   const metrics: Readonly<Record<NriCounter, Counter<string>>> = {
-    connects: createCounter('connects', "Connections that the agent has made to the container runtime's NRI socket.", []),
-    disconnects: createCounter('disconnects', "Connections to the container runtime's NRI socket that have ended.", []),
-    requests: createCounter('requests', "NRI calls that the container runtime has made to the agent, by method.", ['method']),
-    errors: createCounter('errors', "NRI calls of the container runtime that the agent answered with an error, by method.", [
-      'method',
-    ]),
-    deadline_exceeded: createCounter('deadline_exceeded', "NRI calls of the container runtime that the agent could not finish before their deadline, by method.", ['method']),
-    malformed_frames: createCounter('malformed_frames', "Malformed messages that the agent has received on the container runtime's NRI socket.", []),
+    connects: createCounter(
+      'connects',
+      "Connections that the agent has made to the container runtime's NRI socket.",
+      [],
+    ),
+    disconnects: createCounter(
+      'disconnects',
+      "Connections to the container runtime's NRI socket that have ended.",
+      [],
+    ),
+    requests: createCounter(
+      'requests',
+      'NRI calls that the container runtime has made to the agent, by method.',
+      ['method'],
+    ),
+    errors: createCounter(
+      'errors',
+      'NRI calls of the container runtime that the agent answered with an error, by method.',
+      ['method'],
+    ),
+    deadline_exceeded: createCounter(
+      'deadline_exceeded',
+      'NRI calls of the container runtime that the agent could not finish before their deadline, by method.',
+      ['method'],
+    ),
+    malformed_frames: createCounter(
+      'malformed_frames',
+      "Malformed messages that the agent has received on the container runtime's NRI socket.",
+      [],
+    ),
   };
   const answers = new Histogram({
     name: 'runtime_enforcer_nri_answer_seconds',

@@ -116,7 +116,12 @@ export function createPodNotices(parts: {
       noteContainer(pod, name, CONTAINER_EVENT.refused, `was prevented from starting: ${reason}`);
     },
     boundAfterRefusal: (pod, { name }) =>
-      noteContainer(pod, name, CONTAINER_EVENT.bound, 'was refused earlier, but is now bound to its policy and may start'),
+      noteContainer(
+        pod,
+        name,
+        CONTAINER_EVENT.bound,
+        'was refused earlier, but is now bound to its policy and may start',
+      ),
     unenforced(pod, { name }, reason, chartValue = 'nriFailopen') {
       const text = `starts unchecked, because the chart value agent.${chartValue} lets a container start although its policy cannot be applied: ${reason}`;
       noteContainer(pod, name, CONTAINER_EVENT.unenforced, text);
@@ -128,7 +133,9 @@ export function createPodNotices(parts: {
       if (!isOwed && !takeToken(container)) return;
       renewAt.delete(container.containerId);
       const what =
-        unchecked === undefined ? 'was already running when its policy was applied, so the programs that it had started until then were not checked' : describeUncheckedStart(unchecked);
+        unchecked === undefined
+          ? 'was already running when its policy was applied, so the programs that it had started until then were not checked'
+          : describeUncheckedStart(unchecked);
       noteRunning(container, CONTAINER_EVENT.boundLate, `${what}. The container is checked from now on`);
     },
     notEnforceable(container) {
@@ -143,7 +150,11 @@ export function createPodNotices(parts: {
         if (container === undefined) renewAt.delete(id);
         else if (!UNCHECKED_STATES.includes(container.state) && revoked++ < MAX_RENEWALS) {
           renewAt.delete(id);
-          noteRunning(container, CONTAINER_EVENT.bound, 'no longer has the problem that an earlier Event reported, and is now bound as its policies require');
+          noteRunning(
+            container,
+            CONTAINER_EVENT.bound,
+            'no longer has the problem that an earlier Event reported, and is now bound as its policies require',
+          );
         }
       }
       const dueAt = ({ containerId }: BoundContainer): number => renewAt.get(containerId) ?? 0;

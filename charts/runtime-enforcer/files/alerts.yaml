@@ -287,7 +287,7 @@ groups:
         annotations:
           summary: Enforcement was switched off on node {{ $labels.node }}
           description: >-
-            Somebody ran "agent release" on node {{ $labels.node }}, so no policy is enforced there. To enforce the policies
+            An administrator ran "agent release" on node {{ $labels.node }}, so no policy is enforced there. To enforce the policies
             again, run: kubectl -n RELEASE-NAMESPACE exec {{ $labels.pod }} -- agent resume
       - alert: RuntimeEnforcerPoliciesOverridden
         expr: max by (cluster, node, pod, override) (runtime_enforcer_override_info{override!="none"}) == 1
@@ -301,7 +301,7 @@ groups:
             All policies on node {{ $labels.node }} were switched {{ if eq $labels.override "off" }}off{{ else }}to
             {{ $labels.override }} mode{{ end }}
           description: >-
-            Somebody ran "agent override" on node {{ $labels.node }}, so no policy denies anything there. To give each
+            An administrator ran "agent override" on node {{ $labels.node }}, so no policy denies anything there. To give each
             policy its own mode again, run: kubectl -n RELEASE-NAMESPACE exec {{ $labels.pod }} -- agent override --mode
             clear
       - alert: RuntimeEnforcerRuntimeDisconnected
@@ -622,7 +622,7 @@ groups:
           summary: Prometheus has no metrics of kube-state-metrics
           description: >-
             The alerts RuntimeEnforcerAgentDown and RuntimeEnforcerNodeWithoutAgent need the metrics of nodes and pods from
-            kube-state-metrics. Without them, these alerts cannot tell which nodes have a working agent. Install
+            kube-state-metrics. Without them, these alerts cannot show which nodes have a working agent. Install
             kube-state-metrics, and let Prometheus scrape it.
       - alert: RuntimeEnforcerCollectorDown
         expr: |

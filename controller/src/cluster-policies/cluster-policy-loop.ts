@@ -264,11 +264,21 @@ export class ClusterPolicyLoop implements LeaderTask {
       activeViolationCount: own?.activeViolationCount ?? 0,
     };
     if (policy === undefined)
-      return own && { ...counts, code: 'Failed', message: 'the cluster policy is invalid, so its last valid rules stay in force in this namespace' };
+      return (
+        own && {
+          ...counts,
+          code: 'Failed',
+          message: 'the cluster policy is invalid, so its last valid rules stay in force in this namespace',
+        }
+      );
     if (namespace.isTerminating || !selected.includes(policy)) return undefined;
     const applied = this.#isFrozen(copy) ? copy?.clusterPolicy : selected[0]?.metadata.name;
     if (applied !== policy.metadata.name)
-      return { ...counts, code: 'Overridden', message: `ClusterWorkloadPolicy ${applied} applies to this namespace instead` };
+      return {
+        ...counts,
+        code: 'Overridden',
+        message: `ClusterWorkloadPolicy ${applied} applies to this namespace instead`,
+      };
     const failure = this.#failures.get(namespace.name);
     if (failure !== undefined) return { ...counts, code: 'Failed', message: failure };
     const [trial] = this.#copiesIn(namespace.name, 'trial');

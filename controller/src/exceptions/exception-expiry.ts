@@ -91,7 +91,9 @@ export function createExceptionExpiry({ client, events, log }: ExpiryOptions): L
     recordGranted(value, previous?.exceptions ?? []);
     if (previous !== undefined) recordRemoved(previous, value.exceptions);
     if (value.problem !== undefined) {
-      const message = escapeUnprintable(`The temporary exceptions of this policy are not valid: ${value.problem}`);
+      const message = escapeUnprintable(
+        `The temporary exceptions of this policy are not valid: ${value.problem}`,
+      );
       events.record({ subject: value.subject, type: 'Warning', reason: 'InvalidExceptions', message });
     }
     queue.add(key);

@@ -13,7 +13,7 @@ export function observeCertificateEnds(
 ): void {
   new Gauge({
     name: 'runtime_enforcer_certificate_end_timestamp_seconds',
-    help: "The time at which the TLS certificate in use expires, in seconds since 1970. The value is 0 if the certificate is missing.",
+    help: 'The time at which the TLS certificate in use expires, in seconds since 1970. The value is 0 if the certificate is missing.',
     labelNames: ['certificate'],
     registers: [registry],
     collect() {

@@ -250,7 +250,11 @@ describe('a cluster policy', () => {
       .toMatchObject({
         overriddenNamespaces: 1,
         namespacesWithIssues: [
-          { namespace: 'shop', code: 'Overridden', message: 'ClusterWorkloadPolicy team applies to this namespace instead' },
+          {
+            namespace: 'shop',
+            code: 'Overridden',
+            message: 'ClusterWorkloadPolicy team applies to this namespace instead',
+          },
         ],
       });
     await send('DELETE', `${CLUSTER_POLICIES}/team`);

@@ -208,7 +208,8 @@ export function createAgentFleet(options: AgentFleetOptions): AgentFleet {
   function notReadyReason(nodeName: string, stored?: string): string {
     const pod = nodes().pods.get(nodeName);
     if (pod === undefined) return 'the node runs pods of the policy, but has no agent';
-    if (connect === undefined) return 'the controller cannot connect to the agent, because it was started without certificates for agents';
+    if (connect === undefined)
+      return 'the controller cannot connect to the agent, because it was started without certificates for agents';
     return nodes().byName.get(nodeName)?.notReadyReason(stored) ?? `the agent ${pod.name} has not started`;
   }
 

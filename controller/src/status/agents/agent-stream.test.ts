@@ -115,7 +115,9 @@ it('stops counting a node as reporting after a long pause', async () => {
   expect([stream.isPaused(), stream.isReporting(), reported.at(-1)]).toEqual([true, true, true]);
   await vi.advanceTimersByTimeAsync(2_000);
   expect([stream.isPaused(), stream.isReporting(), reported.at(-1)]).toEqual([true, false, false]);
-  expect(stream.notReadyReason()).toBe('the agent agent is not queried for now, because the controller cannot store its earlier reports');
+  expect(stream.notReadyReason()).toBe(
+    'the agent agent is not queried for now, because the controller cannot store its earlier reports',
+  );
   for (const release of releases) release();
   await vi.advanceTimersByTimeAsync(1_000);
   expect([stream.isPaused(), stream.isReporting(), reported.at(-1)]).toEqual([false, true, true]);

@@ -175,7 +175,8 @@ export class AgentStream {
   notReadyReason(stored?: string): string {
     const agent = `the agent ${this.pod.name}`;
     if (this.#reportsOtherNode()) return `${agent} reports another node name`;
-    if (this.#isPaused) return `${agent} is not queried for now, because the controller cannot store its earlier reports`;
+    if (this.#isPaused)
+      return `${agent} is not queried for now, because the controller cannot store its earlier reports`;
     if (this.#lastError !== undefined) return `${agent} ${PROBLEMS[this.#lastError.problem]}`;
     if (this.isReporting() && this.#node?.policiesLoaded === false)
       return `${agent} has not loaded its policies`;

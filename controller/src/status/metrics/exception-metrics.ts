@@ -39,7 +39,7 @@ interface EndingGroup extends ExceptionGroup {
 export function observeExceptions(registry: Registry, sources: ExceptionSources): void {
   new Gauge({
     name: 'runtime_enforcer_exceptions',
-    help: "The number of exceptions that are in force for a policy or a cluster policy. The label kind is \"opening\" for temporary monitor mode, and otherwise \"exception\". The namespace is empty for an exception that applies to all namespaces.",
+    help: 'The number of exceptions that are in force for a policy or a cluster policy. The label kind is "opening" for temporary monitor mode, and otherwise "exception". The namespace is empty for an exception that applies to all namespaces.',
     labelNames: ['k8s_namespace_name', 'policy_name', 'kind'],
     registers: [registry],
     collect() {

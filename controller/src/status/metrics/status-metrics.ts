@@ -62,7 +62,7 @@ export function createStatusMetrics(
   const registers = [registry];
   new Gauge({
     name: 'runtime_enforcer_controller_agents',
-    help: "The number of agents that report to the controller (state reporting), and of those that do not (state silent).",
+    help: 'The number of agents that report to the controller (state reporting), and of those that do not (state silent).',
     labelNames: ['state'],
     registers,
     collect() {
@@ -94,7 +94,7 @@ export function createStatusMetrics(
   observeProtection(registry, () => gauges()?.workloads());
   new Gauge({
     name: 'runtime_enforcer_active_violations',
-    help: "The number of violations in the status of a policy that nobody has allowed or acknowledged yet.",
+    help: 'The number of violations in the status of a policy that have not been allowed or acknowledged yet.',
     labelNames: ['k8s_namespace_name', 'policy_name'],
     registers,
     collect() {
@@ -133,7 +133,7 @@ export function createStatusMetrics(
   });
   new Gauge({
     name: 'runtime_enforcer_pods_on_excluded_nodes',
-    help: "The number of pods that have a policy in protect mode, but run unchecked because their node cannot have an agent. The label reason says why the node cannot. Pods of DaemonSets are not counted.",
+    help: 'The number of pods that have a policy in protect mode, but run unchecked because their node cannot have an agent. The label reason says why the node cannot. Pods of DaemonSets are not counted.',
     labelNames: ['k8s_namespace_name', 'reason'],
     registers,
     async collect() {
@@ -157,46 +157,46 @@ export function createStatusMetrics(
   };
   gauge(
     'unstored_entries',
-    "The number of violations and reports on learned programs that the controller has read from agents, but has not yet stored in a status.",
+    'The number of violations and reports on learned programs that the controller has read from agents, but has not yet stored in a status.',
     ({ pending }) => pending,
   );
   gauge(
     'oldest_unstored_entry_seconds',
-    "How long the oldest violation or report on a learned program has been waiting to be stored in a status, in seconds.",
+    'How long the oldest violation or report on a learned program has been waiting to be stored in a status, in seconds.',
     ({ oldestPendingMs }) => oldestPendingMs / MS_PER_SECOND,
   );
   gauge(
     'waiting_policies',
-    "The number of policies that are waiting for the controller to update their status.",
+    'The number of policies that are waiting for the controller to update their status.',
     ({ waitingPolicies }) => waitingPolicies,
   );
   const rounds = new Histogram({
     name: 'runtime_enforcer_controller_status_round_duration_seconds',
-    help: "How long the controller took to work through all policies that were waiting for a status update, in seconds.",
+    help: 'How long the controller took to work through all policies that were waiting for a status update, in seconds.',
     buckets: SECONDS,
     registers,
   });
   const writes = new Counter({
     name: 'runtime_enforcer_controller_status_updates_total',
-    help: "Times that the controller reconciled the status of a policy or a proposal, by outcome: written, unchanged or failed.",
+    help: 'Times that the controller reconciled the status of a policy or a proposal, by outcome: written, unchanged or failed.',
     labelNames: ['kind', 'outcome'],
     registers,
   });
   const durations = new Histogram({
     name: 'runtime_enforcer_controller_status_update_duration_seconds',
-    help: "How long it took to write the status of a policy or a proposal, in seconds.",
+    help: 'How long it took to write the status of a policy or a proposal, in seconds.',
     labelNames: ['kind'],
     buckets: SECONDS,
     registers,
   });
   const merged = new Counter({
     name: 'runtime_enforcer_controller_violations_merged_total',
-    help: "Occurrences of violations that the controller has added to the statuses of policies.",
+    help: 'Occurrences of violations that the controller has added to the statuses of policies.',
     registers,
   });
   const rejected = new Counter({
     name: 'runtime_enforcer_controller_entries_refused_total',
-    help: "Violations and reports on learned programs that the controller received from an agent and discarded, by reason. For example, UnknownPod means that the report names a pod that the controller does not know.",
+    help: 'Violations and reports on learned programs that the controller received from an agent and discarded, by reason. For example, UnknownPod means that the report names a pod that the controller does not know.',
     labelNames: ['reason'],
     registers,
   });

@@ -39,7 +39,7 @@ export function observeViolations(
   const reader = new ViolationReader(readPolicies, new AlertOpenings(readClusterPolicies));
   new Gauge({
     name: 'runtime_enforcer_violation_last_timestamp_seconds',
-    help: "The time at which a program last violated a policy in a container of a workload, in seconds since 1970. The series ends an hour later, or when the violation is acknowledged or allowed.",
+    help: 'The time at which a program last violated a policy in a container of a workload, in seconds since 1970. The series ends an hour later, or when the violation is acknowledged or allowed.',
     labelNames: VIOLATION_LABELS,
     registers,
     async collect() {
@@ -62,7 +62,7 @@ export function observeViolations(
   });
   new Gauge({
     name: 'runtime_enforcer_controller_violations_synced',
-    help: "1 if this replica of the controller exports the metrics about violations, which it does when it is the leader and has read all policies.",
+    help: '1 if this replica of the controller exports the metrics about violations, which it does when it is the leader and has read all policies.',
     registers,
     async collect() {
       this.set((await reader.read()) === undefined ? 0 : 1);

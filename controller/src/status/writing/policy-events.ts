@@ -86,10 +86,13 @@ function recordNewViolations(
   const { executablePath, containerName, podName, matchedUsers } = first;
   const what = `${executablePath || 'a program'} in container ${containerName} of pod ${podName}`;
   const sentences = [
-    first.action === 'protect' ? `Policy ${name} denied ${what}.` : `Policy ${name} does not allow ${what}, but only reported it.`,
+    first.action === 'protect'
+      ? `Policy ${name} denied ${what}.`
+      : `Policy ${name} does not allow ${what}, but only reported it.`,
     ...describeEventDetails(first),
   ];
-  if (matchedUsers !== undefined) sentences.push(`The command was probably run by ${matchedUsers.join(' or ')}.`);
+  if (matchedUsers !== undefined)
+    sentences.push(`The command was probably run by ${matchedUsers.join(' or ')}.`);
   const more = others.length > 0 ? [`The policy has ${others.length + 1} new violations in all.`] : [];
   record(subjectOf(policy), [...sentences, ...more].join(' '));
 

@@ -181,12 +181,18 @@ function ready(
 ): ConditionState {
   if (!reading.ok) return { status: 'False', reason: INVALID_POLICY, message: reading.problem };
   if (totalNodes === 0) {
-    return { status: 'False', reason: 'NoNodes', message: 'no node enforces the policy, because no agent is running in the cluster' };
+    return {
+      status: 'False',
+      reason: 'NoNodes',
+      message: 'no node enforces the policy, because no agent is running in the cluster',
+    };
   }
   if (phase === 'Ready') {
     const lostNodes = totalNodes - successfulNodes;
     const loss =
-      lostNodes === 0 ? '' : `; ${nodesThat(lostNodes, 'is', 'are')} unreachable (see status.nodesTransitioning)`;
+      lostNodes === 0
+        ? ''
+        : `; ${nodesThat(lostNodes, 'is', 'are')} unreachable (see status.nodesTransitioning)`;
     const gap =
       excludedNodes === 0
         ? ''
@@ -205,7 +211,12 @@ function ready(
 }
 
 function progressing({ phase, totalNodes, transitioningNodes }: NodeStatus): ConditionState {
-  if (totalNodes === 0) return { status: 'True', reason: 'NoNodes', message: 'the policy will be loaded as soon as an agent is running' };
+  if (totalNodes === 0)
+    return {
+      status: 'True',
+      reason: 'NoNodes',
+      message: 'the policy will be loaded as soon as an agent is running',
+    };
   return transitioningNodes > 0 && phase !== 'Ready'
     ? {
         status: 'True',
