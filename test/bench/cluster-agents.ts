@@ -39,9 +39,6 @@ import { createViolator, runStorm } from './violation-storm.ts';
 
 /** Agents with the agent's own watches, requests and gRPC server, and without a kernel. */
 
-/** The part of containerd's default deadline in which a container can wait for its policies. */
-const CREATE_LIMIT_MS = 750;
-
 const ignore = (): void => undefined;
 const fail = (_fields: object, message: string): void => console.error(message);
 const log = { debug: ignore, info: ignore, warn: fail, error: fail };
@@ -122,7 +119,7 @@ async function startFirstPod(index: number): Promise<void> {
   if (watch === undefined) return;
   const namespaces = Array.from({ length: TENANTS }, (_, step) => namespaceOf((index + step) % TENANTS));
   const namespace = namespaces.find((each) => watch.policy(`${each}/${POLICY}`) === undefined) ?? '';
-  await watch.prepare({ namespace, labels: new Map([[POLICY_LABEL, POLICY]]) }, CREATE_LIMIT_MS);
+  await watch.prepare({ namespace, labels: new Map([[POLICY_LABEL, POLICY]]) });
   firstPods++;
   if (watch.existence(`${namespace}/${POLICY}`) !== 'exists' || watch.unreadIn(namespace).length > 0)
     refusedPods++;

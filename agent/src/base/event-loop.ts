@@ -16,12 +16,28 @@ export async function urgently<T>(work: () => Promise<T>): Promise<T> {
   try {
     return await work();
   } finally {
-    urgentCalls--;
-    if (urgentCalls === 0) {
-      idle.resolve(undefined);
-      idle = Promise.withResolvers();
-    }
+    endUrgentCall();
   }
+}
+
+/**
+ * Waits inside of {@link urgently} without slowing background work. Use it when the request waits for that very work,
+ * which would otherwise pause for 20 ms after each of its slices.
+ */
+export async function withoutUrgency<T>(waiting: Promise<T>): Promise<T> {
+  endUrgentCall();
+  try {
+    return await waiting;
+  } finally {
+    urgentCalls++;
+  }
+}
+
+function endUrgentCall(): void {
+  urgentCalls--;
+  if (urgentCalls > 0) return;
+  idle.resolve(undefined);
+  idle = Promise.withResolvers();
 }
 
 /** Makes callers of {@link nextTurn} wait for `work`, which must not reject, but for at most `limitMs`. */
@@ -34,7 +50,7 @@ export function pauseBackground(limitMs: number, work: Promise<unknown>): void {
 export async function nextTurn(): Promise<void> {
   await turn();
   if (pauses.size > 0) await Promise.all(pauses);
-  if (urgentCalls === 0) return;
+  if (urgentCalls <= 0) return;
   // Aborting a timer of `node:timers/promises` would create two errors with stack traces.
   const late = Promise.withResolvers<undefined>();
   const timer = setTimeout(late.resolve, MAX_WAIT_MS, undefined);

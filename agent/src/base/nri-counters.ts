@@ -5,13 +5,14 @@ export const NRI_METHODS = [
   'RunPodSandbox',
   'CreateContainer',
   'StartContainer',
+  'PostStartContainer',
   'StopContainer',
   'RemoveContainer',
   'Shutdown',
 ] as const;
 export type NriMethod = (typeof NRI_METHODS)[number] | 'other';
 
-/** `requests`, `errors` and `deadline_exceeded` are counted by method. A late StartContainer is also an error. */
+/** `requests`, `errors` and `deadline_exceeded` are counted by method. */
 export type NriCounter =
   | 'connects'
   | 'disconnects'

@@ -26,6 +26,7 @@ import { createViolationLog } from '../violations/violation-log.ts';
 import { createViolationSource, createViolationTracker } from '../violations/violation-tracker.ts';
 import { createConfirmedPolicies } from './confirmed-policies.ts';
 import { ContainerIdentities } from './container-identities.ts';
+import type { HandoverConnection } from './handover-connection.ts';
 import { createImplicitPolicyStore } from './implicit-policy-store.ts';
 import { InitRuns } from './init-runs.ts';
 import type { HealthSubjects } from './node-health.ts';
@@ -35,6 +36,11 @@ import { PolicyWatch } from './policy-watch.ts';
 
 /** How long the agent waits for the policy cache to sync before it connects to the runtime. */
 const POLICY_SYNC_TIMEOUT_MS = 5_000;
+/**
+ * The same while a handover holds new containers. Waiting is safe then, whereas an agent without the list would not know
+ * the policies of a namespace that is new to the node.
+ */
+const HELD_POLICY_SYNC_TIMEOUT_MS = 30_000;
 const EVENT_RENEWAL_MS = 60_000;
 
 /** An agent that takes its policies from the API server. */
@@ -57,6 +63,8 @@ export function createClusterAgent(parts: {
   cluster: ClusterOptions;
   client: ApiClient;
   kernel: KernelHandles;
+  /** The connection to the runtime, if this agent has made it before it owned the node. */
+  handover?: HandoverConnection | undefined;
   violations: KeptLog<NodeViolation>;
   onViolation: (violation: NodeViolation, occurrences: number) => void;
   /** Called after `start` when `sources.node` may have changed. */
@@ -66,7 +74,18 @@ export function createClusterAgent(parts: {
   metrics: AgentMetrics;
   timings?: Partial<ReflectorTimings>;
 }): ClusterAgent {
-  const { options, cluster, client, kernel, onViolation, health, log, metrics, timings = {} } = parts;
+  const {
+    options,
+    cluster,
+    client,
+    kernel,
+    handover,
+    onViolation,
+    health,
+    log,
+    metrics,
+    timings = {},
+  } = parts;
   const { enforcer, table, binder } = kernel;
   const { counters, failures } = metrics;
   const { nodeName } = options;
@@ -189,6 +208,7 @@ export function createClusterAgent(parts: {
     log,
     metrics,
     policies: watch,
+    adoptConnection: handover && ((handlers) => handover.toPlugin(handlers)),
     onImplicitChanged: (namespace) => store.update(namespace),
     onStateChange: parts.onNodeChange,
     identities,
@@ -198,7 +218,15 @@ export function createClusterAgent(parts: {
   const comparison = createPolicyComparison({ watch, log, failures });
 
   let isStopped = false;
+  const stopped = Promise.withResolvers<undefined>();
   let hasLoaded = false;
+
+  const waitForPolicies = async (): Promise<void> => {
+    const timeoutMs = handover === undefined ? POLICY_SYNC_TIMEOUT_MS : HELD_POLICY_SYNC_TIMEOUT_MS;
+    const ends = [watch.loaded, stopped.promise, delay(timeoutMs, undefined, { ref: false })];
+    if (handover === undefined) ends.push(watch.failed);
+    await Promise.race(ends);
+  };
 
   const nodeState = (): NodeState => {
     const attached = node.attached && node.notCalled === undefined;
@@ -234,17 +262,14 @@ export function createClusterAgent(parts: {
       comparison.schedule();
       // `isPromoted` needs a synced cache.
       void watch.loaded.then(() => (isStopped ? undefined : learner?.start()));
-      await Promise.race([
-        watch.loaded,
-        watch.failed,
-        delay(POLICY_SYNC_TIMEOUT_MS, undefined, { ref: false }),
-      ]);
+      await waitForPolicies();
       await node.start();
       // Attaching the programs for load learning earlier would delay the connection to the runtime, and pods can start unchecked until then.
       void watch.complete.then(kernel.loadLearning?.attach);
     },
     async stop() {
       isStopped = true;
+      stopped.resolve(undefined);
       await Promise.all([eventRenewal.stop(), comparison.stop(), watch.stop(), pods.stop()]);
       await Promise.all([identities.stop(), initRuns.stop()]);
       await Promise.all([node.stop(), store.stop()]);

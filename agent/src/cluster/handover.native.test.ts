@@ -21,8 +21,6 @@ const PROGRAM = join(import.meta.dirname, '../testing/fake-node-agent.ts');
 /** Allows for a process start on a busy machine. */
 const POLL = { timeout: 60_000, interval: 50 };
 const TEST_MS = 120_000;
-/** Takes half a second on an idle machine. */
-const NRI_GAP_MAX_MS = 15_000;
 
 const POD: NriPodSandbox = {
   id: 'p1',
@@ -61,11 +59,13 @@ let api: FakeApiServer;
 /** Returns whether it has taken the request. */
 let intercept: (request: FakeRequest) => boolean;
 let runtime: FakeRuntime;
+/** What the runtime lists for a new connection. */
+let containers: readonly NriContainer[];
 let agents: Agent[];
 let served: { plugin: FakeRuntimePlugin; syncedAt: number; closedAt: number }[];
 beforeEach(async () => {
   directory = await mkdtemp(join(shortTmpdir(), 'handover-'));
-  [agents, served, intercept] = [[], [], () => false];
+  [agents, served, containers, intercept] = [[], [], [CONTAINER], () => false];
   const policies = createFakePolicyApi();
   policies.put('web', policySpec('/bin/server'));
   api = await startFakeApiServer((request) => {
@@ -154,11 +154,15 @@ async function serve(): Promise<void> {
     const plugin = await runtime.accept(TEST_MS).catch(() => undefined);
     if (plugin === undefined) return;
     await plugin.configure();
-    await plugin.synchronize([POD], [CONTAINER]);
+    await plugin.synchronize([POD], containers);
     const entry = { plugin, syncedAt: performance.now(), closedAt: Infinity };
     void plugin.closed.then(() => (entry.closedAt = performance.now()));
     served.push(entry);
   }
+}
+
+function countConnected(): number {
+  return served.filter(({ closedAt }) => closedAt === Infinity).length;
 }
 
 async function isReady(agent: Agent): Promise<void> {
@@ -177,8 +181,8 @@ it(
     const next = await startAgent('new');
     await isReady(next);
     expect(served).toHaveLength(2);
-    const gapMs = (served[1]?.syncedAt ?? 0) - (served[0]?.closedAt ?? 0);
-    expect(gapMs).toBeLessThan(NRI_GAP_MAX_MS);
+    expect(served[1]?.syncedAt).toBeLessThan(served[0]?.closedAt ?? 0);
+    expect(served[1]?.closedAt).toBe(Infinity);
     expect(await old.probe('/healthz')).toBe('200 ok\n');
     const [status, ...why] = (await old.probe('/readyz')).split(' ');
     expect(status).toBe('503');
@@ -202,6 +206,8 @@ it(
       .toContain('pod enforcer/old has handed this node over before; taking over when it ends');
     expect(await restarted.probe('/healthz')).toBe('200 ok\n');
     await isReady(again);
+    // An agent on standby must not satisfy the runtime's validator.
+    expect(countConnected()).toBe(1);
     expect(await again.metrics()).toContain('log_keys{log="violations"} 1');
 
     await again.end('SIGTERM');
@@ -221,10 +227,62 @@ it('leaves the node with an unresponsive owner, and logs it', { timeout: TEST_MS
   expect(asking.log()).toContain('no answer within 5 s');
   expect(await asking.probe('/healthz')).toBe('200 ok\n');
   expect(await asking.probe('/readyz')).toContain('503 ');
-  expect(served[0]?.closedAt).toBe(Infinity);
+  expect(served.map(({ closedAt }) => closedAt)).toEqual([Infinity]);
   owner.child.kill('SIGCONT');
   await isReady(asking);
   await expect(access(join(directory, 'overlap'))).rejects.toThrow();
+});
+
+it(
+  'leaves the node with its owner until the API server has listed the policies',
+  { timeout: TEST_MS },
+  async () => {
+    const owner = await startAgent('owner');
+    await isReady(owner);
+    let lists = 0;
+    intercept = ({ url, reply }) => {
+      if (!url.pathname.endsWith('/workloadpolicies')) return false;
+      lists++;
+      reply(503, fakeStatus(503, 'ServiceUnavailable'));
+      return true;
+    };
+    const next = await startAgent('next');
+    await expect.poll(() => lists, POLL).toBeGreaterThan(1);
+    expect(await next.probe('/readyz')).toMatch(/^503 .*when the API server has listed the policies/);
+    expect([await next.probe('/healthz'), await owner.probe('/readyz')]).toEqual(['200 ok\n', '200 ok\n']);
+    expect(served).toHaveLength(1);
+    intercept = () => false;
+    await isReady(next);
+  },
+);
+
+it(
+  'keeps its connection if the owner dies while a protected container is starting',
+  { timeout: TEST_MS },
+  async () => {
+    const owner = await startAgent('owner');
+    await isReady(owner);
+    const starting = { ...CONTAINER, id: 'c2', name: 'main', state: 'created', pid: 0 } as const;
+    containers = [CONTAINER, starting];
+    const next = await startAgent('next');
+    await expect.poll(countConnected, POLL).toBe(2);
+    expect(await next.probe('/readyz')).toMatch(/^503 .*no protected container is starting/);
+    expect(await owner.probe('/readyz')).toBe('200 ok\n');
+    await owner.end('SIGKILL');
+    await isReady(next);
+    await served[1]?.plugin.startContainer(POD, { ...starting, pid: 3 });
+    expect(served).toHaveLength(2);
+    expect(await next.metrics()).toContain('runtime_enforcer_containers{state="enforced"} 2');
+  },
+);
+
+it('hands a released node over without a connection to the runtime', { timeout: TEST_MS }, async () => {
+  await writeFile(join(directory, 'state', 'released'), '');
+  for (const pod of ['old', 'new']) {
+    const agent = await startAgent(pod);
+    await expect.poll(() => agent.probe('/readyz'), POLL).toMatch(/^503 .*agent resume restores it/);
+  }
+  expect(served).toEqual([]);
 });
 
 it('keeps a node released across a handover', { timeout: TEST_MS }, async () => {

@@ -8,14 +8,19 @@ import type { Ownership } from '../kernel/owner-lock.ts';
 import {
   describeAgent,
   type AgentIdentity,
+  type HandoverAnswer,
+  previewHandover,
   requestHandover,
   createHandoverSocket,
   handoverPath,
 } from '../node/handover.ts';
 import type { SupportedNode } from '../node/kernel-side.ts';
+import type { Succession } from './succession.ts';
 
 const UNREACHABLE_RETRY_MS = 250;
 const UNRESPONSIVE_RETRY_MS = 5_000;
+/** A request also fails when the owner exits. New containers are then held for this long, in case its lock becomes free. */
+const OWNER_EXIT_MS = 2_000;
 /** On a busy node, components stop slowly. A timeout would end the agent before it has stored its last violations. */
 const STOP_RESERVE_MS = 20_000;
 
@@ -45,56 +50,82 @@ export interface OwnershipLoop {
 export function createOwnershipLoop(parts: {
   context: Pick<RunContext, 'log' | 'termination'>;
   node: SupportedNode;
+  succession: Pick<Succession, 'prepare' | 'disconnect'>;
   self: AgentIdentity;
   serve: (term: NodeTerm) => Promise<void>;
   onStandby: (sentence: string | undefined) => void;
 }): OwnershipLoop {
-  const { node, self, serve, onStandby } = parts;
+  const { node, succession, self, serve, onStandby } = parts;
   const { log, termination } = parts.context;
   const path = handoverPath(node.lockPath);
   /** Pods of previous owners. An agent that restarts in one of them must not take the node back. */
   const predecessors = new Set<string>();
   let mayAsk = true;
-  /** A refusal is a more specific standby reason than the held lock. */
-  let isRefused = false;
+  /** Whether the agent has a more specific reason for its standby than the held lock. */
+  let hasReason = false;
   let acquiring: Promise<Pick<Ownership, 'release'>> | undefined;
   let endCurrent = (): Promise<void> => Promise.resolve();
 
+  const standBy = (sentence: string): void => {
+    hasReason = true;
+    onStandby(sentence);
+  };
+  const remember = (pods: readonly string[]): void => {
+    for (const pod of pods) if (pod !== self.pod) predecessors.add(pod);
+  };
+
+  /**
+   * Makes one attempt to get the node. The agent connects to the runtime only for an owner that would hand over, because
+   * each registration can delay the pods of the node.
+   */
+  const request = async (owned: AbortSignal): Promise<HandoverAnswer> => {
+    const isOwned = (): boolean => owned.aborted;
+    const preview = await previewHandover({ path, self, done: owned });
+    if (preview.kind !== 'accepted') return preview;
+    remember(preview.predecessors);
+    await succession.prepare(owned, standBy);
+    if (isOwned()) return preview;
+    const answer = await requestHandover({ path, self, done: owned });
+    if (answer.kind === 'accepted') {
+      remember(answer.predecessors);
+      log.info({}, 'the current agent accepted the handover');
+      await answer.ended;
+    }
+    if (answer.kind !== 'refused') await pause(OWNER_EXIT_MS, owned);
+    if (!isOwned()) await succession.disconnect();
+    return answer;
+  };
+
   const requestUntilOwned = async (owned: AbortSignal): Promise<void> => {
-    const pause = (ms: number) => delay(ms, undefined, { signal: owned }).catch(() => undefined);
     const isOwned = (): boolean => owned.aborted;
     while (!isOwned()) {
-      const answer = await requestHandover({ path, self, done: owned });
-      if (isOwned() && answer.kind !== 'accepted') return;
+      const answer = await request(owned);
+      if (isOwned()) return;
       switch (answer.kind) {
         case 'accepted':
-          for (const pod of answer.predecessors) if (pod !== self.pod) predecessors.add(pod);
-          log.info({}, 'the current agent accepted the handover');
-          await answer.ended;
-          if (!isOwned()) log.warn({}, 'the current agent did not complete the handover; will retry');
+          log.warn({}, 'the current agent did not complete the handover; will retry');
           break;
         case 'refused':
-          isRefused = true;
           log.warn({ reason: answer.reason }, 'the current agent refused the handover; standing by');
-          onStandby(`another agent owns this node: ${answer.reason}; taking over when it ends`);
+          standBy(`another agent owns this node: ${answer.reason}; taking over when it ends`);
           return;
         case 'silent':
           log.warn({ reason: answer.reason }, 'the current agent does not answer; will retry the handover');
-          await pause(UNRESPONSIVE_RETRY_MS);
+          await pause(UNRESPONSIVE_RETRY_MS, owned);
           break;
         case 'unreachable':
-          await pause(UNREACHABLE_RETRY_MS);
+          await pause(UNREACHABLE_RETRY_MS, owned);
       }
     }
   };
 
   const own = async (): Promise<Pick<Ownership, 'release'>> => {
     const owned = new AbortController();
-    isRefused = false;
+    hasReason = false;
     const asking = mayAsk ? requestUntilOwned(owned.signal) : Promise.resolve();
     const onWait = (sentence: string): void => {
       log.warn({}, sentence);
-      if (mayAsk && !isRefused) onStandby(sentence);
+      if (mayAsk && !hasReason) onStandby(sentence);
     };
     try {
       return await node.own({ signal: termination, onWait });
@@ -123,6 +154,8 @@ export function createOwnershipLoop(parts: {
       await serving.catch(() => undefined);
       // Stops components that were still starting.
       await stops.stop();
+      // The term may have ended before it adopted the connection.
+      await succession.disconnect();
       // If a component is still running, the lock is held until the process exits.
       if (problems.length === 0 || termination.aborted) ownership.release();
     };
@@ -198,4 +231,9 @@ export function createOwnershipLoop(parts: {
 interface Handover {
   readonly successor: AgentIdentity;
   readonly taken: Promise<void>;
+}
+
+/** Ends early when the signal aborts. */
+async function pause(ms: number, signal: AbortSignal): Promise<void> {
+  await delay(ms, undefined, { signal }).catch(() => undefined);
 }

@@ -22,6 +22,7 @@ import { type ClusterAgent, createClusterAgent } from './cluster-agent.ts';
 import type { HealthSubjects } from './node-health.ts';
 import type { NodeTerm } from './ownership-loop.ts';
 import { serveObservers } from './serve-observers.ts';
+import type { Succession } from './succession.ts';
 
 /** Shutdown timeouts. The term's includes the gRPC server's timeout and the reserve of the ownership loop. */
 const AGENT_STOP_MS = 2_000;
@@ -42,6 +43,7 @@ export interface OwnerDependencies {
   readonly certificates: CertificateStore | undefined;
   readonly exporter: LogExport | undefined;
   readonly node: SupportedNode;
+  readonly succession: Succession;
   readonly health: HealthSubjects;
   readonly journalDirectory: string;
 }
@@ -69,6 +71,7 @@ export async function enforce(term: NodeTerm, parts: OwnerDependencies): Promise
     cluster,
     client,
     kernel,
+    handover: parts.succession.connection,
     violations: store.log,
     health,
     log,
@@ -140,6 +143,7 @@ export async function waitReleased(
   const { options, log, metrics } = context;
   const sentence = describeRelease(mark);
   log.error({}, sentence);
+  await parts.succession.disconnect();
   health.released = sentence;
   metrics.setRole('released');
   stops.add('metrics', METRICS_STOP_MS, () => {

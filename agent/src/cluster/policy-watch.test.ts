@@ -322,7 +322,7 @@ describe('with the printer columns', () => {
     api.gets = 'ignored';
     api.put('web', policySpec('/bin/b'));
     await expect.poll(countGets, POLL).toBe(2);
-    await watch.prepare(podOf('web'), 10);
+    await watch.prepare(podOf('web'));
     expect([watch.existence('shop/web'), stateOf('web')?.state]).toEqual(['exists', 'ready']);
   });
 

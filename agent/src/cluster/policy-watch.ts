@@ -161,22 +161,19 @@ export class PolicyWatch implements PolicySource {
     await Promise.all([this.#loader.queue.stop(), this.#reflector.stop(), this.#fetcher.stop()]);
   }
 
-  async prepare(pod: PolicyUser, limitMs = Infinity): Promise<void> {
-    const startMs = performance.now();
+  async prepare(pod: PolicyUser): Promise<void> {
     const announced = announcedPolicy(pod);
-    const readMs = Math.min(limitMs, GET_TIMEOUT_MS);
     await Promise.all([
-      this.#awaitPolicies([pod], 'urgent', readMs),
-      announced && endsWithin(readMs, this.#fetchAnnounced(announced)),
+      this.#awaitPolicies([pod], 'urgent'),
+      announced && endsWithin(GET_TIMEOUT_MS, this.#fetchAnnounced(announced)),
     ]);
     // A large policy that the pod asks for may take longer to load than the API server may take to return it.
     const askedFor = [namedKey(pod), announced && toPolicyKey(announced)].filter((key) => key !== undefined);
-    const loading = Promise.all(askedFor.map((key) => this.#loader.queue.flush(key)));
-    await endsWithin(limitMs - (performance.now() - startMs), loading);
+    await Promise.all(askedFor.map((key) => this.#loader.queue.flush(key)));
   }
 
   async prepareRunning(pods: readonly PolicyUser[]): Promise<void> {
-    await this.#awaitPolicies(pods, 'background', GET_TIMEOUT_MS);
+    await this.#awaitPolicies(pods, 'background');
   }
 
   onPodsKnown(): void {
@@ -437,7 +434,7 @@ export class PolicyWatch implements PolicySource {
 
   // Fetching
 
-  async #awaitPolicies(pods: readonly PolicyUser[], urgency: Urgency, limitMs: number): Promise<void> {
+  async #awaitPolicies(pods: readonly PolicyUser[], urgency: Urgency): Promise<void> {
     const keys = new Set<string>();
     for (const pod of pods) {
       this.#needs.add(pod);
@@ -453,7 +450,7 @@ export class PolicyWatch implements PolicySource {
       if (this.#requestFor(key) !== undefined) await this.#fetcher.fetch(key, urgency);
       await this.#loader.queue.flush(key);
     };
-    if (await endsWithin(limitMs, Promise.all(pending.map(load)))) return;
+    if (await endsWithin(GET_TIMEOUT_MS, Promise.all(pending.map(load)))) return;
     // A container may run without them now, so the node no longer confirms them.
     for (const key of pending) this.#onFetchFailure(key, 'timeout');
   }

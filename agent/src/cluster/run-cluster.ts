@@ -19,10 +19,13 @@ import { OwnDaemonSet } from './daemon-set.ts';
 import { enforce, TERM_STOP_MS, type OwnerDependencies, waitReleased } from './ownership-term.ts';
 import { createNodeHealth } from './node-health.ts';
 import { createOwnershipLoop } from './ownership-loop.ts';
+import { Succession } from './succession.ts';
 import { clearNodeAtUninstallation } from './uninstallation.ts';
 
 const SERVER_STOP_MS = 200;
 const CLIENT_STOP_MS = 300;
+/** Includes the time for the answers to the events that a handover holds. */
+const SUCCESSION_STOP_MS = 1_000;
 /** What the kubelet gives to pods whose requests equal their limits. */
 const GUARANTEED_OOM_SCORE = '-997';
 
@@ -76,6 +79,8 @@ export async function runCluster(
   const node = findFit({ options, log, failures: metrics.failures });
   if (daemonSet !== undefined && options.onExit !== 'release')
     clearNodeAtUninstallation(context, node, daemonSet);
+  const succession = new Succession(context, client);
+  stops.add('handover connection', SUCCESSION_STOP_MS, () => succession.disconnect());
   const parts: OwnerDependencies = {
     context,
     cluster,
@@ -83,12 +88,14 @@ export async function runCluster(
     certificates,
     exporter,
     node,
+    succession,
     health: health.subjects,
     journalDirectory,
   };
   const terms = createOwnershipLoop({
     context,
     node,
+    succession,
     self: identity(cluster),
     async serve(term) {
       const mark = await readReleaseMark(options.stateDirectory);

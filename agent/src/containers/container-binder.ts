@@ -78,8 +78,10 @@ export interface ContainerBinder {
    * Binds a container before its entrypoint runs. Rejects with a {@link PolicyNotReadyError} (the container is
    * then `waiting`), with a NotEnforceableError if `protect` mode cannot be enforced, or with any other
    * failure. If several policies fail, rejects with an AggregateError. The other policies are enforced all the same.
+   *
+   * If `started` aborts before the container is written, nothing is written and the call rejects. Use {@link bindRunning} then.
    */
-  bind(pod: NriPodSandbox, container: NriContainer): Promise<BindResult>;
+  bind(pod: NriPodSandbox, container: NriContainer, started?: AbortSignal): Promise<BindResult>;
   /** Returns an error if the pod is already known to run on a separate kernel. */
   sandboxError(pod: NriPodSandbox): SandboxedRuntimeError | undefined;
   /**

@@ -75,9 +75,14 @@ export class Convergence {
   /**
    * Compares the policies that a container should have with those that the kernel holds, writes the difference, and adds
    * it to the report. Returns the failure, or else an error for each policy that is not loaded, or that protects and cannot
-   * be enforced. The container is `isPending` if another call may succeed.
+   * be enforced. The container is `isPending` if another call may succeed. If `started` has aborted, the call writes nothing.
    */
-  async converge(reported: ContainerFacts, phase: Phase, report: ReconcileReport): Promise<readonly Error[]> {
+  async converge(
+    reported: ContainerFacts,
+    phase: Phase,
+    report: ReconcileReport,
+    started?: AbortSignal,
+  ): Promise<readonly Error[]> {
     const { bindings, slots, table, implicit } = this.#parts;
     const { containerId, containerName, podName, namespace } = reported;
     const initial = bindings.get(containerId);
@@ -87,6 +92,10 @@ export class Convergence {
 
     const location = await this.#locate(facts, phase);
     const policies = location.kind === 'ignored' ? [] : await choosePolicies(table, implicit, facts);
+    if (started?.aborted === true) {
+      releaseRules(policies);
+      return [toError(started.reason)];
+    }
     const replaced = bindings.get(containerId);
     for (const { key, rule } of replaced?.policies ?? []) {
       const acquired = policies.find((each) => each.key === key)?.rule;

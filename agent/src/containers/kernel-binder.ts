@@ -70,10 +70,10 @@ export class KernelBinder implements ContainerBinder {
     });
   }
 
-  bind(pod: NriPodSandbox, container: NriContainer): Promise<BindResult> {
+  bind(pod: NriPodSandbox, container: NriContainer, started?: AbortSignal): Promise<BindResult> {
     return this.#serialized(container.id, async () => {
       const facts: ContainerFacts = { ...describeContainer(pod, container), boundAtStart: true };
-      const errors = await this.#converge(facts, 'starting', createReport());
+      const errors = await this.#converge(facts, 'starting', createReport(), started);
       const bound = this.container(container.id);
       if (errors.length > 1) throw new AggregateError(errors, errors[0]?.message);
       if (errors[0] !== undefined || bound === undefined) throw toError(errors[0]);
@@ -164,9 +164,12 @@ export class KernelBinder implements ContainerBinder {
     let removed = 0;
     for (const containerId of knownIds) {
       const container = reported.get(containerId);
-      // Runtimes leave out containers whose state they do not know.
-      const hasEnded =
-        container === undefined ? await this.hasEnded(containerId).catch(() => false) : !isPresent(container);
+      // Runtimes leave out containers whose state they do not know. A container that is listed as created may have
+      // started, and been bound or refused, since the runtime made its list.
+      const isUncertain = container === undefined || (container.state === 'created' && container.pid === 0);
+      const hasEnded = isUncertain
+        ? await this.hasEnded(containerId).catch(() => false)
+        : !isPresent(container);
       if (!hasEnded) continue;
       removed++;
       await this.unbind(containerId);
@@ -252,8 +255,13 @@ export class KernelBinder implements ContainerBinder {
     return operation;
   }
 
-  #converge(facts: ContainerFacts, phase: Phase, report: ReconcileReport): Promise<readonly Error[]> {
-    return this.#convergence.converge({ ...facts, ...this.#identify?.(facts) }, phase, report);
+  #converge(
+    facts: ContainerFacts,
+    phase: Phase,
+    report: ReconcileReport,
+    started?: AbortSignal,
+  ): Promise<readonly Error[]> {
+    return this.#convergence.converge({ ...facts, ...this.#identify?.(facts) }, phase, report, started);
   }
 
   async #convergeAll(

@@ -4,7 +4,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import type { Native } from './native.ts';
 
 export const DEFAULT_LOCK_PATH = '/run/runtime-enforcer/owner.lock';
-/** Short, because no agent answers the runtime during a handover. */
+/** Short, because new containers wait during a handover. */
 const POLL_MS = 50;
 
 /** The exclusive right to write the node's maps and read its ring buffers. */

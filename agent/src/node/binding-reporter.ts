@@ -1,7 +1,6 @@
 // Turns what the binder has done to running containers into counters, log lines and pod Events.
 
 import type { UncheckedStart } from '@runtime-enforcer/api/resources/container-event';
-import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
 import { ownPolicy, type BoundContainer } from '../base/bound-container.ts';
 import type { AgentCounters } from '../base/metrics.ts';
@@ -39,9 +38,8 @@ export interface ReportingParts {
 }
 
 export function reportBinding(parts: ReportingParts, result: ReconcileReport): void {
-  const { events, log, counters } = parts;
+  const { events, log } = parts;
   const { boundLate, kept, repaired, strays, waiting, failed, removed } = result;
-  counters.add('containers_bound_late', boundLate.filter(hasRunUnchecked).length);
   reportProblems(parts, result);
   for (const container of boundLate) events.onBoundLate(container);
   log.info(
@@ -56,26 +54,6 @@ export function reportBinding(parts: ReportingParts, result: ReconcileReport): v
     },
     'containers of the runtime are bound',
   );
-}
-
-/** A scan, or a policy that is loaded late, can bind a container between its creation and its first exec. */
-export function hasRunUnchecked({ start }: LateContainer): boolean {
-  return start?.hasExecuted !== false;
-}
-
-/** Undefined if each of the late policies is a trial, or is newer than the container. */
-export function findUncheckedStart(
-  { start, policies, latePolicies }: LateContainer,
-  policyOf: (key: string) => WorkloadPolicy | undefined,
-): UncheckedStart | undefined {
-  if (start === undefined) return undefined;
-  for (const { key, role } of policies) {
-    const metadata = role !== 'trial' && latePolicies.includes(key) ? policyOf(key)?.metadata : undefined;
-    // The API server rounds this time down to a second.
-    if (metadata !== undefined && Date.parse(metadata.creationTimestamp ?? '') + 1_000 <= start.startedMs)
-      return { policyName: metadata.name, fromMs: start.startedMs, untilMs: Date.now() };
-  }
-  return undefined;
 }
 
 /** Reports only the containers that are not bound as they should be. */

@@ -67,8 +67,8 @@ interface ContainerWatchParts {
   /** A path to the root directory of the node. */
   readonly hostRoot: string;
   readonly binder: Pick<ContainerBinder, 'container' | 'containers' | 'hasEnded' | 'bindRunning' | 'verify'>;
-  /** Awaited before containers of these pods are bound. Must not reject. */
-  readonly prepare?: (pods: readonly NriPodSandbox[]) => Promise<void>;
+  /** Awaited before these containers are bound. Must not reject. */
+  readonly prepare?: (pods: readonly NriPodSandbox[], containers: readonly NriContainer[]) => Promise<void>;
   readonly podSource: PodSource;
   readonly isConnected: () => boolean;
   /** Registers with the runtime again, which then sends all containers. */
@@ -327,7 +327,7 @@ export class ContainerWatch {
     if (found.length > 0) {
       const pods = found.map(({ pod }) => pod);
       const containers = found.map(({ container }) => container);
-      await this.#parts.prepare?.(pods);
+      await this.#parts.prepare?.(pods, containers);
       const report = await this.#parts.binder.bindRunning(pods, containers);
       for (const { containerId } of report.failed) this.#failed.add(containerId);
       this.#parts.onReport(report);

@@ -1,6 +1,6 @@
 // The protocol by which the next agent takes a node over, in JSON lines on a Unix socket. The successor sends a
 // request, the owner accepts or refuses it, and the successor confirms. The owner then stops and releases the owner
-// lock, and the successor acquires it.
+// lock, and the successor acquires it. A successor that hangs up without confirming has only learned the answer.
 
 import { createConnection, type Server, type Socket } from 'node:net';
 import { dirname, join } from 'node:path';
@@ -98,16 +98,27 @@ export type HandoverAnswer =
   /** No valid response. The owner keeps the node. */
   | { readonly kind: 'silent'; readonly reason: string };
 
+interface HandoverRequest {
+  readonly path: string;
+  readonly self: AgentIdentity;
+  readonly done: AbortSignal;
+  readonly answerMs?: number;
+}
+
 /**
  * Requests a handover. Abort `done` after acquiring the lock or giving up: the previous owner then competes for the
  * lock again. Never rejects.
  */
-export async function requestHandover(parts: {
-  path: string;
-  self: AgentIdentity;
-  done: AbortSignal;
-  answerMs?: number;
-}): Promise<HandoverAnswer> {
+export function requestHandover(request: HandoverRequest): Promise<HandoverAnswer> {
+  return ask(request, (socket) => socket.write(`${JSON.stringify(GO)}\n`));
+}
+
+/** Returns the answer that {@link requestHandover} would get, while the owner keeps the node. Never rejects. */
+export function previewHandover(request: HandoverRequest): Promise<HandoverAnswer> {
+  return ask(request, (socket) => socket.destroy());
+}
+
+async function ask(parts: HandoverRequest, onAccepted: (socket: Socket) => void): Promise<HandoverAnswer> {
   const { path, self, done, answerMs = ANSWER_MS } = parts;
   const socket = createConnection({ path });
   const problem = Promise.withResolvers<Error>();
@@ -120,12 +131,13 @@ export async function requestHandover(parts: {
   if (first instanceof Error) return { kind: 'unreachable' };
   const leave = (): void => void socket.destroy();
   done.addEventListener('abort', leave);
+  socket.on('close', () => done.removeEventListener('abort', leave));
   if (done.aborted) leave();
   socket.write(`${JSON.stringify(self)}\n`);
   const answer = await readLine(socket, answerMs).catch((error: unknown) => problemOf(error));
   if (typeof answer === 'object' && answer !== null) {
     if ('predecessors' in answer && Array.isArray(answer.predecessors)) {
-      socket.write(`${JSON.stringify(GO)}\n`);
+      onAccepted(socket);
       return { kind: 'accepted', predecessors: answer.predecessors.map(String), ended: ended.promise };
     }
     if ('refused' in answer) {

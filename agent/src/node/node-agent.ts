@@ -5,7 +5,6 @@ import type { Writable } from '@runtime-enforcer/api/base/writable';
 import { PRODUCT_VERSION } from '@runtime-enforcer/api/platform/version';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
-import { workloadFromPod } from '@runtime-enforcer/api/resources/workload';
 import type { RunOptions } from '../options/run-options.ts';
 import { createRuntimeLabels } from '../runtime-check/runtime-labels.ts';
 import {
@@ -15,37 +14,30 @@ import {
   ownPolicy,
   policyAt,
 } from '../base/bound-container.ts';
-import type { LateContainer } from '../containers/container-binder.ts';
-import { describeContainer } from '../containers/container-locator.ts';
 import { CONTAINER_LOG_DIRECTORY } from '../containers/kubelet-discovery.ts';
 import { HOST_PID } from '../kernel/mount-info.ts';
 import { readAgentPod } from '../containers/own-pods.ts';
 import type { ContainerLookup } from '../kernel/enforcer.ts';
 import { readMounts } from '../kernel/mount-info.ts';
 import type { Learner } from '../learning/learner.ts';
-import { nextTurn } from '../base/event-loop.ts';
 import type { AgentMetrics } from '../base/metrics.ts';
 import { createPeriodicTask, type PeriodicTask } from '../base/periodic-task.ts';
 import type { NriHandlers, NriRuntime } from '../nri/handlers.ts';
 import type { NriContainer, NriPodSandbox } from '../nri/messages.ts';
-import type { PodNames } from '../pods/pod-reader.ts';
 import { createNriPlugin, type NriPlugin } from '../nri/plugin.ts';
 import type { ViolationTracker } from '../violations/violation-tracker.ts';
 import type { AgentStatus } from './agent-status.ts';
-import { type ContainerNotices, findUncheckedStart, hasRunUnchecked } from './binding-reporter.ts';
+import type { ContainerNotices } from './binding-reporter.ts';
+import { ContainerPreparation } from './container-preparation.ts';
 import { ContainerWatch, type PodSource } from './container-watch.ts';
 import { CounterReading } from './counter-reading.ts';
 import { createEnforcementWatch, type EnforcementWatch } from './enforcement-watch.ts';
-import {
-  needsIdentities,
-  needsInitRuns,
-  toPodNames,
-  type IdentitySource,
-  type InitRunSource,
-} from './identity-source.ts';
+import type { IdentitySource, InitRunSource } from './identity-source.ts';
 import type { KernelHandles } from './kernel-side.ts';
+import { LateBindings } from './late-bindings.ts';
 import { createMovableVolumeCheck } from './movable-volumes.ts';
 import { createOversizedPods, type OversizedPods } from './oversized-list.ts';
+import { toPluginOptions } from './plugin-options.ts';
 import { createPolicyApplier, type PolicyApplier } from './policy-applier.ts';
 import { createPolicySelector, type PolicySelector } from './policy-selector.ts';
 import type { PolicySource } from './policy-source.ts';
@@ -54,13 +46,8 @@ import { createRunningProcessCheck, type RunningProcessCheck } from './running-p
 import { createRuntimeHandlers, type RuntimeHandlers } from './runtime-handlers.ts';
 import { findUncheckedContainers } from './unchecked-containers.ts';
 
-const PLUGIN_NAME = 'runtime-enforcer-agent';
 /** How often the wall clock is compared with the kernel's. Only monitor windows depend on it. */
 const CLOCK_MS = { withWindows: 3_000, otherwise: 60_000 };
-/** The share of the time for a reply to CreateContainer after which a container no longer waits for its identity. */
-const IDENTITY_SHARE = 0.75;
-/** How long a synchronization waits for the owners of running pods, and for the runs of their init containers. */
-const RUNNING_IDENTITIES_MS = 500;
 
 type ContainerStatus = AgentStatus['containers'][number];
 
@@ -71,6 +58,8 @@ interface NodeAgentParts {
   readonly learner: Learner | undefined;
   readonly policies: PolicySource;
   readonly podSource: PodSource;
+  /** Returns the plugin for a connection that already exists. Without it, the agent connects by itself. */
+  readonly adoptConnection?: ((handlers: NriHandlers) => NriPlugin) | undefined;
   readonly identities?: IdentitySource;
   readonly initRuns?: InitRunSource;
   readonly notices?: ContainerNotices;
@@ -91,6 +80,8 @@ export class NodeAgent {
   readonly #select: PolicySelector<WorkloadPolicy>;
   readonly #processCheck: RunningProcessCheck;
   readonly #checkVolumes: (container: BoundContainer) => Promise<void>;
+  readonly #preparation: ContainerPreparation;
+  readonly #lateBindings: LateBindings;
   readonly #counterReading: CounterReading;
   readonly #previousContainers: PreviousContainers;
   readonly #clock: PeriodicTask;
@@ -103,8 +94,6 @@ export class NodeAgent {
   #isActive = false;
   /** Whether the new program is to be activated as soon as the policies are known. */
   #awaitsPolicies = false;
-  /** Whether the policies of the pods that ran at the agent's start have been loaded. */
-  #hasFirstPolicies: boolean;
 
   constructor(parts: NodeAgentParts) {
     const { options, kernel, tracker, learner, policies, log, metrics } = parts;
@@ -112,7 +101,6 @@ export class NodeAgent {
     const { counters, failures } = metrics;
     const policy = (key: string) => policies.policy(key);
     this.#parts = parts;
-    this.#hasFirstPolicies = policies.complete === undefined;
     this.#select = createPolicySelector({
       policy,
       implicitIn: (namespace) => binder.implicit.of(namespace),
@@ -130,6 +118,15 @@ export class NodeAgent {
       initRuns: parts.initRuns,
     });
     this.#checkVolumes = createMovableVolumeCheck({ policy, readMounts, log });
+    this.#preparation = new ContainerPreparation({ ...parts, select: this.#select });
+    this.#lateBindings = new LateBindings({
+      ...parts,
+      counters,
+      check: (container) => {
+        void this.#checkVolumes(container);
+        this.#processCheck.add(container);
+      },
+    });
     this.#counterReading = this.#createCounterReading();
     binder.onReplaced((previous) => this.#counterReading.leave(previous));
     const { stateDirectory } = options;
@@ -150,15 +147,9 @@ export class NodeAgent {
       failures,
     });
     this.#handlers = this.#createHandlers();
-    this.#plugin = createNriPlugin({
-      socketPath: options.nriSocketPath,
-      pluginName: PLUGIN_NAME,
-      pluginIndex: options.nriPluginIndex,
-      failOpen: options.failOpen,
-      log,
-      counters: metrics.nri,
-      handlers: this.#createNriHandlers(),
-    });
+    const handlers = this.#createNriHandlers();
+    this.#plugin =
+      parts.adoptConnection?.(handlers) ?? createNriPlugin({ ...toPluginOptions(parts), handlers });
     this.#containerWatch = this.#createContainerWatch();
     this.applier = this.#createApplier();
   }
@@ -202,7 +193,6 @@ export class NodeAgent {
 
   /** Connects to the container runtime. Resolves when its containers are bound; rejects if it is unreachable. */
   async start(): Promise<void> {
-    void this.#parts.policies.complete?.then(() => (this.#hasFirstPolicies = true));
     await this.#previousContainers.load();
     this.#containerWatch.start();
     this.#clock.schedule();
@@ -242,28 +232,6 @@ export class NodeAgent {
       policies: [...table.states()].map(([name, state]) => ({ name, ...state })),
       containers: Array.from(binder.containers(), (container) => toContainerStatus(container, enforcer)),
     };
-  }
-
-  #onBoundLate(container: LateContainer): void {
-    const { notices, policies } = this.#parts;
-    const unchecked = findUncheckedStart(container, (key) => policies.policy(key));
-    if (hasRunUnchecked(container)) notices?.boundLate?.(container, unchecked);
-    void this.#checkVolumes(container);
-    this.#processCheck.add(container);
-  }
-
-  /** Counts a container that had to wait for a policy, and not one that a policy only now begins to cover. */
-  #onBoundToLoadedPolicy(container: LateContainer): void {
-    const { policies, metrics } = this.#parts;
-    const { latePolicies, wasLateOrInherited = false } = container;
-    const isNamed = container.policies.some(
-      ({ key, role }) => role === 'named' && latePolicies.includes(key),
-    );
-    const hasOlderPolicy = findUncheckedStart(container, (key) => policies.policy(key)) !== undefined;
-    const hasWaited = isNamed || (hasOlderPolicy && !this.#hasFirstPolicies);
-    if (hasWaited && !wasLateOrInherited && hasRunUnchecked(container))
-      metrics.counters.add('containers_bound_late');
-    this.#onBoundLate(container);
   }
 
   #onConnectionChanged(): void {
@@ -359,9 +327,10 @@ export class NodeAgent {
       select: this.#select,
       failOpen: options.failOpen,
       policyFailOpen: options.policyFailOpen,
+      prepareRunning: (pod, container) => this.#preparation.prepareRunning([pod], [container]),
       events: {
         onReconciled: () => this.#onReconciled(),
-        onBoundLate: (container) => this.#onBoundLate(container),
+        onBoundLate: (container) => this.#lateBindings.onFoundRunning(container),
         onPending: () => this.#containerWatch.compareSoon(),
         onRemove: (container) => this.#counterReading.leave(container),
       },
@@ -379,23 +348,17 @@ export class NodeAgent {
       },
       disconnected: () => this.#onConnectionChanged(),
       unsynchronized: () => this.#oversizedPods.failed(),
-      synchronize: (pods, containers, runtime) => this.#synchronize(pods, containers, runtime),
+      synchronize: (pods, containers, runtime) => {
+        const synchronization = this.#synchronize(pods, containers, runtime);
+        this.#preparation.waitForSynchronization(synchronization);
+        return synchronization;
+      },
       createContainer: (pod, container, budgetMs) => this.#createContainer(pod, container, budgetMs),
       startContainer: (pod, container, deadline) => this.#startContainer(pod, container, deadline),
     };
     // A new pod's policies and owners are requested before its first container. Standalone agents do not subscribe.
-    if (options.cluster !== undefined) handlers.runPod = (pod) => void this.#prepare(pod);
+    if (options.cluster !== undefined) handlers.runPod = (pod) => void this.#preparation.prepareSandbox(pod);
     return handlers;
-  }
-
-  /** The requests follow each other, because a second connection would cost more than both of them. */
-  async #prepare(pod: NriPodSandbox): Promise<void> {
-    const { policies, identities, initRuns } = this.#parts;
-    initRuns?.onSandbox(pod);
-    await policies.prepare(pod);
-    // The client frees a connection in the turn after its response.
-    await nextTurn();
-    identities?.request(toPodNames(pod));
   }
 
   async #synchronize(
@@ -403,53 +366,21 @@ export class NodeAgent {
     containers: readonly NriContainer[],
     runtime: NriRuntime,
   ): Promise<void> {
-    const { policies, kernel, identities, initRuns } = this.#parts;
+    const { policies, kernel, initRuns } = this.#parts;
     this.#runtimeLabels.connected(runtime);
     this.#containerWatch.remember(pods);
     initRuns?.onConnected(pods, containers);
-    await Promise.all([policies.prepareRunning(pods), this.#identifyRunning(pods)]);
-    const podsById = new Map(pods.map((pod) => [pod.id, pod]));
-    const withInitFiles: PodNames[] = [];
-    // The pods that have started while no agent ran would be denied until their exceptions are known.
-    const unread: PodNames[] = [];
-    for (const container of containers) {
-      const pod = podsById.get(container.podSandboxId);
-      if (pod === undefined) continue;
-      const names = toPodNames(pod);
-      const applied = this.#select(pod, container).applied.map(({ policy }) => policy);
-      if (applied.some(needsInitRuns)) withInitFiles.push(names);
-      if (applied.some(needsIdentities) && identities?.isProvisional(names) === true) unread.push(names);
-    }
-    await Promise.all([
-      initRuns?.awaitPods(withInitFiles, RUNNING_IDENTITIES_MS),
-      identities?.awaitPods(unread, RUNNING_IDENTITIES_MS),
-    ]);
+    await this.#preparation.prepareRunning(pods, containers);
     policies.onPodsKnown();
     await this.#handlers.synchronize(pods, containers, runtime);
     policies.anticipate(kernel.binder.containers());
   }
 
-  /** Waits for the pod's policies, and for what they depend on: its workload, images or init containers. Then decides. */
   async #createContainer(pod: NriPodSandbox, container: NriContainer, budgetMs: number): Promise<void> {
-    const { policies, identities, initRuns } = this.#parts;
     this.#containerWatch.remember([pod], container);
-    const identifiedByMs = performance.now() + IDENTITY_SHARE * budgetMs;
-    identities?.identify(describeContainer(pod, container));
-    initRuns?.onCreated(pod, container);
-    await policies.prepare(pod, budgetMs / 2);
-    if (this.#hasPolicyThat(needsIdentities, pod, container))
-      await identities?.awaitPods([toPodNames(pod)], Math.max(0, identifiedByMs - performance.now()));
-    if (this.#hasPolicyThat(needsInitRuns, pod, container))
-      await initRuns?.awaitPods([toPodNames(pod)], identifiedByMs - performance.now());
+    const isReady = await this.#preparation.prepareCreation(pod, container, budgetMs);
     this.#handlers.createContainer(pod, container);
-  }
-
-  #hasPolicyThat(
-    holds: (policy: WorkloadPolicy) => boolean,
-    pod: NriPodSandbox,
-    container: NriContainer,
-  ): boolean {
-    return this.#select(pod, container).applied.some(({ policy }) => holds(policy));
+    if (!isReady) this.#handlers.checkLateCreation(pod, container);
   }
 
   async #startContainer(pod: NriPodSandbox, container: NriContainer, deadline: AbortSignal): Promise<void> {
@@ -461,12 +392,6 @@ export class NodeAgent {
     if (bound === undefined) return;
     void this.#checkVolumes(bound);
     policies.anticipate([bound]);
-  }
-
-  /** Without its owners, a pod whose name Kubernetes has cut would lose the exceptions that it has in the kernel. */
-  async #identifyRunning(pods: readonly NriPodSandbox[]): Promise<void> {
-    const unnamed = pods.filter(({ name, labels }) => workloadFromPod(name, labels).truncated);
-    await this.#parts.identities?.awaitPods(unnamed.map(toPodNames), RUNNING_IDENTITIES_MS);
   }
 
   /** Binds containers again whose workload, image or init times have become known. Never rejects. */
@@ -488,7 +413,7 @@ export class NodeAgent {
       logDirectory: CONTAINER_LOG_DIRECTORY,
       hostRoot: `/proc/${HOST_PID}/root`,
       binder,
-      prepare: (pods) => policies.prepareRunning(pods),
+      prepare: (pods, containers) => this.#preparation.prepareRunning(pods, containers),
       podSource,
       isConnected: () => this.#plugin.connected,
       register: () => this.#plugin.resynchronize(),
@@ -513,7 +438,7 @@ export class NodeAgent {
       binder: kernel.binder,
       log,
       counters: metrics.counters,
-      onBoundLate: (container) => this.#onBoundToLoadedPolicy(container),
+      onBoundLate: (container) => this.#lateBindings.onPolicyLoaded(container),
       onMonitorWindow: () => this.#clock.schedule(0),
       onImplicitChanged,
       onChanged: (container, key, previous) => {

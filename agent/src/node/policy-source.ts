@@ -24,10 +24,10 @@ export interface UnreadPolicy {
  */
 export interface PolicySource {
   /**
-   * Loads the policies of a starting pod ahead of all others. Resolves within `limitMs`, and continues in the background.
-   * Afterwards, `existence` and `unreadIn` show what is missing.
+   * Loads the policies of a starting pod ahead of all others. Waits only briefly for the API server, but until a policy
+   * that has arrived is loaded. Afterwards, `existence` and `unreadIn` show what is missing.
    */
-  prepare(pod: PolicyUser, limitMs?: number): Promise<void>;
+  prepare(pod: PolicyUser): Promise<void>;
   /** Loads the policies of pods that already run. Waits briefly, and continues in the background. */
   prepareRunning(pods: readonly PolicyUser[]): Promise<void>;
   /** Declares that all running pods were passed to `prepareRunning`. */

@@ -3,6 +3,7 @@
 import type { AppliedPolicy, PolicyRole, Selectable } from '@runtime-enforcer/api/policy/applied-policies';
 import { readPolicyBinding } from '@runtime-enforcer/api/policy/binding';
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
+import { REFUSAL_MARK } from '@runtime-enforcer/api/resources/container-event';
 import type { NriContainer, NriPodSandbox } from '../nri/messages.ts';
 import { setNewest } from '@runtime-enforcer/api/base/bounded-map';
 import { shownName } from '../base/shown-name.ts';
@@ -28,6 +29,11 @@ const ROLE_WORDS = {
   cluster: 'cluster-wide policy',
   trial: 'policy on trial',
 } as const satisfies Record<PolicyRole, string>;
+
+/** The text of the error that the runtime passes on to the kubelet. */
+export function describeRefusal(pod: NriPodSandbox, container: NriContainer, reason: string): string {
+  return `container ${shownName(pod.name)}/${shownName(container.name)} ${REFUSAL_MARK}: ${reason}`;
+}
 
 /** Checks the policy that the pod's label names. Returns undefined if there is no reason to refuse. */
 export function policyRefusal(

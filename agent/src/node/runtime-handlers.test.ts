@@ -272,9 +272,65 @@ it.each([
   },
 );
 
+describe('when the agent is too slow, a container', () => {
+  const LATE = AbortSignal.abort(new DeadlineExceededError('no decision within 300 ms'));
+  const STATIC = { annotations: new Map([['kubernetes.io/config.source', 'file']]) };
+
+  it.each<[string, NriPodSandbox]>([
+    ['whose pod names a policy', pod('protected')],
+    ['whose pod names a policy, even on the host network', pod('protected', { hostNetwork: true })],
+    ['under a namespace default in protect mode', pod(undefined, { namespace: 'protect' })],
+    ['under a cluster policy in protect mode', pod(undefined, { namespace: 'all' })],
+  ])('%s is refused at its creation and at its start', async (_, of) => {
+    const { handlers } = createFixture();
+    expect(() => handlers.checkLateCreation(of, container())).toThrow('so the kubelet must try again');
+    await expect(handlers.startContainer(of, container(), LATE)).rejects.toThrow('no decision within 300 ms');
+  });
+
+  it.each<[string, NriPodSandbox, boolean?]>([
+    ['without a policy', pod()],
+    ['under a policy in monitor mode', pod(undefined, { namespace: 'monitor' })],
+    ['of a static pod', pod(undefined, { namespace: 'all', ...STATIC })],
+    ['of the product itself', pod('web', { uid: 'own' })],
+    ['with NRI_FAILOPEN', pod(undefined, { namespace: 'all' }), true],
+  ])('%s starts, and is bound afterwards', async (_, of, failOpen = false) => {
+    const { kernel, handlers, counters } = createFixture(failOpen);
+    handlers.checkLateCreation(of, container());
+    await handlers.startContainer(of, container(), LATE);
+    await expect.poll(() => kernel.binder.container('c1')).toBeDefined();
+    const names = ['containers_refused', 'containers_unbindable', 'containers_failed_open'] as const;
+    expect(names.map((name) => counters.value(name))).toEqual([0, 0, Number(failOpen)]);
+  });
+
+  it.each([
+    [true, false, pod('web'), 'fulfilled'],
+    [false, true, pod('web'), 'rejected'],
+    [true, false, pod('web', { namespace: 'all' }), 'rejected'],
+  ])(
+    'with a missing policy follows POLICY_FAILOPEN=%s and NRI_FAILOPEN=%s',
+    async (policyFailOpen, failOpen, of, status) => {
+      const { handlers } = createFixture(failOpen, 'missing', policyFailOpen);
+      expect(await Promise.allSettled([handlers.startContainer(of, container(), LATE)])).toMatchObject([
+        { status },
+      ]);
+    },
+  );
+
+  it('that is removed before it can be bound stays unbound', async () => {
+    const { kernel, handlers } = createFixture();
+    await Promise.all([
+      handlers.startContainer(pod(), container(), LATE),
+      handlers.removeContainer(pod(), container()),
+    ]);
+    await handlers.startContainer(pod(), container({ id: 'c2' }), LATE);
+    await expect.poll(() => kernel.binder.container('c2')).toBeDefined();
+    expect(kernel.binder.container('c1')).toBeUndefined();
+  });
+});
+
 describe('Synchronize', () => {
   it('binds and reports containers, and continues past an unknown policy', async () => {
-    const { handlers, events, lines, counters } = createFixture();
+    const { handlers, events, lines } = createFixture();
     const pods = [pod('web'), pod(undefined, { id: 'p2', name: 'db-1' })];
     await handlers.synchronize(pods, [container(), container({ id: 'c2', podSandboxId: 'p2' })], RUNTIME);
     expect(events).toEqual(['late c2', 'reconciled']);
@@ -287,7 +343,6 @@ describe('Synchronize', () => {
         problem: 'policy shop/web is not loaded',
       },
     ]);
-    expect(counters.value('containers_bound_late')).toBe(1);
   });
 });
 

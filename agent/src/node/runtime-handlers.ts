@@ -1,13 +1,8 @@
 // Decides for each container whether it may start. A container whose policy cannot be enforced is refused at
 // CreateContainer or StartContainer, unless a fail-open setting lets it start. Containers that have ended are unbound.
 
-import { REFUSAL_MARK } from '@runtime-enforcer/api/resources/container-event';
 import { setTimeout as delay } from 'node:timers/promises';
-import {
-  isStaticPod,
-  type PolicySelection,
-  type Selectable,
-} from '@runtime-enforcer/api/policy/applied-policies';
+import type { PolicySelection, Selectable } from '@runtime-enforcer/api/policy/applied-policies';
 import { toPolicyKey } from '@runtime-enforcer/api/resources/policy-key';
 import { describeError } from '@runtime-enforcer/api/base/errors';
 import {
@@ -26,16 +21,16 @@ import {
   reportNotEnforceable,
   reportProblems,
 } from './binding-reporter.ts';
-import { createRefusalMemory, policyReason, policyRefusal, type Refusal, type Applied } from './refusals.ts';
+import { type FailOpenSetting, type RefusalRuleParts, RefusalRules } from './refusal-rules.ts';
+import {
+  createRefusalMemory,
+  describeRefusal,
+  policyReason,
+  type Refusal,
+  type Applied,
+} from './refusals.ts';
 import type { PolicySource } from './policy-source.ts';
 import { shownName } from '../base/shown-name.ts';
-
-/** Whether containers may start without enforcement, and the names under which users set that. */
-interface FailOpenSetting {
-  readonly isOpen: boolean;
-  readonly variable: string;
-  readonly chartValue: string;
-}
 
 /** A failure to enforce a policy, and what follows from it. */
 interface Obstacle {
@@ -51,6 +46,8 @@ const ENDED_PAUSES_MS = [0, 50, 250, 1_000, 5_000];
 
 export interface RuntimeHandlers extends NriHandlers {
   createContainer(pod: NriPodSandbox, container: NriContainer): void;
+  /** Call after `createContainer` if the container's start could miss its deadline. Throws if that start would be refused. */
+  readonly checkLateCreation: (pod: NriPodSandbox, container: NriContainer) => void;
   /** Updates counters, logs and Events with the result of a reconciliation. */
   readonly report: (result: ReconcileReport) => void;
   /** Like `report`, but only for the containers that are not bound as they should be. */
@@ -59,13 +56,11 @@ export interface RuntimeHandlers extends NriHandlers {
   readonly remove: (containerId: string) => Promise<void>;
 }
 
-interface RuntimeHandlerParts extends ReportingParts {
+interface RuntimeHandlerParts extends ReportingParts, RefusalRuleParts {
   readonly binder: ContainerBinder;
   readonly policies: Pick<PolicySource, 'prepare' | 'existence' | 'unreadIn'>;
-  readonly select: (pod: NriPodSandbox, container: NriContainer) => PolicySelection<Selectable>;
-  readonly failOpen: boolean;
-  /** Overrides `failOpen` for a pod whose policy does not exist. */
-  readonly policyFailOpen?: boolean | undefined;
+  /** Awaited before a container is bound that has started at its deadline. Must not reject. */
+  readonly prepareRunning?: (pod: NriPodSandbox, container: NriContainer) => Promise<void>;
   readonly endedPausesMs?: readonly number[];
 }
 
@@ -85,13 +80,18 @@ export function createRuntimeHandlers(parts: RuntimeHandlerParts): RuntimeHandle
       await events.onReconciled();
     },
     createContainer: (pod, container) => gate.checkCreation(pod, container),
+    checkLateCreation: (pod, container) => gate.checkLateCreation(pod, container),
     startContainer: (pod, container, deadline) => gate.bindOrRefuse(pod, container, deadline),
     stopContainer({ id }) {
+      gate.forget(id);
       removeOnceEnded(parts, id).catch((err: unknown) => {
         log.warn({ err, containerId: id }, 'failed to check whether the container has ended');
       });
     },
-    removeContainer: (_pod, { id }) => remove(parts, id),
+    removeContainer(_pod, { id }) {
+      gate.forget(id);
+      return remove(parts, id);
+    },
   };
 }
 
@@ -99,28 +99,30 @@ export function createRuntimeHandlers(parts: RuntimeHandlerParts): RuntimeHandle
 class StartGate {
   readonly #parts: RuntimeHandlerParts;
   readonly #refusals = createRefusalMemory();
-  readonly #nriSetting: FailOpenSetting;
+  readonly #rules: RefusalRules;
+  /** The ids of the containers that have started at their deadline, and are still to be bound. */
+  readonly #startedUnbound = new Set<string>();
 
   constructor(parts: RuntimeHandlerParts) {
     this.#parts = parts;
-    this.#nriSetting = { isOpen: parts.failOpen, variable: 'NRI_FAILOPEN', chartValue: 'nriFailopen' };
+    this.#rules = new RefusalRules(parts);
   }
 
   /** Refuses a container for the reasons that are known before it has a process. */
   checkCreation(pod: NriPodSandbox, container: NriContainer): void {
-    const { select, policies, binder, failOpen } = this.#parts;
+    const { select, binder, failOpen } = this.#parts;
     const { isExempt, applied } = select(pod, container);
     if (isExempt) return;
-    const setting = this.#failOpenSetting(pod);
-    const refusal = setting.isOpen ? undefined : this.#namedPolicyRefusal(pod);
+    const setting = this.#rules.failOpenSetting(pod);
+    const refusal = setting.isOpen ? undefined : this.#rules.namedPolicyRefusal(pod);
     if (refusal !== undefined) throw this.#refuse(pod, container, { refusal, setting });
 
-    const unread = policies.unreadIn(pod.namespace).find(({ protects }) => protects);
-    if (unread !== undefined && !failOpen && !isEssential(pod, container)) {
+    const unread = this.#rules.unreadProtection(pod, container);
+    if (unread !== undefined && !failOpen) {
       const reason = `namespace ${shownName(pod.namespace)} has policy ${shownName(unread.name)} in mode protect, but the API server has not returned it`;
       throw this.#refuse(pod, container, {
         refusal: { kind: 'not known', reason },
-        setting: this.#nriSetting,
+        setting: this.#rules.nriSetting,
       });
     }
 
@@ -130,16 +132,31 @@ class StartGate {
     if (error === undefined) return;
     throw this.#refuse(pod, container, {
       refusal: refusalOf(pod, error, protecting),
-      setting: this.#failOpenSetting(pod, protecting),
+      setting: this.#rules.failOpenSetting(pod, protecting),
     });
+  }
+
+  /** The kubelet retries a refused creation in every pod, while a refused start ends a pod that never restarts. */
+  checkLateCreation(pod: NriPodSandbox, container: NriContainer): void {
+    const setting = this.#rules.settingWhenLate(pod, container);
+    if (setting === undefined || setting.isOpen) return;
+    const reason =
+      'the agent is still loading the policies or binding the running containers of this node, so the kubelet must try again';
+    throw this.#refuse(pod, container, { refusal: { kind: 'late', reason }, setting });
+  }
+
+  /** Call when a container has ended. */
+  forget(containerId: string): void {
+    this.#startedUnbound.delete(containerId);
   }
 
   async bindOrRefuse(pod: NriPodSandbox, container: NriContainer, deadline: AbortSignal): Promise<void> {
     const { select, notices, log } = this.#parts;
+    const started = new AbortController();
     try {
       deadline.throwIfAborted();
       const { state, container: bound } = await Promise.race([
-        this.#bind(pod, container),
+        this.#bind(pod, container, started.signal),
         rejectionOf(deadline),
       ]);
       if (state === 'notEnforceable') reportNotEnforceable(this.#parts, bound);
@@ -147,12 +164,15 @@ class StartGate {
       if (wasRefused && state === 'enforced') notices?.boundAfterRefusal?.(pod, container);
       log.debug({ ...namesOf(pod, container), state }, 'container bound');
     } catch (error) {
+      if (error instanceof DeadlineExceededError) {
+        await this.#decideAtDeadline(pod, container, error, started);
+        return;
+      }
       const selection = select(pod, container);
       const obstacle = this.#strictestObstacle(pod, selection, error);
       if (!obstacle.isRefusable) {
         this.#reportUnbindable(pod, container, { obstacle, selection, error });
       } else if (obstacle.setting.isOpen) {
-        if (deadline.aborted) throw error;
         this.#reportFailedOpen(pod, container, obstacle);
       } else {
         await this.#denyExecs(pod, container, obstacle.refusal.reason);
@@ -161,23 +181,47 @@ class StartGate {
     }
   }
 
-  async #bind(pod: NriPodSandbox, container: NriContainer): Promise<BindResult> {
+  async #bind(pod: NriPodSandbox, container: NriContainer, started: AbortSignal): Promise<BindResult> {
     await this.#parts.policies.prepare(pod);
-    return await this.#parts.binder.bind(pod, container);
+    started.throwIfAborted();
+    return await this.#parts.binder.bind(pod, container, started);
   }
 
-  #namedPolicyRefusal(pod: NriPodSandbox): Refusal | undefined {
-    return policyRefusal(pod, (key) => this.#parts.policies.existence(key));
+  /** Refuses a container that could not be bound in time, or lets it start and binds it afterwards. */
+  async #decideAtDeadline(
+    pod: NriPodSandbox,
+    container: NriContainer,
+    cause: DeadlineExceededError,
+    started: AbortController,
+  ): Promise<void> {
+    const { log } = this.#parts;
+    const refusal: Refusal = { kind: 'late', reason: cause.message };
+    const setting = this.#rules.settingWhenLate(pod, container);
+    if (setting?.isOpen === false) {
+      await this.#denyExecs(pod, container, refusal.reason);
+      throw this.#refuse(pod, container, { refusal, setting, cause });
+    }
+    // The attempt that is still running would record the container as bound before its first exec.
+    started.abort(cause);
+    if (setting === undefined) {
+      log.info(
+        namesOf(pod, container),
+        'the container starts before it is bound, because the agent was too slow and no policy may refuse the container',
+      );
+    } else {
+      this.#reportFailedOpen(pod, container, { refusal, setting });
+    }
+    this.#bindAfterStart(pod, { ...container, state: 'running' }).catch((err: unknown) =>
+      log.error({ ...namesOf(pod, container), err }, 'failed to bind the container after its start'),
+    );
   }
 
-  /** POLICY_FAILOPEN decides if the pod's label names a policy that does not exist. NRI_FAILOPEN decides everything else. */
-  #failOpenSetting(pod: NriPodSandbox, applied?: Applied): FailOpenSetting {
-    const { policyFailOpen } = this.#parts;
-    const isNamedPolicy = applied === undefined || applied.role === 'named';
-    if (policyFailOpen === undefined || !isNamedPolicy) return this.#nriSetting;
-    const kind = this.#namedPolicyRefusal(pod)?.kind;
-    if (kind !== 'unknown' && kind !== 'invalid') return this.#nriSetting;
-    return { isOpen: policyFailOpen, variable: 'POLICY_FAILOPEN', chartValue: 'policyFailopen' };
+  async #bindAfterStart(pod: NriPodSandbox, container: NriContainer): Promise<void> {
+    const { binder, prepareRunning } = this.#parts;
+    this.#startedUnbound.add(container.id);
+    await prepareRunning?.(pod, container);
+    if (this.#startedUnbound.delete(container.id))
+      reportBinding(this.#parts, await binder.bindRunning([pod], [container]));
   }
 
   /** If several policies have failed: one that refuses the container, or else one that fails open, or else the first. */
@@ -193,7 +237,7 @@ class StartGate {
     const applied = findFailedPolicy(pod, selection, cause);
     const { isRefusable } = applied ?? selection;
     const refusal = refusalOf(pod, cause, applied);
-    return { refusal, applied, isRefusable, setting: this.#failOpenSetting(pod, applied), cause };
+    return { refusal, applied, isRefusable, setting: this.#rules.failOpenSetting(pod, applied), cause };
   }
 
   /** The container starts, because none of its policies may refuse it. */
@@ -214,7 +258,11 @@ class StartGate {
     log.warn({ ...namesOf(pod, container), err: error }, `failed to bind the container ${purpose}`);
   }
 
-  #reportFailedOpen(pod: NriPodSandbox, container: NriContainer, { refusal, setting }: Obstacle): void {
+  #reportFailedOpen(
+    pod: NriPodSandbox,
+    container: NriContainer,
+    { refusal, setting }: Pick<Obstacle, 'refusal' | 'setting'>,
+  ): void {
     const { binder, notices, counters, log } = this.#parts;
     const { variable, chartValue } = setting;
     const known = binder.container(container.id);
@@ -258,8 +306,8 @@ class StartGate {
       log.error({ ...namesOf(pod, container), reason }, 'container refused');
     }
     return new ContainerRefusedError(
-      `container ${shownName(pod.name)}/${shownName(container.name)} ${REFUSAL_MARK}: ` +
-        `${reason}; ${setting.variable}=true in the agent's environment lets such containers start unenforced`,
+      `${describeRefusal(pod, container, reason)}; ` +
+        `${setting.variable}=true in the agent's environment lets such containers start unenforced`,
       { cause },
     );
   }
@@ -302,16 +350,10 @@ function findFailedPolicy(
   );
 }
 
-/** A node needs these pods to come up. */
-function isEssential(pod: NriPodSandbox, container: NriContainer): boolean {
-  return isStaticPod(pod.annotations) || pod.hostNetwork === true || container.hostNetwork === true;
-}
-
 function refusalOf(pod: NriPodSandbox, error: unknown, applied: Applied | undefined): Refusal {
   if (error instanceof NotEnforceableError) {
     return { kind: 'not enforceable', reason: policyReason(pod, 'not enforceable', error.message, applied) };
   }
-  if (error instanceof DeadlineExceededError) return { kind: 'late', reason: error.message };
   if (!(error instanceof PolicyNotReadyError)) return { kind: 'unbindable', reason: describeError(error) };
   return { kind: error.problem, reason: policyReason(pod, error.problem, error.message, applied) };
 }

@@ -67,24 +67,24 @@ describe('withDeadline', () => {
     await vi.advanceTimersByTimeAsync(1_000);
   });
 
-  it('reserves time for cleanup', async () => {
-    let cleaned = 0;
+  it('accepts the result that the work chooses in its reserve, and no later one', async () => {
     const work = (takesMs: number) => async (deadline: AbortSignal) => {
       await once(deadline, 'abort');
       await new Promise((resolve) => setTimeout(resolve, takesMs));
-      cleaned++;
+      return 'decided';
     };
     const settled: string[] = [];
-    withDeadline(100, 'short', work(10), 20).catch((error: unknown) =>
-      settled.push((error as Error).message),
-    );
-    withDeadline(100, 'long', work(50), 20).catch((error: unknown) => settled.push((error as Error).message));
+    for (const takesMs of [10, 50])
+      withDeadline(100, 'late', work(takesMs), 20).then(
+        (result) => settled.push(result),
+        (error: unknown) => settled.push((error as Error).message),
+      );
     await vi.advanceTimersByTimeAsync(89);
-    expect([settled, cleaned]).toEqual([[], 0]);
+    expect(settled).toEqual([]);
     await vi.advanceTimersByTimeAsync(1);
-    expect([settled, cleaned]).toEqual([['short'], 1]);
+    expect(settled).toEqual(['decided']);
     await vi.advanceTimersByTimeAsync(10);
-    expect([settled, cleaned]).toEqual([['short', 'long'], 1]);
+    expect(settled).toEqual(['decided', 'late']);
     await vi.advanceTimersByTimeAsync(100);
   });
 });

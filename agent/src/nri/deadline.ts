@@ -7,8 +7,8 @@ const BUDGET_SHARE = 0.75;
  */
 const SYNCHRONIZE_SHARE = 0.4;
 
-/** Share of the budget reserved for cleanup after an abort. */
-const CLEAN_UP_SHARE = 0.15;
+/** Share of the budget in which a handler that has run out of time decides what happens to its container. */
+const DECISION_SHARE = 0.15;
 
 /** Runtimes before NRI 0.8 use this timeout and do not send it in Configure. */
 export const DEFAULT_REQUEST_TIMEOUT_MS = 2_000;
@@ -37,8 +37,8 @@ export function synchronizeBudget(
   return Math.min(Math.max(1, leftMs), answerBudget(requestTimeoutMs, callTimeoutMs));
 }
 
-export function cleanUpTime(budgetMs: number): number {
-  return Math.floor(budgetMs * CLEAN_UP_SHARE);
+export function decisionTime(budgetMs: number): number {
+  return Math.floor(budgetMs * DECISION_SHARE);
 }
 
 export class DeadlineExceededError extends Error {
@@ -46,37 +46,25 @@ export class DeadlineExceededError extends Error {
 }
 
 /**
- * Runs `work` and rejects with a {@link DeadlineExceededError} after at most `budgetMs`. The signal aborts `cleanUpMs`
- * earlier. The work may use that time to clean up, but its result is ignored.
+ * Runs `work` and rejects with a {@link DeadlineExceededError} if it has not ended after `budgetMs`. The signal aborts
+ * `reserveMs` earlier, so that the work can still choose its own result.
  */
 export async function withDeadline<T>(
   budgetMs: number,
   expiredMessage: string,
   work: (deadline: AbortSignal) => Promise<T>,
-  cleanUpMs = 0,
+  reserveMs = 0,
 ): Promise<T> {
   const controller = new AbortController();
   const { promise: expired, reject } = Promise.withResolvers<never>();
-  const timer = setTimeout(() => {
+  let timer = setTimeout(() => {
     const error = new DeadlineExceededError(expiredMessage);
     controller.abort(error);
-    reject(error);
-  }, budgetMs - cleanUpMs);
-  const working = (async () => await work(controller.signal))();
+    if (reserveMs === 0) reject(error);
+    else timer = setTimeout(reject, reserveMs, error);
+  }, budgetMs - reserveMs);
   try {
-    return await Promise.race([working, expired]);
-  } catch (error) {
-    if (controller.signal.aborted && cleanUpMs > 0) {
-      await new Promise<void>((resolve) => {
-        const timeout = setTimeout(resolve, cleanUpMs);
-        const end = (): void => {
-          clearTimeout(timeout);
-          resolve();
-        };
-        working.then(end, end);
-      });
-    }
-    throw error;
+    return await Promise.race([work(controller.signal), expired]);
   } finally {
     clearTimeout(timer);
   }

@@ -53,6 +53,7 @@ export const PLUGIN_SERVICE = 'nri.pkg.api.v1alpha1.Plugin';
 export const EVENT_RUN_POD_SANDBOX = 1;
 export const EVENT_CREATE_CONTAINER = 4;
 export const EVENT_START_CONTAINER = 6;
+export const EVENT_POST_START_CONTAINER = 7;
 export const EVENT_STOP_CONTAINER = 10;
 export const EVENT_REMOVE_CONTAINER = 11;
 

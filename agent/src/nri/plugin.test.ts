@@ -202,8 +202,11 @@ describe('the handshake', () => {
         await release.promise;
         order.push('synchronized');
       },
-      startContainer: (_pod, _container, { aborted }) =>
-        Promise.resolve(void order.push(aborted ? 'too late' : 'started')),
+      startContainer(_pod, _container, deadline) {
+        order.push(deadline.aborted ? 'too late' : 'started');
+        deadline.throwIfAborted();
+        return Promise.resolve();
+      },
     });
     const started = plugin.start();
     const seen = await runtime.serve();

@@ -51,8 +51,7 @@ export interface NriPlugin {
   readonly connected: boolean;
 }
 
-/** Throws for an invalid plugin name or index. */
-export function createNriPlugin(options: {
+export interface NriPluginOptions {
   socketPath: string;
   pluginName: string;
   pluginIndex: string;
@@ -62,7 +61,10 @@ export function createNriPlugin(options: {
   log: Logger;
   counters: NriCounters;
   firstConnectTimeoutMs?: number;
-}): NriPlugin {
+}
+
+/** Throws for an invalid plugin name or index. */
+export function createNriPlugin(options: NriPluginOptions): NriPlugin {
   const { socketPath, handlers, log, counters, firstConnectTimeoutMs = FIRST_CONNECT_TIMEOUT_MS } = options;
   checkIdentity(options.pluginName, options.pluginIndex);
   const stopping = new AbortController();
@@ -137,7 +139,7 @@ export function createNriPlugin(options: {
       lastReason = reason.message;
       log[level](
         { err: reason, socketPath, backoffMs },
-        'not connected to the container runtime; new containers are bound after they start',
+        'not connected to the container runtime; will retry. While no agent is connected, new containers start unchecked',
       );
       const jitteredMs = backoffMs * (0.5 + Math.random() / 2);
       await delay(jitteredMs, undefined, { signal: stopping.signal }).catch(() => undefined);

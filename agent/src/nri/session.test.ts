@@ -103,18 +103,36 @@ describe.each(CARRIERS)('container events by %s', (carrier) => {
           if (name !== 'slow') return;
           await once(deadline, 'abort');
           aborted = deadline.reason;
+          deadline.throwIfAborted();
         },
       },
       { requestTimeoutMs: 400 },
     );
     const slow = seen.startContainer(pod, { ...container, name: 'slow' }, carrier);
     await expect(slow).rejects.toThrow(
-      'container shop/web/slow: no decision within 300 ms, so it was not started; the kubelet tries again',
+      'the agent reached no decision within 300 ms on container shop/web/slow',
     );
     expect(aborted).toHaveProperty('name', 'DeadlineExceededError');
     expect(plugin.connected).toBe(true);
     await seen.startContainer(pod, container, carrier);
     expect([...counts].filter(([key]) => key.startsWith('deadline_exceeded'))).toHaveLength(1);
+  });
+
+  it('let a container start if its handler decides so at the deadline', async () => {
+    const { seen, counts } = await connectPlugin(
+      {
+        async startContainer(_pod, _container, deadline) {
+          await once(deadline, 'abort');
+        },
+      },
+      { requestTimeoutMs: 400 },
+    );
+    await seen.startContainer(pod, container, carrier);
+    const method = carrier === 'dedicated' ? 'StartContainer' : carrier;
+    expect([counts.get(`deadline_exceeded ${method}`), counts.get(`errors ${method}`)]).toEqual([
+      1,
+      undefined,
+    ]);
   });
 
   it('use the deadline of the call if it is shorter', async () => {
@@ -155,26 +173,6 @@ describe.each(CARRIERS)('container events by %s', (carrier) => {
 });
 
 describe('CreateContainer', () => {
-  it('waits for a running synchronization, which leaves the start its whole deadline', async () => {
-    const order: string[] = [];
-    const [created, released] = [Promise.withResolvers<undefined>(), Promise.withResolvers<undefined>()];
-    const runtime = await startRuntime();
-    const started = createPlugin({
-      createContainer: () => created.resolve(undefined),
-      synchronize: () => released.promise,
-    }).plugin.start();
-    const seen = await runtime.accept();
-    await seen.configure();
-    const synchronized = seen.synchronize([], []);
-    const answered = seen.createContainer(pod, container).then(() => order.push('answered'));
-    await created.promise;
-    await seen.stopContainer(pod, container);
-    order.push('synchronized');
-    released.resolve(undefined);
-    await Promise.all([started, synchronized, answered]);
-    expect(order).toEqual(['synchronized', 'answered']);
-  });
-
   it('is answered in time, even during a long synchronization', async () => {
     const created: unknown[] = [];
     const takenOver = Promise.withResolvers<undefined>();
@@ -245,7 +243,7 @@ describe('stop and remove events', () => {
 describe('other calls', () => {
   it('are answered as unimplemented when unknown, so that the runtime falls back to StateChange', async () => {
     const { seen, counts } = await connectPlugin();
-    for (const method of ['StopPodSandbox', 'PostStartContainer', 'x'.repeat(1_000)]) {
+    for (const method of ['StopPodSandbox', 'PostCreateContainer', 'x'.repeat(1_000)]) {
       await expect(seen.call(method, new Uint8Array())).rejects.toMatchObject({ code: 12 });
     }
     expect(counts.get('requests other')).toBe(3);

@@ -10,9 +10,9 @@ import { nriMethodLabel, type NriCounters } from '../base/nri-counters.ts';
 import {
   acceptRequestTimeout,
   answerBudget,
-  cleanUpTime,
   DEFAULT_REQUEST_TIMEOUT_MS,
   DeadlineExceededError,
+  decisionTime,
   synchronizeBudget,
   withDeadline,
 } from './deadline.ts';
@@ -20,6 +20,7 @@ import type { Logger } from '@runtime-enforcer/telemetry/logger';
 import { ContainerRefusedError, type NriHandlers, type NriRuntime } from './handlers.ts';
 import {
   EVENT_CREATE_CONTAINER,
+  EVENT_POST_START_CONTAINER,
   EVENT_REMOVE_CONTAINER,
   EVENT_RUN_POD_SANDBOX,
   EVENT_START_CONTAINER,
@@ -77,8 +78,6 @@ export class NriSession {
   #runtime: NriRuntime = { name: '', version: '', requestTimeoutMs: DEFAULT_REQUEST_TIMEOUT_MS };
   /** The work of Synchronize. Events wait for it, so that its older state does not overwrite their effect. */
   #synchronized: Promise<void> | undefined;
-  /** The same while it runs. It never rejects. */
-  #synchronizing: Promise<unknown> | undefined;
   #firstPartAtMs: number | undefined;
   #pendingCalls = 0;
   readonly #idleWaiters: (() => void)[] = [];
@@ -144,6 +143,7 @@ export class NriSession {
       EVENT_REMOVE_CONTAINER,
     ];
     if (this.#handlers.runPod !== undefined) events.push(EVENT_RUN_POD_SANDBOX);
+    if (this.#handlers.postStartContainer !== undefined) events.push(EVENT_POST_START_CONTAINER);
     // One late reply must not disconnect the plugin: all later containers would start unchecked.
     const failurePolicy = { failRequest: !this.#options.failOpen, keepConnected: true };
     return nriCodecs().configureResponse.encode({ events: eventMask(...events), failurePolicy });
@@ -157,7 +157,6 @@ export class NriSession {
     this.#stateReceived.resolve(undefined);
     const work = urgently(() => this.#applyState(state));
     this.#synchronized = work;
-    this.#synchronizing = Promise.allSettled([work]).then(() => (this.#synchronizing = undefined));
     const elapsedMs = performance.now() - this.#firstPartAtMs;
     const budgetMs = synchronizeBudget(this.#runtime.requestTimeoutMs, call.timeoutMs, elapsedMs);
     const watched = this.#reportIfOverdue(work, state, this.#budgetOf(call));
@@ -196,11 +195,7 @@ export class NriSession {
 
   async #createContainer(call: TtrpcCall): Promise<Uint8Array> {
     const { pod, container } = parseEvent(nriCodecs().createContainer.decode(call.payload), call.method);
-    const budgetMs = this.#budgetOf(call);
-    // The start is refused if Synchronize outlasts its deadline, so the creation takes a part of that wait.
-    const waited = this.#synchronizing && endsWithin(budgetMs / 2, this.#synchronizing);
-    await this.#handlers.createContainer(pod, container, budgetMs);
-    await waited;
+    await this.#handlers.createContainer(pod, container, this.#budgetOf(call));
     return EMPTY;
   }
 
@@ -218,14 +213,26 @@ export class NriSession {
   async #startContainer(call: TtrpcCall, message: PodAndContainerMessage): Promise<Uint8Array> {
     const { pod, container } = parseEvent(message, call.method);
     const budgetMs = this.#budgetOf(call);
-    const late = `${describe(pod, container)}: no decision within ${budgetMs} ms, so it was not started; the kubelet tries again`;
+    const late = `the agent reached no decision within ${budgetMs} ms on ${describe(pod, container)}`;
     const start = async (deadline: AbortSignal): Promise<void> => {
       if (this.#synchronized === undefined) throw new Error('StartContainer came before Synchronize');
-      // CRI-O starts a container despite an error, so the handler also runs after the deadline.
-      await Promise.race([this.#synchronized, once(deadline, 'abort')]);
+      const expired = once(deadline, 'abort').then(() =>
+        this.#counters.increment('deadline_exceeded', nriMethodLabel(call.method)),
+      );
+      // The handler also runs after the deadline, because only the handler knows whether the container may be refused.
+      await Promise.race([this.#synchronized, expired]);
       await this.#handlers.startContainer(pod, container, deadline);
     };
-    await withDeadline(budgetMs, late, start, cleanUpTime(budgetMs));
+    await withDeadline(budgetMs, late, start, decisionTime(budgetMs));
+    return EMPTY;
+  }
+
+  /** A subscription lasts as long as the connection, so the event is not decoded once the handlers no longer want it. */
+  #postStartContainer(decode: () => PodAndContainerMessage): Uint8Array {
+    const { postStartContainer } = this.#handlers;
+    if (postStartContainer === undefined) return EMPTY;
+    const { container } = decode();
+    if (container !== null) postStartContainer(containerFromMessage(container));
     return EMPTY;
   }
 
@@ -275,6 +282,7 @@ export class NriSession {
     const event = stateChangeEvent(call.payload);
     if (event === EVENT_REMOVE_CONTAINER) return this.#removeContainer(call, decode);
     if (event === EVENT_RUN_POD_SANDBOX) return this.#runPod(() => decode(call.payload));
+    if (event === EVENT_POST_START_CONTAINER) return this.#postStartContainer(() => decode(call.payload));
     const message = decode(call.payload);
     return event === EVENT_START_CONTAINER ? this.#startContainer(call, message) : EMPTY;
   }
@@ -294,6 +302,9 @@ export class NriSession {
         return this.#createContainer(call);
       case 'StartContainer':
         return this.#startContainer(call, nriCodecs().startContainer.decode(call.payload));
+      case 'PostStartContainer':
+        // Its request has the same fields as that of StartContainer.
+        return this.#postStartContainer(() => nriCodecs().startContainer.decode(call.payload));
       case 'StopContainer':
         return this.#stopContainer(call);
       case 'RemoveContainer':
@@ -318,7 +329,6 @@ export class NriSession {
       return await urgently(async () => await this.#dispatch(call));
     } catch (error) {
       this.#counters.increment('errors', method);
-      if (error instanceof DeadlineExceededError) this.#counters.increment('deadline_exceeded', method);
       if (method !== 'other') {
         const level = error instanceof ContainerRefusedError ? 'debug' : 'error';
         this.#log[level]({ err: error, method }, 'NRI request failed');

@@ -32,6 +32,8 @@ export interface RunningContainer extends Task {
 export class MemoryRuntime {
   readonly socketPath: string;
   readonly cgroupRoot: string;
+  /** While this is false, containers start and end without an NRI event, as a restored checkpoint does. */
+  sendsEvents = true;
   readonly #files: MemoryFiles;
   /** By the uid of the pod. */
   readonly #sandboxes = new Map<string, NriPodSandbox>();
@@ -121,7 +123,7 @@ export class MemoryRuntime {
 
   /** Only an answer of the plugin is a refusal. The runtime continues without a plugin that is late or has ended. */
   async #notify(send: (plugin: FakeRuntimePlugin) => Promise<unknown>): Promise<void> {
-    const plugin = this.#plugin;
+    const plugin = this.sendsEvents ? this.#plugin : undefined;
     try {
       if (plugin?.socket.destroyed === false) await send(plugin);
     } catch (error) {

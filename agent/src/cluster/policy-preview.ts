@@ -1,0 +1,82 @@
+// Finds out which containers are protected, for an agent that does not own its node yet. It runs a policy watch that loads
+// nothing into the kernel, and applies the same rules as the owner.
+
+import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
+import { toPolicyKey } from '@runtime-enforcer/api/resources/policy-key';
+import type { ApiClient } from '@runtime-enforcer/kube/api-client';
+import type { Logger } from '@runtime-enforcer/telemetry/logger';
+import { readAgentPod } from '../containers/own-pods.ts';
+import { createImplicitPolicies } from '../containers/policy-choice.ts';
+import { createPolicySelector } from '../node/policy-selector.ts';
+import type { PolicyUser } from '../node/policy-source.ts';
+import { RefusalRules } from '../node/refusal-rules.ts';
+import type { NriContainer, NriPodSandbox } from '../nri/messages.ts';
+import type { RunOptions } from '../options/run-options.ts';
+import { PolicyStateMap } from '../policies/policy-state.ts';
+import { PolicyWatch } from './policy-watch.ts';
+
+export interface PolicyPreview {
+  /** Resolves when the API server has listed the policies. */
+  readonly listed: Promise<void>;
+  /** Reads the policies that apply to the namespaces of these pods. Waits only briefly, and never rejects. */
+  prepare(pods: readonly NriPodSandbox[]): Promise<void>;
+  /** Whether the container must be refused rather than start unchecked. */
+  isProtected(pod: NriPodSandbox, container: NriContainer): boolean;
+  stop(): Promise<void>;
+}
+
+export function startPolicyPreview(parts: {
+  readonly client: ApiClient;
+  readonly options: Pick<RunOptions, 'failOpen' | 'policyFailOpen'>;
+  readonly log: Logger;
+  readonly failures: (place: string) => void;
+}): PolicyPreview {
+  const { client, options, log, failures } = parts;
+  const implicit = createImplicitPolicies();
+  const noStates = new PolicyStateMap();
+  const watch = new PolicyWatch({
+    client,
+    table: { complete: () => undefined, state: () => undefined, states: () => noStates },
+    applier: {
+      apply: (policy) => Promise.resolve(void implicit.update(toPolicyKey(policy.metadata), policy)),
+      reject: () => Promise.resolve(),
+      remove: (key) => Promise.resolve(void implicit.update(key, undefined)),
+    },
+    users: () => [],
+    onUnloaded: () => undefined,
+    // The owner's watch logs the same facts when it loads the policies.
+    log: {
+      debug: (fields, message) => log.debug(fields, message),
+      info: (fields, message) => log.debug(fields, message),
+      warn: (fields, message) => log.warn(fields, message),
+      error: (fields, message) => log.error(fields, message),
+    },
+    failures,
+  });
+  const rules = new RefusalRules({
+    policies: watch,
+    select: createPolicySelector({
+      policy: (key) => watch.policy(key),
+      implicitIn: (namespace) => implicit.of(namespace),
+      ownPod: readAgentPod(process.env),
+    }),
+    failOpen: options.failOpen,
+    policyFailOpen: options.policyFailOpen,
+  });
+  watch.start();
+  return {
+    listed: watch.loaded,
+    async prepare(pods) {
+      await Promise.all(pods.map((pod) => watch.prepare(withoutNamedPolicy(pod))));
+    },
+    isProtected: (pod, container) => rules.settingWhenLate(pod, container)?.isOpen === false,
+    stop: () => watch.stop(),
+  };
+}
+
+/** A pod that names a policy is protected whatever the policy says, so the preview does not request that policy. */
+function withoutNamedPolicy({ namespace, labels, annotations }: NriPodSandbox): PolicyUser {
+  const others = new Map(labels);
+  others.delete(POLICY_LABEL);
+  return { namespace, labels: others, annotations };
+}

@@ -1,0 +1,84 @@
+// The pods and containers of a node, as the runtime reports them to an agent that does not own the node yet. The agent
+// keeps the latest state and no queue of events, so the list is only as long as the node is full.
+
+import type { NriContainer, NriPodSandbox } from '../nri/messages.ts';
+
+/**
+ * The kubelet starts a container right after creating it. A container that has not started after this time is taken to
+ * be abandoned, because the runtime does not report every creation that another plugin has refused.
+ */
+const STARTING_MAX_MS = 45_000;
+
+interface StartingContainer {
+  readonly pod: NriPodSandbox;
+  readonly container: NriContainer;
+  readonly createdAtMs: number;
+}
+
+export class ReportedContainers {
+  readonly #pods = new Map<string, NriPodSandbox>();
+  readonly #containers = new Map<string, NriContainer>();
+  /** The containers between their creation and the end of their start, by {@link nameOf}. A retry replaces its predecessor. */
+  readonly #starting = new Map<string, StartingContainer>();
+
+  get pods(): readonly NriPodSandbox[] {
+    return [...this.#pods.values()];
+  }
+
+  get containers(): readonly NriContainer[] {
+    return [...this.#containers.values()];
+  }
+
+  /** Replaces everything with the runtime's complete list. */
+  reset(pods: readonly NriPodSandbox[], containers: readonly NriContainer[]): void {
+    this.#pods.clear();
+    this.#containers.clear();
+    this.#starting.clear();
+    for (const pod of pods) this.addPod(pod);
+    for (const container of containers) {
+      const pod = this.#pods.get(container.podSandboxId);
+      if (pod !== undefined && container.state === 'created') this.addCreated(pod, container);
+      else this.#containers.set(container.id, container);
+    }
+  }
+
+  addPod(pod: NriPodSandbox): void {
+    this.#pods.set(pod.id, pod);
+  }
+
+  addCreated(pod: NriPodSandbox, container: NriContainer): void {
+    this.addPod(pod);
+    this.#containers.set(container.id, { ...container, state: 'created' });
+    this.#starting.set(nameOf(container), { pod, container, createdAtMs: performance.now() });
+  }
+
+  /** The container still counts as starting until {@link endStart}. */
+  addRunning(pod: NriPodSandbox, container: NriContainer): void {
+    this.addPod(pod);
+    this.#containers.set(container.id, { ...container, state: 'running' });
+  }
+
+  endStart(container: NriContainer): void {
+    const name = nameOf(container);
+    if (this.#starting.get(name)?.container.id === container.id) this.#starting.delete(name);
+  }
+
+  /** Forgets a container that has stopped or was removed. */
+  remove(container: NriContainer): void {
+    // The events of a failed creation can lack the container's name, which the creation had.
+    this.endStart(this.#containers.get(container.id) ?? container);
+    this.#containers.delete(container.id);
+  }
+
+  /** Whether one of the containers that `matches` accepts has been created, and its start has not ended. */
+  isStarting(matches: (pod: NriPodSandbox, container: NriContainer) => boolean): boolean {
+    const abandonedBeforeMs = performance.now() - STARTING_MAX_MS;
+    return this.#starting
+      .values()
+      .some(({ pod, container, createdAtMs }) => createdAtMs > abandonedBeforeMs && matches(pod, container));
+  }
+}
+
+function nameOf({ podSandboxId, name }: NriContainer): string {
+  return `${podSandboxId}/${name}`;
+}

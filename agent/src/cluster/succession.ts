@@ -1,0 +1,62 @@
+// What a new agent does before it asks the owner for the node: it lists the policies, connects to the container runtime,
+// and holds new containers. The owner keeps the node until all of that has succeeded.
+
+import { once } from 'node:events';
+import type { ApiClient } from '@runtime-enforcer/kube/api-client';
+import { toPluginOptions } from '../node/plugin-options.ts';
+import { readReleaseMark } from '../node/release-mark.ts';
+import type { RunContext } from '../node/run-context.ts';
+import { HandoverConnection } from './handover-connection.ts';
+import { startPolicyPreview } from './policy-preview.ts';
+
+const WAITS_FOR_POLICIES =
+  'another agent owns this node; this agent asks for the node when the API server has listed the policies';
+const WAITS_FOR_RUNTIME =
+  'another agent owns this node; this agent asks for the node when it is connected to the container runtime and no protected container is starting';
+
+export class Succession {
+  readonly #context: Pick<RunContext, 'options' | 'log' | 'metrics'>;
+  readonly #client: ApiClient;
+  #connection: HandoverConnection | undefined;
+
+  constructor(context: Pick<RunContext, 'options' | 'log' | 'metrics'>, client: ApiClient) {
+    this.#context = context;
+    this.#client = client;
+  }
+
+  /** The connection that holds new containers, if there is one. */
+  get connection(): HandoverConnection | undefined {
+    return this.#connection?.isHolding === true ? this.#connection : undefined;
+  }
+
+  /**
+   * Resolves when the agent may ask for the node, or soon after `owned` has aborted.
+   * @param onWait receives the reason why the agent is not ready yet
+   */
+  async prepare(owned: AbortSignal, onWait: (sentence: string) => void): Promise<void> {
+    const { options, log, metrics } = this.#context;
+    // No agent binds containers on a released node. A mark that cannot be read is reported when the term begins.
+    const mark = await readReleaseMark(options.stateDirectory).catch(() => undefined);
+    if (mark !== undefined || owned.aborted) return;
+    onWait(WAITS_FOR_POLICIES);
+    const policies = startPolicyPreview({ client: this.#client, options, log, failures: metrics.failures });
+    const isListed = await Promise.race([
+      policies.listed.then(() => true),
+      once(owned, 'abort').then(() => false),
+    ]);
+    if (!isListed) {
+      await policies.stop();
+      return;
+    }
+    onWait(WAITS_FOR_RUNTIME);
+    this.#connection = new HandoverConnection({ plugin: toPluginOptions(this.#context), policies });
+    await this.#connection.holdWhenQuiet(owned);
+  }
+
+  /** Disconnects from the runtime. A connected agent satisfies the runtime's validator, even if it binds nothing. */
+  async disconnect(): Promise<void> {
+    const connection = this.#connection;
+    this.#connection = undefined;
+    await connection?.close();
+  }
+}

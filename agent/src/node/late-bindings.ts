@@ -1,0 +1,77 @@
+// Decides which containers count as bound late: they ran without a policy that should have checked them from the start.
+// The count raises an alert, so it leaves out containers without a policy, and containers that are older than theirs.
+
+import { setNewest } from '@runtime-enforcer/api/base/bounded-map';
+import type { UncheckedStart } from '@runtime-enforcer/api/resources/container-event';
+import type { AgentCounters } from '../base/metrics.ts';
+import type { LateContainer } from '../containers/container-binder.ts';
+import type { ContainerNotices } from './binding-reporter.ts';
+import type { PolicySource } from './policy-source.ts';
+
+const UNCOUNTED_MAX = 4_096;
+
+interface LateBindingParts {
+  readonly policies: Pick<PolicySource, 'policy' | 'complete'>;
+  readonly notices?: ContainerNotices | undefined;
+  readonly counters: AgentCounters;
+  /** Checks the programs that the container already runs. It is called for every container, counted or not. */
+  readonly check: (container: LateContainer) => void;
+}
+
+export class LateBindings {
+  readonly #parts: LateBindingParts;
+  /** Whether the policies of the pods that ran at the agent's start have been loaded. */
+  #hasFirstPolicies: boolean;
+  /** The ids of containers that were found running without a policy. One of the first policies may still apply to them. */
+  readonly #uncounted = new Map<string, true>();
+
+  constructor(parts: LateBindingParts) {
+    this.#parts = parts;
+    this.#hasFirstPolicies = parts.policies.complete === undefined;
+    void parts.policies.complete?.then(() => (this.#hasFirstPolicies = true));
+  }
+
+  /** Reports a container that was already running when the agent first bound it. */
+  onFoundRunning(container: LateContainer): void {
+    const isCounted = container.latePolicies.length > 0;
+    if (!isCounted && !this.#hasFirstPolicies && container.wasLateOrInherited !== true)
+      setNewest(this.#uncounted, container.containerId, true, UNCOUNTED_MAX);
+    this.#report(container, { isCounted });
+  }
+
+  /**
+   * Reports a running container that was bound because a policy was loaded. The container counts if it had to wait for
+   * that policy, and not if the policy only now begins to cover it.
+   */
+  onPolicyLoaded(container: LateContainer): void {
+    const { containerId, policies, latePolicies, wasLateOrInherited = false } = container;
+    const isNamed = policies.some(({ key, role }) => role === 'named' && latePolicies.includes(key));
+    const hasOlderPolicy = this.#findUncheckedStart(container) !== undefined;
+    const hasWaited = isNamed || (hasOlderPolicy && !this.#hasFirstPolicies);
+    const isFirstReport = !wasLateOrInherited || (hasWaited && this.#uncounted.delete(containerId));
+    this.#report(container, { isCounted: hasWaited && isFirstReport });
+  }
+
+  #report(container: LateContainer, { isCounted }: { readonly isCounted: boolean }): void {
+    const { notices, counters, check } = this.#parts;
+    // A container can be bound between its creation and its first exec. Nothing has run unchecked then.
+    if (container.start?.hasExecuted !== false) {
+      if (isCounted) counters.add('containers_bound_late');
+      notices?.boundLate?.(container, this.#findUncheckedStart(container));
+    }
+    check(container);
+  }
+
+  /** Returns undefined if each of the late policies is a trial, or is newer than the container. */
+  #findUncheckedStart({ start, policies, latePolicies }: LateContainer): UncheckedStart | undefined {
+    if (start === undefined) return undefined;
+    for (const { key, role } of policies) {
+      if (role === 'trial' || !latePolicies.includes(key)) continue;
+      const metadata = this.#parts.policies.policy(key)?.metadata;
+      // The API server rounds this time down to a second.
+      if (metadata !== undefined && Date.parse(metadata.creationTimestamp ?? '') + 1_000 <= start.startedMs)
+        return { policyName: metadata.name, fromMs: start.startedMs, untilMs: Date.now() };
+    }
+    return undefined;
+  }
+}

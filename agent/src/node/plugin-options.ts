@@ -1,0 +1,20 @@
+import type { NriPluginOptions } from '../nri/plugin.ts';
+import type { RunContext } from './run-context.ts';
+
+/** The name by which pods require the agent, and under which both agents of a handover register with the runtime. */
+const PLUGIN_NAME = 'runtime-enforcer-agent';
+
+export function toPluginOptions({
+  options,
+  log,
+  metrics,
+}: Pick<RunContext, 'options' | 'log' | 'metrics'>): Omit<NriPluginOptions, 'handlers'> {
+  return {
+    socketPath: options.nriSocketPath,
+    pluginName: PLUGIN_NAME,
+    pluginIndex: options.nriPluginIndex,
+    failOpen: options.failOpen,
+    log,
+    counters: metrics.nri,
+  };
+}
