@@ -70,6 +70,7 @@ const BENCHES: readonly {
   { name: 'plugin', load: async () => (await import('./plugin.ts')).benchPlugin },
   { name: 'workloads', load: async () => (await import('./plugin.ts')).benchWorkloads },
   { name: 'waits', load: async () => (await import('./waits.ts')).benchWaits },
+  { name: 'admission', load: async () => (await import('./admission.ts')).benchAdmission },
   { name: 'ui', load: async () => (await import('./ui.ts')).benchUi },
 ];
 

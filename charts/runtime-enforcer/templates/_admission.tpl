@@ -27,14 +27,42 @@ objectSelector:
       operator: DoesNotExist
 {{- end }}
 
+{{/* The prefixes of proposal names as JSON, by the kind of the workload. A custom kind includes its group. */}}
+{{- define "runtime-enforcer.workloadPrefixes" -}}
+{{- $builtIn := dict "Deployment" "deploy" "ReplicaSet" "rs" "DaemonSet" "ds" "StatefulSet" "sts" "CronJob" "cronjob" "Job" "job" -}}
+{{- include "runtime-enforcer.customPrefixes" . | fromJson | merge $builtIn | toJson }}
+{{- end }}
+
+{{/* The match condition that the auto-binding policies share. The API server runs a mutation once for each
+WorkloadPolicy of the namespace, and even an empty patch makes it encode and decode the whole object. So this condition
+skips every WorkloadPolicy whose workload cannot own the object, and the mutation decides exactly among the others.
+The name of a ReplicaSet only begins with the name of its Deployment, so the condition compares the beginning.
+
+Some operators, such as Spark's, set the owner of a pod in a webhook. The API server repeats a mutation after the
+webhooks only if it matched before them, so the policies of custom kinds also match an object without an owner. */}}
+{{- define "runtime-enforcer.autoBindConditions" -}}
+{{- $prefixes := include "runtime-enforcer.workloadPrefixes" . | fromJson | values | sortAlpha -}}
+{{- $custom := include "runtime-enforcer.customPrefixes" . | fromJson -}}
+- name: may-bind-the-owner
+  expression: >-
+    params.spec.?binding.?autoBind.orValue(false)
+    && (object.metadata.?ownerReferences.orValue([]).exists(o, has(params.spec.binding.workload)
+    ? (o.name + '-').startsWith(params.spec.binding.workload.name + '-')
+    : {{ toJson $prefixes }}.exists(prefix, params.metadata.name.startsWith(prefix)
+    && (prefix + '-' + o.name + '-').startsWith(params.metadata.name + '-')))
+    {{- if $custom }}
+    || !object.metadata.?ownerReferences.orValue([]).exists(o, o.?controller.orValue(false))
+    && (has(params.spec.binding.workload)
+    ? params.spec.binding.workload.kind in {{ keys $custom | sortAlpha | toJson }}
+    : {{ values $custom | sortAlpha | toJson }}.exists(prefix, params.metadata.name.startsWith(prefix + '-')))
+    {{- end }})
+{{- end }}
+
 {{/* The CEL variables that the auto-binding policies share. `target` is the proposal name of the workload that the
 WorkloadPolicy binds; `kind` and `name` identify the object's controller. A custom kind includes its group. */}}
 {{- define "runtime-enforcer.autoBindVariables" -}}
-{{- $builtIn := dict "Deployment" "deploy" "ReplicaSet" "rs" "DaemonSet" "ds" "StatefulSet" "sts" "CronJob" "cronjob" "Job" "job" -}}
-- name: asked
-  expression: has(params.spec.binding) && has(params.spec.binding.autoBind) && params.spec.binding.autoBind
 - name: prefixes
-  expression: {{ include "runtime-enforcer.customPrefixes" . | fromJson | merge $builtIn | toJson | squote }}
+  expression: {{ include "runtime-enforcer.workloadPrefixes" . | squote }}
 - name: target
   expression: >-
     has(params.spec.binding) && has(params.spec.binding.workload)

@@ -1,6 +1,7 @@
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { isAlreadyExists } from '@runtime-enforcer/kube/api-error';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
+import { CHART } from '../../../tools/host/repository.ts';
 import { renderChart } from '../chart/render-chart.ts';
 import { createObject } from '../control-plane/create-object.ts';
 import { mutatingPolicyVersion, testedKubernetesVersion } from '../control-plane/kubernetes-binary.ts';
@@ -8,9 +9,10 @@ import { mutatingPolicyVersion, testedKubernetesVersion } from '../control-plane
 const TEMPLATES = 'templates';
 
 /** The objects of a folder, or of one file, of the chart's templates, with everything that is optional there. */
-export async function chartObjects(path: string, values: object = {}): Promise<KubeObject[]> {
+export async function chartObjects(path: string, values: object = {}, chart = CHART): Promise<KubeObject[]> {
   const served = mutatingPolicyVersion();
   const rendered = await renderChart({
+    chart,
     values: { admission: { requireNriPlugin: served !== undefined }, ...values },
     kubeVersion: testedKubernetesVersion(),
     apiVersions: served === undefined ? [] : [`${served}/MutatingAdmissionPolicy`],

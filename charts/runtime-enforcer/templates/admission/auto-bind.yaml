@@ -34,6 +34,8 @@ spec:
         - key: kubernetes.io/metadata.name
           operator: NotIn
           values: [{{ .Release.Namespace }}]
+  matchConditions:
+    {{- include "runtime-enforcer.autoBindConditions" . | nindent 4 }}
   variables:
     {{- include "runtime-enforcer.autoBindVariables" . | nindent 4 }}
     # Deployments and Argo Rollouts name their ReplicaSets NAME-HASH, and put the hash into a label.
@@ -55,7 +57,7 @@ spec:
     - patchType: JSONPatch
       jsonPatch:
         expression: >-
-          !variables.asked || variables.target != variables.workload || '{{ $label }}' in variables.labels ? []
+          variables.target != variables.workload || '{{ $label }}' in variables.labels ? []
           : has(object.metadata.labels)
           ? [JSONPatch{op: 'add', path: '/metadata/labels/{{ $label | replace "/" "~1" }}', value: params.metadata.name}]
           : [JSONPatch{op: 'add', path: '/metadata/labels', value: {'{{ $label }}': params.metadata.name}}]
@@ -90,6 +92,8 @@ spec:
         - key: kubernetes.io/metadata.name
           operator: NotIn
           values: [{{ .Release.Namespace }}]
+  matchConditions:
+    {{- include "runtime-enforcer.autoBindConditions" . | nindent 4 }}
   variables:
     {{- include "runtime-enforcer.autoBindVariables" . | nindent 4 }}
     # Deployments and Argo Rollouts compare the template with their own. The policy above binds their pods.
@@ -102,7 +106,7 @@ spec:
     - patchType: JSONPatch
       jsonPatch:
         expression: >-
-          !variables.asked || variables.target != variables.owner || !variables.mayChange ? []
+          variables.target != variables.owner || !variables.mayChange ? []
           : object.spec.template.?metadata.?labels.hasValue()
           ? [JSONPatch{op: 'add', path: '/spec/template/metadata/labels/{{ $label | replace "/" "~1" }}', value: params.metadata.name}]
           : [JSONPatch{op: 'add', path: '/spec/template/metadata/labels', value: {'{{ $label }}': params.metadata.name}}]

@@ -94,18 +94,30 @@ spec:
           + (each.list.matches(r'^\[\s*\]') ? '' : ', ') + each.list.substring(1)
           : each.list.startsWith('-') ? each.start + '- "{{ $agent }}"\n' + each.start.find('[ ]*$') + each.list
           : '["{{ $agent }}"]'})
+{{- /* The second policy costs the API server time for each WorkloadPolicy of the namespace, so it skips the pods that
+name a policy, which the first one covers. A label selector has no "or", so an empty label needs a binding of its own. */}}
+{{- $bindings := dict "" dict }}
+{{- if $hasParams }}
+{{- $bindings = dict "" (dict "operator" "DoesNotExist") "-empty-label" (dict "operator" "In" "values" (list "")) }}
+{{- end }}
+{{- range $bindingSuffix, $requirement := $bindings }}
 ---
 apiVersion: {{ $version }}
 kind: MutatingAdmissionPolicyBinding
 metadata:
-  name: {{ include "runtime-enforcer.fullname" $ }}-required-plugin{{ $suffix }}
+  name: {{ include "runtime-enforcer.fullname" $ }}-required-plugin{{ $suffix }}{{ $bindingSuffix }}
   {{- include "runtime-enforcer.metadata" (list $ "") | nindent 2 }}
 spec:
   policyName: {{ include "runtime-enforcer.fullname" $ }}-required-plugin{{ $suffix }}
   {{- if $hasParams }}
+  matchResources:
+    objectSelector:
+      matchExpressions:
+        - {{ merge (dict "key" "runtimeenforcer.kubewarden.io/policy") $requirement | toJson }}
   paramRef:
     selector: {}
     parameterNotFoundAction: Allow
   {{- end }}
+{{- end }}
 {{- end }}
 {{- end }}
