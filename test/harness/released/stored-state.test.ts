@@ -433,6 +433,24 @@ describe.each(UNTAGGED_RELEASES.slice(7))('what 0.7.0 added, as $name stored it'
   });
 });
 
+describe.each(UNTAGGED_RELEASES.slice(8))('what 0.8.0 added, as $name stored it', ({ name }) => {
+  useStoredFiles(name);
+
+  it('stricter rules in lostEvidence: each entry keeps its scope and its time', async () => {
+    const stored = await readJson('stricter-rules.json');
+    const parsed = parseWorkloadPolicy(stored);
+    const policy = parsed.ok ? parsed.value : expect.fail(JSON.stringify(parsed.errors));
+    expect(workloadPolicyObject(policy)).toEqual(stored);
+    expect(policy.status?.lostEvidence).toEqual([
+      { workload: { kind: 'Deployment', name: 'web' }, lostAt: '2026-01-31T12:03:00Z' },
+      { image: 'example.org/task', lostAt: '2026-01-31T12:02:00Z' },
+      { image: 'example.org/task', container: 'main', lostAt: '2026-01-31T12:02:00Z' },
+      { container: 'main', lostAt: '2026-01-31T12:01:00Z' },
+      { lostAt: '2026-01-31T12:00:00Z' },
+    ]);
+  });
+});
+
 describe.each(UNTAGGED_RELEASES.slice(2))('the sessions of $name', ({ name }) => {
   useStoredFiles(name);
 

@@ -38,6 +38,7 @@ export async function writeStoredData(sources, version, directory) {
   const hasWidePlaceholders = hasShellCommands && version !== '0.4.0';
   const hasInitFiles = hasWidePlaceholders && version !== '0.5.0';
   const hasRounds = hasInitFiles && version !== '0.6.0';
+  const notesStricterRules = hasRounds && version !== '0.7.0';
   const { fakeContainer, fakeEvent, fakeKey, fakeReporting } = await load('fake-kernel');
   const { log, counters } = fakeReporting();
   const failures = (place) => {
@@ -343,6 +344,42 @@ export async function writeStoredData(sources, version, directory) {
       }),
     );
     writeFileSync(join(directory, 'round.json'), JSON.stringify(workloadPolicyObject(parsed)));
+  }
+
+  if (notesStricterRules) {
+    // Each edit denies a program in another scope, so the status gets one entry of each form.
+    const { findLossesOfEdit } = await load('narrowed-rules');
+    const { addLosses } = await load('lost-evidence');
+    const { finishSteps } = await load('steps');
+    const allPods = (exceptions, more, status) =>
+      valueOf(
+        parseWorkloadPolicy({
+          apiVersion: API_VERSION,
+          kind: 'WorkloadPolicy',
+          metadata: { name: 'all', namespace: 'shop' },
+          spec: {
+            mode: 'monitor',
+            binding: { allPods: true },
+            defaultRules: { executables: { imageFiles: 'All', ...more } },
+            exceptions,
+          },
+          status,
+        }),
+      );
+    const stricter = { denied: ['/usr/bin/curl'] };
+    const edits = [
+      allPods([], stricter),
+      allPods([{ container: 'main', executables: stricter }]),
+      allPods([{ image: 'example.org/task', container: 'main', executables: stricter }]),
+      allPods([{ workload: { kind: 'Deployment', name: 'web' }, executables: stricter }]),
+    ];
+    let lostEvidence = [];
+    for (const [index, { spec }] of edits.entries()) {
+      const losses = finishSteps(findLossesOfEdit(allPods([]).spec, spec, `2026-01-31T12:0${index}:00Z`));
+      lostEvidence = addLosses(lostEvidence, losses);
+    }
+    const stored = workloadPolicyObject(allPods([], stricter, { lostEvidence }));
+    writeFileSync(join(directory, 'stricter-rules.json'), JSON.stringify(stored));
   }
 
   if (hasInitFiles) {
