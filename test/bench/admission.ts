@@ -19,9 +19,11 @@ import { createReport, type Measured } from './figure.ts';
 /** The last release whose chart ran a mutation for every policy of the namespace. */
 const COMPARED_RELEASE = UNTAGGED_RELEASES[8];
 const POLICY_COUNT = 200;
-/** A figure is the mean of as many objects as fit into this processor time, which spans several garbage collections. */
-const MEASURED_SECONDS = 3;
-const MAX_OBJECTS = 100;
+/** A series of objects takes this much processor time, so that it includes garbage collections. */
+const SERIES_SECONDS = 2;
+const MAX_OBJECTS = 30;
+/** The fastest series counts, because a growing heap and other processes only add time. */
+const SERIES_COUNT = 4;
 const JOBS = { group: 'batch', version: 'v1', plural: 'jobs' };
 
 /** The namespaces, each with the `binding` of its policies. The namespace `empty` has no policies. */
@@ -144,13 +146,15 @@ async function measure(
   namespace: string,
   body: object,
 ): Promise<number> {
-  // The first request also fills caches.
-  await admit(plane, resource, namespace, body);
-  const usedSeconds = startCpuClock([plane.apiServer.pid]);
-  let count = 0;
-  while (count < MAX_OBJECTS && usedSeconds() < MEASURED_SECONDS) {
-    await admit(plane, resource, namespace, body);
-    count++;
+  const meansMs: number[] = [];
+  while (meansMs.length < SERIES_COUNT) {
+    const usedSeconds = startCpuClock([plane.apiServer.pid]);
+    let count = 0;
+    while (count < MAX_OBJECTS && usedSeconds() < SERIES_SECONDS) {
+      await admit(plane, resource, namespace, body);
+      count++;
+    }
+    meansMs.push((usedSeconds() * 1_000) / count);
   }
-  return (usedSeconds() * 1_000) / count;
+  return Math.min(...meansMs);
 }

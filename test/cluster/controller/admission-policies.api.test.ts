@@ -371,6 +371,7 @@ describe('the required plugin', () => {
         labels: { [POLICY_LABEL]: 'by-label' },
         annotations: { [PLUGIN_ANNOTATION]: '- other' },
       };
+      expect(await requires('covered', { labels: { [POLICY_LABEL]: '' } })).toEqual([AGENT]);
       expect(await requires('covered', named, { initContainers })).toEqual([AGENT, 'other']);
       expect(await requires(NAMESPACE)).toBeUndefined();
     });

@@ -1,13 +1,19 @@
+import { once } from 'node:events';
+import { createServer } from 'node:https';
+import type { AddressInfo } from 'node:net';
+import { text } from 'node:stream/consumers';
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
+import { parseReview, reviewAnswer } from '@runtime-enforcer/controller/admission/admission-review';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { collectionPath, PODS } from '@runtime-enforcer/kube/resource-path';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { type ControlPlane, startControlPlane } from '../../harness/control-plane/control-plane.ts';
 import { WORKLOAD_POLICIES } from '@runtime-enforcer/api/resources/api-paths';
 import { installCustomResources } from '../../harness/control-plane/custom-resources.ts';
 import { eventually } from '../../harness/runner/eventually.ts';
 import { chartObjects, createAll } from '../../harness/controller/chart-objects.ts';
+import { DATABASE } from '../../harness/controller/custom-workloads.ts';
 
 const NAMESPACE = 'shop';
 const LONG_NAME = `long-${'x'.repeat(60)}`;
@@ -73,6 +79,37 @@ async function policy(name: string, binding: object = {}): Promise<void> {
   });
 }
 
+/** Installs a webhook that gives this owner to every new pod with the label `adopt`, until the test ends. */
+async function startOwnerWebhook(owner: object): Promise<void> {
+  const { authority, server: pair } = plane.credentials;
+  const patch = [{ op: 'add', path: '/metadata/ownerReferences', value: [owner] }] as const;
+  const server = createServer({ cert: pair.certificate, key: pair.key }, (request, response) => {
+    response.setHeader('content-type', 'application/json').setHeader('connection', 'close');
+    text(request).then(
+      (review) =>
+        response.end(JSON.stringify(reviewAnswer(parseReview(review).uid, { allowed: true, patch }))),
+      () => response.destroy(),
+    );
+  });
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  onTestFinished(() => void server.close());
+  const webhook = {
+    name: 'owner.db.example',
+    admissionReviewVersions: ['v1'],
+    sideEffects: 'None',
+    objectSelector: { matchLabels: { adopt: 'true' } },
+    rules: [{ apiGroups: [''], apiVersions: ['v1'], operations: ['CREATE'], resources: ['pods'] }],
+    clientConfig: {
+      url: `https://127.0.0.1:${(server.address() as AddressInfo).port}`,
+      caBundle: Buffer.from(authority.certificate).toString('base64'),
+    },
+  };
+  await post('/apis/admissionregistration.k8s.io/v1/mutatingwebhookconfigurations', {
+    metadata: { name: 'owner' },
+    webhooks: [webhook],
+  });
+}
+
 describe('auto-bind with the real controllers', () => {
   it('binds new pods of every kind of workload, and leaves those that run alone', async () => {
     await post(`/apis/apps/v1/namespaces/${NAMESPACE}/deployments`, WORKLOADS[0]?.[2] ?? {});
@@ -88,7 +125,7 @@ describe('auto-bind with the real controllers', () => {
 
     for (const name of ['deploy-web', 'rs-lone', 'sts-db', 'job-once', 'cronjob-nightly']) await policy(name);
     await policy('short', { workload: { kind: 'Deployment', name: LONG_NAME } });
-    await createAll(client, await chartObjects('admission/auto-bind.yaml'));
+    await createAll(client, await chartObjects('admission/auto-bind.yaml', { workloadKinds: [DATABASE] }));
     await eventually('it is in force', async () => {
       const body = {
         metadata: {
@@ -158,5 +195,21 @@ describe('auto-bind with the real controllers', () => {
     expect(job).toMatchObject({
       spec: { template: { metadata: { labels: { [POLICY_LABEL]: 'cronjob-nightly' } } } },
     });
+  });
+
+  it('binds a pod that gets its custom owner from a webhook', async () => {
+    const { apiVersion, kind } = DATABASE;
+    await startOwnerWebhook({ apiVersion, kind, name: 'orders', uid: 'u', controller: true });
+    await policy('db-orders');
+    const body = { metadata: { name: 'adopted', labels: { adopt: 'true' } }, spec: always.spec };
+    const request = {
+      method: 'POST',
+      path: collectionPath(PODS, NAMESPACE),
+      query: { dryRun: 'All' },
+      body,
+    } as const;
+    await expect
+      .poll(async () => await client.request(request))
+      .toMatchObject({ metadata: { labels: { [POLICY_LABEL]: 'db-orders' } } });
   });
 });
