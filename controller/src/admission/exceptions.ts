@@ -69,7 +69,9 @@ function* describeTemporaryChanges({
     .slice(0, SHOWN_CHANGES)
     .map(({ kind, exception }) => `this write ${kind} ${describeTemporary(exception, namespace)}`);
   if (changes.length > SHOWN_CHANGES)
-    warnings.push(`this write makes ${changes.length} changes to openings and temporary exceptions in all`);
+    warnings.push(
+      `this write affects ${changes.length} temporary exceptions, of which only ${SHOWN_CHANGES} are shown`,
+    );
   if (changes.length > 0 && object !== undefined && storedExceptionsOf(object.metadata) !== undefined)
     warnings.push(DOES_NOT_BELONG_IN_FILES);
   return warnings;

@@ -36,7 +36,7 @@ export function createOwnerReferenceAdmission(client: ApiClient, types = BUILT_I
     if (owner === undefined && isRestored) {
       // With a stale reference, the garbage collector would delete the proposal.
       const warnings = [
-        `${kind} ${quote(name)} does not exist; it becomes the owner when it is learned again`,
+        `${kind} ${quote(name)} does not exist, so the proposal has no owner. The workload becomes the owner when an agent learns from its pods again`,
       ];
       return { allowed: true, patch: [{ op: 'add', path: REFERENCES, value: [] }], warnings };
     }
@@ -47,7 +47,7 @@ export function createOwnerReferenceAdmission(client: ApiClient, types = BUILT_I
     const { uid } = owner.metadata;
     const mismatch = (field: string) =>
       invalid(
-        `the owner reference's ${field} is not that of ${kind} ${namespace}/${name}; leave it out to have it completed`,
+        `the owner reference's ${field} is not that of ${kind} ${namespace}/${name}. Leave the field out, and the controller fills it in`,
       );
     if (hasOtherUid && !isRestored) return mismatch('uid');
     if (contradicts(given?.['apiVersion'], apiVersion)) return mismatch('apiVersion');
@@ -110,7 +110,9 @@ function nameWarning(
   const expected = `${prefix}-${name}`;
   if (metadata.name === expected) return {};
   return {
-    warnings: [`the proposal of this ${kind} is named ${expected} by learning; this one is separate`],
+    warnings: [
+      `the agents write what they learn for this ${kind} to the proposal ${expected}, so they will not update a proposal with another name`,
+    ],
   };
 }
 

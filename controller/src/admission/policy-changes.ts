@@ -28,7 +28,7 @@ import { parseClusterInSteps } from '@runtime-enforcer/api/resources/cluster-wor
 
 const ALLOWING: readonly SettingName[] = ['imageFiles', 'allowed', 'allowedPatterns', 'allowedInScripts'];
 const ALLOWS_NOTHING =
-  'spec.executables allows no executable, so no container can start in protect mode; set imageFiles: All';
+  'spec.executables allows no executable, so no container can start in protect mode. To allow the files of each image, set imageFiles: All';
 
 /** Validates the rules of a policy, cluster policy or proposal, and warns if the change lowers protection. */
 export function createPolicyChangeAdmission(policies: Pick<KnownPolicies, 'implicitIn'>): Admit {

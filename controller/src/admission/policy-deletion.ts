@@ -26,9 +26,9 @@ const MAX_COUNTED = 1_000;
 const NOT_FINISHED = 'status.phase!=Succeeded,status.phase!=Failed';
 /** Argo CD shows no warnings, so each denial ends with its remedy. */
 const ORDER_REMEDY =
-  'delete or unbind the workload first; in a manifest with both, put the policy last; with Argo CD, add the sync option PruneLast=true';
+  'Without the policy, their containers could not restart, so delete or unbind the workload first. If one manifest contains the workload and the policy, put the policy last. With Argo CD, add the sync option PruneLast=true';
 const DEFAULT_REMEDY =
-  "it is the namespace's default; first remove its field spec.binding.namespaceDefault, in git with a commit of its own";
+  "The policy is the namespace's default, so first remove its field spec.binding.namespaceDefault. If the policy is in git, remove the field in one commit and delete the policy in the next";
 
 /**
  * Denies the deletion of a policy that pods still use, because their containers could not restart. Policies in a
@@ -66,7 +66,7 @@ export function createPolicyDeletionAdmission(
         warnings: [`${title} no longer restricts the pods of namespace ${quote(namespace)}`],
       };
     const remedy = isDefault ? DEFAULT_REMEDY : ORDER_REMEDY;
-    return refused(403, `cannot delete ${title} while ${describeUse(using, namespace)}; ${remedy}`);
+    return refused(403, `cannot delete ${title} while ${describeUse(using, namespace)}. ${remedy}`);
   };
 }
 

@@ -82,7 +82,7 @@ export function createPolicyLabelAdmission(options: PolicyLabelOptions): Admit {
     return {
       allowed: true,
       warnings: [
-        `${unknown(namespace, policy)}; containers of this ${kind} will not start until it is created`,
+        `${unknown(namespace, policy)}; containers of this ${kind} will not start until the policy is created`,
       ],
       auditAnnotations: { [AUDIT_KEY]: `${namespace}/${policy}` },
     };
@@ -97,10 +97,10 @@ function unknownPolicyOfPod(
   const what = unknown(namespace, policy);
   const auditAnnotations = { [AUDIT_KEY]: `${namespace}/${policy}` };
   if (action === 'warn') {
-    const warnings = [`${what}; the pod's containers will not start until it is created`];
+    const warnings = [`${what}; the pod's containers will not start until the policy is created`];
     return { allowed: true, warnings, auditAnnotations };
   }
-  const message = `${what}; create it first, or correct the label ${POLICY_LABEL}`;
+  const message = `${what}; create the policy first, or correct the label ${POLICY_LABEL}`;
   return { allowed: false, refusal: { code: 403, message }, auditAnnotations };
 }
 
@@ -108,7 +108,7 @@ function misplacedLabel(kind: string): AdmissionVerdict {
   return {
     allowed: true,
     warnings: [
-      `the label ${POLICY_LABEL} binds nothing on a ${kind}: set it in ${TEMPLATE_PATHS.get(kind)?.join('.') ?? 'spec.template'}.metadata.labels`,
+      `the label ${POLICY_LABEL} has no effect on the ${kind} itself. To bind the pods, set the label in ${TEMPLATE_PATHS.get(kind)?.join('.') ?? 'spec.template'}.metadata.labels`,
     ],
   };
 }

@@ -90,7 +90,7 @@ describe('owner reference', () => {
   it("warns if the proposal's name differs from the one that learning uses", async () => {
     expect(await proposed([complete], 'mine')).toMatchObject({
       allowed: true,
-      warnings: [expect.stringContaining('named deploy-web')],
+      warnings: [expect.stringContaining('to the proposal deploy-web,')],
     });
   });
 });
@@ -183,9 +183,10 @@ describe('deletion of a policy', () => {
         code: 403,
         message:
           'cannot delete WorkloadPolicy "deploy-web" while 12 pod(s) in namespace "shop" still use it: ' +
-          'web-1, web-10, web-11, web-12, web-2, web-3, web-4, web-5, web-6, web-7 (and 2 more); ' +
-          'delete or unbind the workload first; in a manifest with both, put the policy last; ' +
-          'with Argo CD, add the sync option PruneLast=true',
+          'web-1, web-10, web-11, web-12, web-2, web-3, web-4, web-5, web-6, web-7 (and 2 more). ' +
+          'Without the policy, their containers could not restart, so delete or unbind the workload first. ' +
+          'If one manifest contains the workload and the policy, put the policy last. ' +
+          'With Argo CD, add the sync option PruneLast=true',
       },
     });
   });
@@ -224,7 +225,7 @@ describe('policy label', () => {
     expect(await judge(admit(), { kind: 'Pod', object: labels('nope') })).toEqual({
       allowed: true,
       warnings: [
-        'WorkloadPolicy "nope" does not exist in namespace "shop"; the pod\'s containers will not start until it is created',
+        'WorkloadPolicy "nope" does not exist in namespace "shop"; the pod\'s containers will not start until the policy is created',
       ],
       auditAnnotations: { 'unknown-policy': 'shop/nope' },
     });
@@ -253,7 +254,7 @@ describe('policy label', () => {
       const misplaced = await of({ ...labels('deploy-web'), spec: {} });
       expect(misplaced).toMatchObject({
         allowed: true,
-        warnings: [expect.stringContaining(`binds nothing on a ${kind}`)],
+        warnings: [expect.stringContaining(`has no effect on the ${kind} itself`)],
       });
       expect(misplaced.warnings?.[0]).toContain(
         kind === 'CronJob' ? 'spec.jobTemplate.spec.template.metadata' : 'spec.template.metadata',

@@ -328,7 +328,9 @@ describe('the policy label', () => {
     const warningsOf = async (body: unknown) => (await create(path, body)).warnings;
     expect(await warningsOf(make({}, {}))).toEqual([]);
     expect(await warningsOf(make({}, label))).toEqual([expect.stringContaining('"nowhere" does not exist')]);
-    expect(await warningsOf(make(label, {}))).toEqual([expect.stringContaining('binds nothing on a')]);
+    expect(await warningsOf(make(label, {}))).toEqual([
+      expect.stringContaining('To bind the pods, set the label in'),
+    ]);
   });
 });
 

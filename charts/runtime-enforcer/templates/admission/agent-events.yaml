@@ -28,7 +28,7 @@ spec:
     - expression: >-
         variables.nodes.all(node, [dyn(object), dyn(oldObject)].all(event,
         event == null || event.?source.?host.orValue('') == node))
-      message: an Event of the agent of Runtime Enforcer can be written only from the node in its source.host
+      message: an agent of Runtime Enforcer may write only Events whose source.host is the node on which the agent runs
       reason: Forbidden
 ---
 apiVersion: admissionregistration.k8s.io/v1

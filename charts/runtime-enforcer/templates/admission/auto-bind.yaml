@@ -143,8 +143,9 @@ spec:
     - expression: >-
         !(has(object.spec.binding) && has(object.spec.binding.autoBind) && object.spec.binding.autoBind)
       messageExpression: >-
-        'binding.autoBind has no effect because the chart is installed without its MutatingAdmissionPolicies:'
-        + ' write the label runtimeenforcer.kubewarden.io/policy: ' + object.metadata.name + ' into the template of the pods'
+        'binding.autoBind has no effect because the chart is installed without its MutatingAdmissionPolicies.'
+        + ' Instead, write the label runtimeenforcer.kubewarden.io/policy: ' + object.metadata.name + ' into the template of the pods.'
+        + ' Do not let an operator add the label to running pods: admission refuses that, and the operator can stop working.'
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding

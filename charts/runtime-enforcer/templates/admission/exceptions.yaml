@@ -27,15 +27,18 @@ spec:
         || variables.after.metadata.?labels[?variables.key] != variables.before.metadata.?labels[?variables.key]
         || variables.after.metadata.?annotations[?variables.key] == variables.before.metadata.?annotations[?variables.key]
       message: >-
-        the annotation runtimeenforcer.kubewarden.io/temporary-exceptions changes only together with its label;
-        use kubectl runtime-enforcer, or remove the label first
+        the annotation runtimeenforcer.kubewarden.io/temporary-exceptions must change together with the label of the same
+        name, which holds a digest of the annotation. Change temporary exceptions with kubectl runtime-enforcer, or remove
+        the label first
       reason: Invalid
     # A template leaves null behind for a missing value. Without the field, the exception would cover more.
     - expression: >-
         [variables.after.spec.?exceptions.orValue([]), variables.after.spec.?trial.?exceptions.orValue([])].all(entries,
         entries.all(entry, ['namespace', 'workload', 'image', 'container', 'until'].all(field,
         !(field in entry) || entry[field] != null)))
-      message: an exception has an empty namespace, workload, image, container or until; give the field a value, or remove it
+      message: >-
+        an exception has null in its field namespace, workload, image, container or until, and would therefore cover more
+        than intended. Give the field a value, or remove the field
       reason: Invalid
 ---
 apiVersion: admissionregistration.k8s.io/v1

@@ -53,7 +53,8 @@ spec:
         && (request.kind.kind == 'Pod' || variables.pods[0] == variables.pods[1]))
       messageExpression: >-
         'user "' + request.userInfo.username + '" may not create or edit pods with the label'
-        + ' runtimeenforcer.kubewarden.io/require-policy=exempt; name a WorkloadPolicy, or ask an administrator'
+        + ' runtimeenforcer.kubewarden.io/require-policy=exempt. Name a WorkloadPolicy in the label'
+        + ' runtimeenforcer.kubewarden.io/policy instead, or ask an administrator'
       reason: Forbidden
 ---
 apiVersion: admissionregistration.k8s.io/v1

@@ -66,18 +66,19 @@ spec:
         && authorizer.group('').resource('namespaces').subresource('finalize').check('update').allowed()
   validations:
     - expression: variables.isManaged
-      message: only the controller sets the label runtimeenforcer.kubewarden.io/cluster-policy; remove it
+      message: only the controller sets the label runtimeenforcer.kubewarden.io/cluster-policy, which marks the copies of a cluster policy. Remove the label
       reason: Forbidden
     - expression: >-
         !variables.isManaged || variables.isAcknowledgement || variables.isCopyOfExceptions || variables.isNamespaceDeletion
       messageExpression: >-
         'this policy is managed by ClusterWorkloadPolicy "'
         + variables.before.metadata.labels['runtimeenforcer.kubewarden.io/cluster-policy']
-        + '"; change that policy, or ask its administrator for an exception'
+        + '", so it cannot be changed directly. Change the ClusterWorkloadPolicy, or ask its administrator for an exception'
       reason: Forbidden
     - expression: '!variables.isManaged || !variables.isAcknowledgement || variables.leavesRoom'
       message: >-
-        a managed policy holds at most 400 annotations with 120000 bytes; shorten the reasons, or wait until the
+        the copy of a cluster policy may have at most 400 annotations, with 120000 bytes in total. Each pending
+        acknowledgement takes annotations, so shorten the reasons, or wait until the
         controller has stored the pending acknowledgements
       reason: Invalid
 ---

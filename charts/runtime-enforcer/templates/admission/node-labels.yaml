@@ -27,7 +27,7 @@ spec:
         {{ include "runtime-enforcer.agentPlacementCel" . }})
   validations:
     - expression: '!variables.isSelected[0] || variables.isSelected[1]'
-      message: a kubelet may not change the labels of its node so that the node loses the agent of Runtime Enforcer; an administrator can set them with kubectl label node
+      message: a kubelet may not change the labels of its node in a way that removes the agent of Runtime Enforcer from the node. An administrator can set such labels with kubectl label node
       reason: Forbidden
 ---
 apiVersion: admissionregistration.k8s.io/v1

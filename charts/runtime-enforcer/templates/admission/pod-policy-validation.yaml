@@ -26,7 +26,8 @@ spec:
     - expression: variables.before == variables.after
       message: >-
         The label `runtimeenforcer.kubewarden.io/policy` is immutable. You cannot add, remove, or change its value:
-        create a new pod instead.
+        create a new pod instead. If an operator copies this label to running pods, undo the change of the label in the
+        operator's resource, because the operator cannot update those pods until then.
       reason: Forbidden
     - expression: >-
         object.metadata.?labels[?'runtimeenforcer.kubewarden.io/mode'].orValue('')
