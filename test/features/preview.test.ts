@@ -218,7 +218,10 @@ describe('from learning', () => {
       { path: '/tmp/libzstd-jni8231749012.so', loadedAs: 'Library', fileState: 'Created' },
     ]);
     const preview = await cluster.run('protect cluster');
-    expect(preview.match(/Container app loads .*, as learning has seen/g), preview).toHaveLength(3);
+    expect(
+      preview.match(/Container app loads .*, according to the workload's proposal/g),
+      preview,
+    ).toHaveLength(3);
     await follow(cluster, preview);
     expect(await cluster.run('protect cluster --dry-run')).not.toContain(TASK);
   });
@@ -229,7 +232,9 @@ describe('from learning', () => {
     grafana.exec('/var/lib/grafana/plugins/gpx_clock', ON_VOLUME);
     await cluster.untilQuiet();
     const preview = await cluster.run('protect cluster --mode protect');
-    expect(preview).toContain('starts /var/lib/grafana/plugins/gpx_clock, as learning has seen');
+    expect(preview).toContain(
+      "starts /var/lib/grafana/plugins/gpx_clock, according to the workload's proposal",
+    );
     await follow(cluster, preview);
     expect(grafana.exec('/var/lib/grafana/plugins/gpx_clock', ON_VOLUME)).toBe('allowed');
   });

@@ -132,7 +132,7 @@ export function notFound(
   { namespace, name }: ObjectName,
 ): PluginError {
   const [place, flag] = namespace === undefined ? ['', ''] : [inNamespace(namespace), ` -n ${namespace}`];
-  const remedy = `list them with: ${kubectlPrefix()} get ${plural}${flag}`;
+  const remedy = `to list the ${plural}: ${kubectlPrefix()} get ${plural}${flag}`;
   return new PluginError(`${singular} ${quote(name)} not found${place}`, remedy);
 }
 
@@ -200,8 +200,8 @@ export function objectAt<T extends KubeObject = Stored>(
     if (!isPolicy || before === undefined || withFieldsOfApplier(object, before) === undefined) return object;
     await write((current) => withFieldsOfApplier(current, before)).catch((cause: unknown) => {
       throw new PluginError(
-        `${resource.singular} ${quote(name)} was changed, but the tool that applies it does not own the change yet`,
-        `its next apply may conflict with the change, or keep it; to repair that: ${toHandoverCommand(object)}`,
+        `${resource.singular} ${quote(name)} was changed, but the plugin could not pass the changed fields to the field manager of the tool that applies the policy`,
+        `the next apply of that tool may report a conflict, or keep the change although the file lacks it. To pass the fields to the tool: ${toHandoverCommand(object)}`,
         { cause },
       );
     });

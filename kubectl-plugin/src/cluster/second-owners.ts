@@ -3,7 +3,7 @@
 import { toExported } from '@runtime-enforcer/api/resources/exported-policy';
 import { isJsonObject, type KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { recordOf, type Stored } from '../base/kube-types.ts';
-import { counted, shortList } from '../output/named.ts';
+import { shortList } from '../output/named.ts';
 import {
   type FieldPath,
   findApplier,
@@ -47,14 +47,16 @@ export function findHeldFields(policy: Stored): HeldFields | undefined {
   };
 }
 
-/** One sentence. It is not escaped. */
+/** Explains the fields in sentences. The last one has no full stop, and the text is not escaped. */
 export function describeHeldFields({ removed, shared }: HeldFields): string {
-  const parts: string[] = [];
+  const parts = [
+    'the tool that applies this policy cannot remove fields that another field manager wrote first, such as a promotion',
+  ];
   if (removed.length > 0)
-    parts.push(`the applied file lacks ${shortList(removed)}, which a sync does not remove`);
+    parts.push(`These fields stay in force although the applied file lacks them: ${shortList(removed)}`);
   if (shared.length > 0)
-    parts.push(`git cannot remove ${counted(shared.length, 'field')} of the file: ${shortList(shared)}`);
-  return `it has a second owner, as after a promotion, so ${parts.join(', and ')}`;
+    parts.push(`These fields would stay in force if you removed them from the file: ${shortList(shared)}`);
+  return parts.join('. ');
 }
 
 /** The policy with all fields of its spec recorded as applied. The next sync then removes what its file lacks. */

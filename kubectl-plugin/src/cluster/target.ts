@@ -37,7 +37,7 @@ export function resolveTarget(config: Kubeconfig, flags: KubeFlags): Target {
 }
 
 function missingEntry(kind: 'context' | 'cluster' | 'user', name: string): PluginError {
-  const remedy = `list them with: ${kubectlConfigPrefix()} get-${kind}s`;
+  const remedy = `to list the ${kind}s: ${kubectlConfigPrefix()} get-${kind}s`;
   return new PluginError(`${kind} ${quote(name)} does not exist in the kubeconfig`, remedy);
 }
 
@@ -48,7 +48,7 @@ function clusterOf(config: Kubeconfig, flags: KubeFlags, context: Context | unde
   const server = flags.server ?? known?.server;
   if (server === undefined || server === '') {
     if (known === undefined) throw noServer(config, flags.context ?? config.currentContext);
-    const remedy = `set one with: ${kubectlConfigPrefix()} set-cluster ${shellWord(known.name)} --server URL`;
+    const remedy = `to set the server: ${kubectlConfigPrefix()} set-cluster ${shellWord(known.name)} --server URL`;
     throw new PluginError(`cluster ${quote(known.name)} of the kubeconfig has no server`, remedy);
   }
   const protocol = URL.canParse(server) ? new URL(server).protocol : '';

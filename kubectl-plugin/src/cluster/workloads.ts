@@ -134,10 +134,11 @@ export function describeRollout({ spec, status }: Workload, { kind }: WorkloadRe
     kind === 'DaemonSet' ? (numberOf(status?.desiredNumberScheduled) ?? 0) : (numberOf(spec?.replicas) ?? 1);
   if (kind === 'CronJob') return 'Running Jobs are unchanged; the change applies from the next run.';
   if (!WORKLOADS.some((each) => each.kind === kind))
-    return 'Its controller decides when its pods are replaced.';
-  if (spec?.paused === true) return 'The rollout is paused: nothing changes until it is resumed.';
-  if (count === 0) return 'It has no pods; the change applies to new pods.';
-  const pods = count === 1 ? 'Its pod is' : `Its ${count} pods are`;
+    return 'The operator of the workload decides when the pods are replaced.';
+  if (spec?.paused === true)
+    return 'The rollout is paused, so no pod is replaced until you resume the rollout.';
+  if (count === 0) return 'The workload has no pods; the change applies to new pods.';
+  const pods = count === 1 ? "The workload's pod is" : `The workload's ${count} pods are`;
   if (kind === 'ReplicaSet') return `${pods} unchanged; the change applies to new pods.`;
   if (spec?.updateStrategy?.type === 'OnDelete')
     return `${pods} unchanged until you delete ${count === 1 ? 'it' : 'them'} (OnDelete).`;

@@ -79,7 +79,9 @@ export const protectWorkloads = createWriteCommand(ROLLING, async (context, oper
   const notes = [...(plan.notes ?? []), ...(await previewStarts(connection, plan))];
   if (plan.leftOut.some(({ step }) => step.hasGaps === true)) {
     const command = [pluginPrefix(), 'protect', scope, ...toFlags(request), '--ignore-gaps'].join(' ');
-    notes.push(`To monitor the workloads with gaps anyway: ${command}`);
+    notes.push(
+      `Where learning is incomplete, the policy may lack programs that the workload needs. To monitor those workloads anyway: ${command}`,
+    );
   }
   if (plan.steps === undefined) return { ...plan, notes, exitCode };
   const reached = plan.planned.every(({ workload }) => isDenying(workload)) ? 'protect' : mode;
@@ -92,12 +94,15 @@ function findRequestedStep(workload: WorkloadDetails, request: ProtectRequest): 
   const { row } = workload;
   // `protect` never takes protection away.
   if (request.namesMonitor && isDenying(workload))
-    return manual('its policy is in protect mode', commandFor(row, 'unprotect', '--mode', 'monitor'));
+    return manual(
+      'the policy is already in protect mode, and protect never lowers protection',
+      commandFor(row, 'unprotect', '--mode', 'monitor'),
+    );
   const step = findStep(workload, request.mode, request);
   if (step?.kind !== 'automatic' || !request.spared.includes(row.namespace)) return step;
   const modeFlag = isDenying(workload) ? [] : ['--mode', request.mode];
   return manual(
-    '-A leaves out system namespaces',
+    '-A leaves out system namespaces, so you must name the workload',
     commandFor(row, 'protect', ...modeFlag, ...toFlags(request)),
   );
 }
@@ -143,13 +148,13 @@ export const unprotectWorkloads = createWriteCommand(ROLLING, async (context, op
   if (opening && operands.length === 0)
     throw new UsageError(
       '--for needs the names of workloads',
-      `${pluginPrefix()} unprotect namespace NAMESPACE --for TIME --reason TEXT`,
+      `name the workloads, or switch a whole namespace to monitor mode: ${pluginPrefix()} unprotect namespace NAMESPACE --for TIME --reason TEXT`,
     );
   const pod = operands.find((each) => isPodType(splitTypeAndName(each).type));
   if (!opening && pod !== undefined)
     throw new UsageError(
       'the policy of an existing pod cannot be changed',
-      `to stop its denials for a time: ${pluginPrefix()} unprotect ${shellWord(pod)} -n ${(await context.connect()).namespace} --for 1h --reason TEXT`,
+      `to switch the pod to monitor mode for a limited time: ${pluginPrefix()} unprotect ${shellWord(pod)} -n ${(await context.connect()).namespace} --for 1h --reason TEXT`,
     );
   const { connection, workloads, found, parallel, scope } = await select(context, operands, options);
   if (opening) {
@@ -165,7 +170,7 @@ export const unprotectWorkloads = createWriteCommand(ROLLING, async (context, op
   const plan = planWorkloads(connection, workloads, { decide, parallel, result });
   const again = mode
     ? `To deny again: ${pluginPrefix()} protect ${scope} --mode protect`
-    : `The policies are kept. To bind them again: ${pluginPrefix()} protect ${scope}`;
+    : `The policies are kept. To bind the workloads to them again: ${pluginPrefix()} protect ${scope}`;
   const next = [...describeDenying(workloads.flatMap(({ implicit }) => implicit))];
   if (plan.steps !== undefined) next.push(again);
   const applicable = mode ? await withoutFutileWaits(connection.client, plan) : plan;
@@ -194,11 +199,11 @@ async function select(
   const selector = selectorOf(options);
   const isEverywhere = options.flag('all-namespaces');
   if (operands.length > 0 && (isEverywhere || selector !== undefined))
-    throw new UsageError('names cannot be combined with --all-namespaces or --selector');
+    throw new UsageError('names of workloads cannot be combined with --all-namespaces or --selector');
   const isOpening = options.text('for') !== undefined;
   const wanted = new Map<string, WorkloadReference>();
   for (const operand of operands) {
-    // Only an opening accepts a pod. This call throws for one.
+    // Only `--for` accepts a pod. This call throws for a pod.
     if (!isOpening) splitWorkload(operand);
     const named = await resolveWorkload(operand, connect);
     wanted.set(operandOf(named), named);
@@ -265,7 +270,7 @@ async function findOpened(
     if (value !== undefined) words.push(`--${name}`, value);
   }
   throw new PluginError(
-    `${operandOf(named)} is part of ${operandOf(podWorkload)}, which is opened as a whole`,
+    `${operandOf(named)} is part of ${operandOf(podWorkload)}, and only the whole workload can be switched to monitor mode`,
     `${pluginPrefix()} ${words.map(shellWord).join(' ')}`,
   );
 }

@@ -324,7 +324,8 @@ describe('protect cluster', () => {
       'shop',
     );
     cluster.put(POLICIES, workloadPolicyObject(managed));
-    const stop = (text: string) => /To stop that too: kubectl runtime-enforcer (.*)/.exec(text)?.[1] ?? '';
+    const stop = (text: string) =>
+      /To stop those denials too: kubectl runtime-enforcer (.*)/.exec(text)?.[1] ?? '';
     const first = await cluster.run('unprotect cluster --mode monitor --dry-run');
     expect([first.code, clusterPolicy(cluster)]).toMatchObject([0, { spec: { mode: 'protect' } }]);
     const second = await cluster.run('unprotect cluster --mode monitor --no-wait');

@@ -7,7 +7,7 @@ import {
 } from '../cluster/objects.ts';
 import { isCopyOf } from './managed-copies.ts';
 import type { Wait } from './plan.ts';
-import { type AwaitedChange, awaitPolicy, createControllerTimeout } from './waits.ts';
+import { type AwaitedChange, awaitPolicy, createControllerTimeout, UNDONE_REMEDY } from './waits.ts';
 
 export interface AwaitedEdit extends AwaitedChange {
   /** The policy that nodes load. */
@@ -25,10 +25,7 @@ export function awaitEdit({ policy, source, change, ...others }: AwaitedEdit): W
     async check(attempt) {
       const object = await source.get();
       if (change(object) !== undefined) {
-        throw new PluginError(
-          `the change of ${source.title} was undone`,
-          'an operator or a tool that applies it from git may have done that; make the change there',
-        );
+        throw new PluginError(`the change of ${source.title} was undone`, UNDONE_REMEDY);
       }
       if (
         source === policy ||

@@ -45,7 +45,10 @@ describe('the wait for a policy', () => {
       { ...counts, observedGeneration: 2, phase: 'Ready' },
     ]);
     expect(output).toBe('WorkloadPolicy "web" in namespace "shop" is in force on all 3 nodes.\n');
-    expect(notes).toEqual(['Waiting: no node has reported the change.', 'Waiting: 1 of 3 nodes updated.']);
+    expect(notes).toEqual([
+      'Waiting: no node has reported the change yet.',
+      'Waiting: the policy is updated on 1 of 3 nodes.',
+    ]);
   }, 60_000);
 
   it('names the node that fails to load the policy', async () => {

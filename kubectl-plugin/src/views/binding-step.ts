@@ -3,6 +3,11 @@ import type { Pod } from '../base/kube-types.ts';
 import { describeCommittedLabel } from '../cluster/git-managers.ts';
 import type { WorkloadObject } from './workload-pods.ts';
 
+/** The reason why a user must not simply let an operator add, change or remove the policy label. */
+export const OPERATOR_LABEL_DANGER =
+  'Some operators, such as CloudNativePG, also copy labels to pods that are already running. ' +
+  'Admission refuses that for the policy label, and the operator can then stop working, including its failover.';
+
 interface UnboundWorkload {
   /** Such as `deployment/web`. */
   readonly operand: string;

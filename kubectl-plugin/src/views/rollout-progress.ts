@@ -1,4 +1,6 @@
-import { findCondition, numberOf, textOf, type Workload } from '../base/kube-types.ts';
+import { meetsRequirement } from '@runtime-enforcer/api/policy/label-requirement';
+import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
+import { findCondition, listOf, numberOf, textOf, textsOf, type Workload } from '../base/kube-types.ts';
 import type { WorkloadResource } from '../cluster/workloads.ts';
 
 /** Kubernetes' defaults for a rolling update. */
@@ -74,13 +76,38 @@ export function findRolloutBlocker(
   { metadata, spec }: Workload,
   { kind }: WorkloadResource,
 ): string | undefined {
-  if (metadata.deletionTimestamp !== undefined) return 'it is being deleted';
+  if (metadata.deletionTimestamp !== undefined) return 'the workload is being deleted';
   if (kind === 'Job') return 'the pod template of a Job cannot be changed';
   if (kind === 'ReplicaSet') return 'a ReplicaSet does not replace its pods';
-  if (spec?.paused === true) return 'its rollout is paused';
-  if (spec?.updateStrategy?.type === 'OnDelete') return 'its update strategy is OnDelete';
+  if (spec?.paused === true) return 'the rollout of the workload is paused';
+  if (spec?.updateStrategy?.type === 'OnDelete')
+    return 'the update strategy is OnDelete, so Kubernetes replaces no pod by itself';
   const partition = numberOf(spec?.updateStrategy?.rollingUpdate?.partition) ?? 0;
-  return partition > 0 ? 'its update strategy has a partition' : undefined;
+  return partition > 0
+    ? 'the update strategy has a partition, so Kubernetes replaces only some of the pods'
+    : undefined;
+}
+
+/** Whether a rollout replaces no pod while any pod is not ready, not even that pod. StatefulSets do so by default. */
+export function waitsForReadyPods(object: Workload, resource: WorkloadResource): boolean {
+  if (resource.kind !== 'StatefulSet' || findRolloutBlocker(object, resource) !== undefined) return false;
+  return object.spec?.podManagementPolicy !== 'Parallel';
+}
+
+/**
+ * Whether the workload's selector would no longer match its pod template with this policy label. Kubernetes refuses such
+ * a template, and does not let the selector change either. Kustomize's `commonLabels` writes labels into both.
+ */
+export function breaksSelector({ spec }: Workload, policy: string | undefined): boolean {
+  const selected = textsOf(spec?.selector?.matchLabels).get(POLICY_LABEL);
+  if (selected !== undefined && selected !== policy) return true;
+  return listOf(spec?.selector?.matchExpressions).some(({ key, operator, values }) => {
+    if (key !== POLICY_LABEL) return false;
+    if (operator === 'Exists' || operator === 'DoesNotExist')
+      return !meetsRequirement({ key, operator }, policy);
+    if (operator !== 'In' && operator !== 'NotIn') return false;
+    return !meetsRequirement({ key, operator, values: listOf(values).map(textOf) }, policy);
+  });
 }
 
 /** Whether a rollout takes all pods down before a new one is available. */

@@ -21,11 +21,13 @@ import {
 import { findTool } from '../cluster/git-managers.ts';
 import { ignoreForbidden, listObjects, PODS } from '../cluster/objects.ts';
 import {
+  breaksSelector,
   findRolloutBlocker,
   hasRollouts,
   progressOf,
   type RolloutProgress,
   stopsAllPods,
+  waitsForReadyPods,
 } from './rollout-progress.ts';
 import { templateOf, type WorkloadResource, WORKLOADS } from '../cluster/workloads.ts';
 import { findWorkloadOf, readPodOwners, toOwnerKey, type PodOwners } from '../cluster/pod-owners.ts';
@@ -47,6 +49,9 @@ export interface WorkloadObject {
   /** Why a change of the template does not replace its pods. */
   readonly blocker: string | undefined;
   readonly stopsAllPods: boolean;
+  readonly waitsForReadyPods: boolean;
+  /** Its selector requires the policy label, so the label cannot be removed from the template. */
+  readonly selectsByPolicy: boolean;
   /** See {@link findKeeper}. */
   readonly keeper: string | undefined;
   /** The tool that applies it from a repository. */
@@ -88,6 +93,8 @@ export function toWorkloadObject(object: Workload, resource: WorkloadResource): 
     progress: hasRollouts(resource) ? progressOf(object, resource) : undefined,
     blocker: findRolloutBlocker(object, resource),
     stopsAllPods: stopsAllPods(object, resource),
+    waitsForReadyPods: waitsForReadyPods(object, resource),
+    selectsByPolicy: breaksSelector(object, undefined),
     keeper: findKeeper(object),
     tool: findTool(object),
   };

@@ -289,7 +289,10 @@ describe("an Event of the agent's component", () => {
     },
   });
   const from = (host: string) => ({ source: { component: AGENT_COMPONENT, host } });
-  const refusal = { code: 403, serverMessage: expect.stringContaining('only from the node') as string };
+  const refusal = {
+    code: 403,
+    serverMessage: expect.stringContaining('is the node on which the agent runs') as string,
+  };
 
   it('can be written only from the node that it names', async () => {
     const { client } = plane.admin;
@@ -329,7 +332,7 @@ describe("an Event of the agent's component", () => {
       return code === 0 ? 'done' : stderr;
     };
     const core = { apiVersion: 'v1', involvedObject };
-    expect(await create({ ...core, ...from('n2') })).toContain('only from the node');
+    expect(await create({ ...core, ...from('n2') })).toContain('is the node on which the agent runs');
     expect(await create({ ...core, ...from('n1') })).toBe('done');
     expect(await create({ ...core, source: { component: 'kubelet', host: 'n2' } })).toBe('done');
     const newer = {
@@ -342,6 +345,8 @@ describe("an Event of the agent's component", () => {
       reportingInstance: 'n2',
     };
     expect(await create({ ...newer, reportingController: 'default-scheduler' })).toBe('done');
-    expect(await create({ ...newer, reportingController: AGENT_COMPONENT })).toContain('only from the node');
+    expect(await create({ ...newer, reportingController: AGENT_COMPONENT })).toContain(
+      'is the node on which the agent runs',
+    );
   });
 });

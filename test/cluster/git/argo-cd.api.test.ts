@@ -292,7 +292,7 @@ it('removes a path from a promoted policy, after the repair that doctor prints',
   await expectApplication('shop');
   expect(await readPolicy(shell, 'deploy-cart')).toContain('/usr/bin/wget');
   const [finding] = await findingsOf('second-owners');
-  expect(finding?.message).toContain('the applied file lacks "/usr/bin/wget"');
+  expect(finding?.message).toContain('the applied file lacks them: "/usr/bin/wget"');
   await run(finding?.repair ?? 'false');
   await commit({ 'cart-policy': file.replace('mode: monitor', 'mode: protect') });
   await expectClusterEqualsGit();

@@ -186,7 +186,7 @@ describe('an opening and an exception with an end', () => {
 
   it('cannot be changed without their label, nor by a tenant in a managed policy', async () => {
     expect(await run(`kubectl annotate wp/own --overwrite ${TEMPORARY_EXCEPTIONS_KEY}=[]`, 1)).toContain(
-      'only together with its label',
+      'must change together with the label',
     );
     await node.plane.serviceAccount('shop', 'tenant', {
       rules: [{ apiGroups: [GROUP, '', 'apps', 'batch'], resources: ['*'], verbs: ['*'] }],
@@ -332,7 +332,7 @@ it('warns of an exception that covers nothing, and marks it in the list', async 
   expect(await apply(withException(pattern))).toContain('no workload can have the name "web-*"');
   for (const field of ['until', 'workload'])
     expect(await apply(withException({ mode: 'monitor', [field]: null }), 1)).toContain(
-      'an exception has an empty',
+      'an exception has null in its field',
     );
   await apply(CLUSTER_POLICY);
 });

@@ -121,7 +121,9 @@ it("runs the README's commands, and protects the cluster", async () => {
   // The pod does not tolerate the startup taint.
   await run('kubectl -n shop wait pod/windows --for=condition=Ready --timeout=2m');
   await run('kubectl runtime-enforcer protect namespace shop --mode protect --yes');
-  expect(await run(`${protect} 2>&1`)).toContain('Some pods in payments, shop are not enforceable');
+  expect(await run(`${protect} 2>&1`)).toContain(
+    'The policy is not enforced for some pods in payments, shop',
+  );
   for (const line of others) await run(line.replace('kubectl ', 'kubectl -n shop '));
   const phases = await run(
     `kubectl get workloadpolicies,clusterworkloadpolicies -A -o jsonpath='{.items[*].status.phase}'`,

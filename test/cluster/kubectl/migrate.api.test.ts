@@ -85,8 +85,8 @@ it('previews, converts policies and labels, and has nothing to do the second tim
   const preview = {
     code: 0,
     stdout: `Would create WorkloadPolicy "web" in namespace "shop".
-Would relabel Deployment "selecting" in namespace "shop" for policy "web". Its pod is replaced (RollingUpdate).
-Would relabel Deployment "web" in namespace "shop" for policy "web". Its 3 pods are replaced (RollingUpdate).
+Would relabel Deployment "selecting" in namespace "shop" for policy "web". The workload's pod is replaced (RollingUpdate).
+Would relabel Deployment "web" in namespace "shop" for policy "web". The workload's 3 pods are replaced (RollingUpdate).
 Would relabel CronJob "nightly" in namespace "shop" for policy "web". Running Jobs are unchanged; the change applies from the next run.
 `,
     stderr: '',

@@ -93,14 +93,14 @@ describe('policy protect and monitor', () => {
       body: { status: { observedGeneration: generation } },
     });
     const { code, stdout, stderr } = await waiting;
-    expect(stderr).toBe('Waiting: no node has reported the change.\n');
+    expect(stderr).toBe('Waiting: no node has reported the change yet.\n');
     expect(stdout).toContain(
       'WorkloadPolicy "waited" in namespace "shop" is known on the only node. No pod uses it.\n',
     );
     expect(code).toBe(0);
     const late = await shell.plugin('policy allow waited app /b --wait --timeout 1s');
     expect(late.stdout).toContain('Successfully updated executables');
-    expect(late.stderr).toContain('was changed, and is not in force on all nodes yet');
+    expect(late.stderr).toContain('was changed, but the change is not in force on all nodes yet');
     expect(late.code).toBe(1);
   });
 
@@ -109,7 +109,7 @@ describe('policy protect and monitor', () => {
     expect(code).toBe(1);
     expect(stderr).toBe(
       'error: workloadpolicy "nothing" not found in namespace "default"\n' +
-        'list them with: kubectl get workloadpolicies -n default\n',
+        'to list the workloadpolicies: kubectl get workloadpolicies -n default\n',
     );
   });
 });

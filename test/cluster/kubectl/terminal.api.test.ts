@@ -60,7 +60,7 @@ const shown = ({ stdout }: CommandResult): string => stdout.replaceAll('\r\n', '
 describe('a prompt on a terminal', () => {
   it.each(['n', '', 'no', 'yess'])('is declined by %j', async (answer) => {
     const run = await shell.pluginOnTerminal('bind deployment/asked web', { input: `${answer}\n` });
-    expect(shown(run)).toContain('Its 3 pods are replaced');
+    expect(shown(run)).toContain("The workload's 3 pods are replaced");
     expect(shown(run)).toContain(QUESTION);
     expect(shown(run)).toContain('error: nothing was changed\n');
     expect(run.code).toBe(1);

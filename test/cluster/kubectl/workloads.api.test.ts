@@ -66,7 +66,7 @@ describe('bind and unbind', () => {
     expect(stderr).toBe(
       'warning: container sidecar is not in policy web and stays unrestricted\n' +
         'This will bind Deployment "web" in namespace "bound" to "web".\n' +
-        'Its 3 pods are replaced (RollingUpdate).\n',
+        "The workload's 3 pods are replaced (RollingUpdate).\n",
     );
     expect(stdout).toBe('Bound Deployment "web" in namespace "bound" to "web".\n');
     expect(code).toBe(0);

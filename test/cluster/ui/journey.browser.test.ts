@@ -65,7 +65,7 @@ describe('a user of one namespace, with the keyboard alone', () => {
     });
     await node.loaded('deploy-web');
     await press('Bind');
-    await see('Its 3 pods are replaced', dialog);
+    await see("The workload's 3 pods are replaced", dialog);
     await confirm('Bind');
     expect(await node.cluster.get(DEPLOYMENTS, 'web')).toHaveProperty(
       ['spec', 'template', 'metadata', 'labels', POLICY_LABEL],

@@ -1,4 +1,4 @@
-import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
+import { API_VERSION, POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { type ControlPlane, startControlPlane } from '../../harness/control-plane/control-plane.ts';
 import { createObject } from '../../harness/control-plane/create-object.ts';
@@ -44,12 +44,34 @@ it.each(['rollout/web', 'statefulsets.apps.kruise.io/web'])(
     const template = async () =>
       (await user.kubectl(['get', workload, '-o=jsonpath={.spec.template}'])).stdout;
     const { code, stderr } = await user.plugin(`bind ${workload} web --yes`);
-    expect([code, stderr]).toEqual([0, expect.not.stringContaining('warning')]);
+    expect([code, stderr.match(/^warning: .*/gm)]).toEqual([
+      0,
+      [expect.stringContaining('copy labels to pods that are already running')],
+    ]);
     expect(await template()).toContain(`"${POLICY_LABEL}":"web"`);
     await user.plugin(`unbind ${workload} --yes`);
     expect(await template()).not.toContain(POLICY_LABEL);
   },
 );
+
+it('warns of operators that label running pods before the advice to commit the label', async () => {
+  const { client } = plane.admin;
+  const { apiVersion, kind } = DATABASE;
+  const annotations = { 'argocd.argoproj.io/tracking-id': 'shop' };
+  const database = await createObject(client, {
+    apiVersion,
+    kind,
+    metadata: { name: 'orders', annotations },
+  });
+  await createObject(client, {
+    apiVersion: API_VERSION,
+    kind: 'WorkloadPolicyProposal',
+    metadata: { name: 'db-orders', ...ownedBy(apiVersion, kind, database) },
+    spec: { rulesByContainer: { main: { executables: { allowed: ['/usr/bin/postgres'] } } } },
+  });
+  const { stderr } = await user.plugin('export db-orders --proposals --deny-drift');
+  expect(stderr).toMatch(/such as CloudNativePG.*Argo CD manages the workload/s);
+});
 
 it.each([
   ['statefulset/web', 0, 'warning: Database/web owns this workload and may remove the label again'],

@@ -14,6 +14,8 @@ const HEARTBEAT_MS = 10_000;
 export interface FakeKubelets {
   /** The IP address of pods that start from now on; undefined for none. */
   podAddress: string | undefined;
+  /** Whether a pod stays pending, as if the agent refused its containers. */
+  isRefused: (pod: KubeObject) => boolean;
   stop(): Promise<void>;
 }
 
@@ -34,8 +36,9 @@ export async function startFakeKubelets(client: ApiClient, nodes: readonly strin
     onError: () => undefined,
   });
   pods.start();
-  const kubelets = {
-    podAddress: undefined as string | undefined,
+  const kubelets: FakeKubelets = {
+    podAddress: undefined,
+    isRefused: () => false,
     async stop() {
       ended.abort();
       await Promise.all([running, pods.stop()]);
@@ -53,7 +56,7 @@ export async function startFakeKubelets(client: ApiClient, nodes: readonly strin
       }
       const batch = [...changed.values()];
       changed.clear();
-      await Promise.all(batch.map(async (pod) => await reconcilePod(client, pod, kubelets.podAddress)));
+      await Promise.all(batch.map(async (pod) => await reconcilePod(client, pod, kubelets)));
       await sleep(LOOK_MS, undefined, { signal }).catch(() => undefined);
     }
   }
@@ -90,7 +93,7 @@ async function beat(client: ApiClient, name: string, more: object = {}): Promise
   });
 }
 
-async function reconcilePod(client: ApiClient, pod: KubeObject, address: string | undefined): Promise<void> {
+async function reconcilePod(client: ApiClient, pod: KubeObject, kubelets: FakeKubelets): Promise<void> {
   const { name, namespace = '', uid, resourceVersion, deletionTimestamp } = pod.metadata;
   const { spec, status } = pod;
   if (!isJsonObject(spec) || typeof spec['nodeName'] !== 'string') return;
@@ -103,12 +106,12 @@ async function reconcilePod(client: ApiClient, pod: KubeObject, address: string 
         path: objectPath(reference),
         body: { gracePeriodSeconds: 0, preconditions: { uid } },
       });
-    } else if (phase === 'Pending') {
+    } else if (phase === 'Pending' && !kubelets.isRefused(pod)) {
       await client.request({
         method: 'PATCH',
         path: objectPath({ ...reference, subresource: 'status' }),
         patchType: 'application/merge-patch+json',
-        body: { metadata: { resourceVersion }, status: runningStatus(pod, spec, address) },
+        body: { metadata: { resourceVersion }, status: runningStatus(pod, spec, kubelets.podAddress) },
       });
     }
   } catch (error) {

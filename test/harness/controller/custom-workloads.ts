@@ -19,9 +19,9 @@ export const DATABASE = {
 export const WORKLOAD_KINDS = [ROLLOUT, KRUISE_SET, DATABASE];
 
 /** Serves these kinds without a schema. Their controllers do not run. */
-export async function installCustomWorkloads(client: ApiClient): Promise<void> {
+export async function installCustomWorkloads(client: ApiClient, kinds = WORKLOAD_KINDS): Promise<void> {
   const schema = { openAPIV3Schema: { type: 'object', 'x-kubernetes-preserve-unknown-fields': true } };
-  for (const { apiVersion, kind, resource: plural } of WORKLOAD_KINDS) {
+  for (const { apiVersion, kind, resource: plural } of kinds) {
     const [group = '', name] = apiVersion.split('/');
     await createObject(client, {
       apiVersion: 'apiextensions.k8s.io/v1',

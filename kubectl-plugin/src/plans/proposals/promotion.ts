@@ -27,6 +27,7 @@ import {
 import { POLICY_MODES, type PolicyMode } from '@runtime-enforcer/api/resources/container-rules';
 import { hasConditions, isEnabled } from '@runtime-enforcer/api/resources/rule-settings';
 import { workloadOfProposal } from '@runtime-enforcer/api/resources/workload';
+import { customKind } from '@runtime-enforcer/api/resources/workload-type';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import type { WorkloadPolicyProposal } from '@runtime-enforcer/api/resources/workload-policy-proposal';
 import { quote } from '@runtime-enforcer/api/schema/field-error';
@@ -50,7 +51,7 @@ import {
 import { readProposalWorkload } from '../../cluster/proposal-workload.ts';
 import { counted, named } from '../../output/named.ts';
 import { shellWord } from '../../output/shell-word.ts';
-import { findBindingStep } from '../../views/binding-step.ts';
+import { findBindingStep, OPERATOR_LABEL_DANGER } from '../../views/binding-step.ts';
 import { type Amendments, coverageNotes, hasVaried } from '../../views/proposal-findings.ts';
 import { type Plan, saying, toWarnings, type Wait } from '../plan.ts';
 import type { Note } from '../../base/terminal.ts';
@@ -140,6 +141,14 @@ export async function preparePromotion(
   const policy = validValue(promoted, (problems) => new PluginError(`${title}: ${problems}`));
   const { notes, hasGaps } = reviewLearning(proposal, prepared);
   notes.push(...strengthened.notes, ...strengthened.warnings.map((warning) => ({ warning })));
+  // Otherwise the next step is `bind`, which has its own warning.
+  if (
+    tool !== undefined &&
+    proposal.metadata.ownerReferences.some((owner) => customKind(owner) !== undefined)
+  )
+    notes.push({
+      warning: `before you commit the policy label, make sure that the operator gives it only to new pods. ${OPERATOR_LABEL_DANGER}`,
+    });
   if (!promotion.deniesDrift && findOverwritable(policy) !== undefined)
     notes.push('Without --deny-drift, an allowed program still runs after it was overwritten.');
   return { prepared, proposal, strengthened: strengthened.proposal, policy, notes, hasGaps, tool };

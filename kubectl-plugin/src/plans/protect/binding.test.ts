@@ -68,9 +68,9 @@ describe('binding to a policy that is weaker than the default', () => {
 });
 
 it.each([
-  [0, 'It has no pods; the change applies to new pods.', 'it has no pods.'],
-  [1, 'Its pod is replaced (RollingUpdate).', 'its pod is new.'],
-  [2, 'Its 2 pods are replaced (RollingUpdate).', 'all 2 pods are new.'],
+  [0, 'The workload has no pods; the change applies to new pods.', 'it has no pods.'],
+  [1, "The workload's pod is replaced (RollingUpdate).", 'its pod is new.'],
+  [2, "The workload's 2 pods are replaced (RollingUpdate).", 'all 2 pods are new.'],
 ])('counts %i pods in plain English', async (replicas, before, after) => {
   const status = { replicas, updatedReplicas: replicas, availableReplicas: replicas };
   const { stdout, stderr } = await waited('deployment/web', status, {}, replicas);

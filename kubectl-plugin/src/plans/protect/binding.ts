@@ -9,7 +9,9 @@ import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { isConflict } from '@runtime-enforcer/kube/api-error';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { objectPath } from '@runtime-enforcer/kube/resource-path';
+import type { Workload } from '../../base/kube-types.ts';
 import { PluginError } from '../../base/plugin-error.ts';
+import { kubectlPrefix, pluginPrefix } from '../../base/programs.ts';
 import type { Connection } from '../../cluster/connection.ts';
 import { getPolicy, ignoreForbidden, objectAt } from '../../cluster/objects.ts';
 import {
@@ -20,18 +22,20 @@ import {
   templatePolicy,
   type WorkloadName,
   type WorkloadResource,
+  WORKLOADS,
 } from '../../cluster/workloads.ts';
+import { OPERATOR_LABEL_DANGER } from '../../views/binding-step.ts';
 import { listPolicies } from '../../views/protection-facts.ts';
-import { findRolloutBlocker } from '../../views/rollout-progress.ts';
+import { breaksSelector, findRolloutBlocker, waitsForReadyPods } from '../../views/rollout-progress.ts';
+import { warnOfUnreadyPods } from '../../views/stalled-rollout.ts';
 import { findKeeper } from '../../views/workload-pods.ts';
 import { CONTINUE, type PlanStep, type Plan, saying, toWarnings } from '../plan.ts';
-import { awaitPods } from '../waits.ts';
+import { awaitPods, listOwnPods } from '../rollout-wait.ts';
 import { isReadable } from '@runtime-enforcer/api/resources/policy-outline';
 import { clusterNowMs } from '../../base/cluster-clock.ts';
 
 /** During a rollout, the workload controller updates the status several times a second. */
 const ATTEMPTS = 10;
-const OTHER_WAYS = 'set the pod label through the operator, or set spec.binding.autoBind in the policy';
 
 /** Sets the policy label of a pod template, or removes it if `policy` is undefined. */
 export async function planBinding(
@@ -42,15 +46,21 @@ export async function planBinding(
   const { client, namespace, title, get } = objectAt(connection, resource, name);
   const object = await get();
   const template = templateOf(object, resource);
-  if (template.spec?.containers === undefined)
-    throw new PluginError(`${title} has no pod template in spec.template`, OTHER_WAYS);
+  if (template.spec?.containers === undefined) {
+    throw new PluginError(
+      `${title} has no pod template in spec.template, so the plugin cannot change the policy label of its pods`,
+      describeOperatorWays(namespace, policy).join('\n'),
+    );
+  }
   const before = templatePolicy(object, resource);
   const rollout = awaitPods(connection, { resource, name }, policy);
+  const pods = waitsForReadyPods(object, resource) ? await listOwnPods(connection, resource, object) : [];
+  const stall = warnOfUnreadyPods(name, pods, policy);
   if (before === policy) {
     const state = policy === undefined ? 'is not bound to a policy' : `is already bound to ${quote(policy)}`;
     const steps: PlanStep[] = [saying(`${title} ${state}.`)];
     if (!findRolloutBlocker(object, resource)) steps.push(rollout);
-    return { steps };
+    return { notes: stall === undefined ? [] : [stall], steps };
   }
   if (resource.kind === 'Job') {
     throw new PluginError(
@@ -58,20 +68,32 @@ export async function planBinding(
       'change the label in the manifest and recreate the Job',
     );
   }
+  checkSelector(title, resource, object, policy);
   const wanted = policy === undefined ? undefined : await getPolicy(connection, policy);
   const listed = await listPolicies(client, namespace).catch(ignoreForbidden);
   const warnings: string[] = [];
   let policies = listed ?? (wanted ? [wanted] : []);
-  if (listed === undefined) warnings.push('you may not list policies, so what the pods lose is not known');
+  if (listed === undefined)
+    warnings.push(
+      'you may not list policies, so the plugin cannot check whether this change lowers protection',
+    );
   for (const { unreadable } of policies)
-    if (unreadable) warnings.push(`it is not known what the pods lose: ${unreadable.cause}`);
+    if (unreadable)
+      warnings.push(
+        `the plugin cannot check whether this change lowers protection, because ${unreadable.cause}`,
+      );
   policies = policies.filter(isReadable);
   const containers = containerNames(template);
-  if (wanted !== undefined) {
-    const keeper = findKeeper(object);
-    if (keeper) warnings.push(`${keeper} owns this workload and may remove the label again; ${OTHER_WAYS}`);
-    warnings.push(...describeMismatches(wanted, containers, policies));
+  const keeper = findKeeper(object);
+  if (keeper && wanted !== undefined) {
+    const ways = describeOperatorWays(namespace, policy).join(' ');
+    warnings.push(`${keeper} owns this workload and may remove the label again. ${ways}`);
+  } else if (!WORKLOADS.includes(resource)) {
+    warnings.push(
+      `make sure that the operator of ${resource.kind} replaces the pods when a label of the pod template changes. ${OPERATOR_LABEL_DANGER}`,
+    );
   }
+  if (wanted !== undefined) warnings.push(...describeMismatches(wanted, containers, policies));
   const workload = { kind: resource.kind, name: object.metadata.name };
   for (const loss of describeRebinding(policies, containers, [before, policy], workload))
     warnings.push(`${LOWERS} ${loss}`);
@@ -81,10 +103,46 @@ export async function planBinding(
     policy === undefined ? ['unbind', 'Unbound', title] : ['bind', 'Bound', `${title} to ${quote(policy)}`];
   const write = async () => await changeTemplate(client, resource, object, policy);
   return {
-    notes: [...toWarnings(warnings), `This will ${verb} ${what}${from}.`, describeRollout(object, resource)],
+    notes: [
+      ...toWarnings(warnings),
+      `This will ${verb} ${what}${from}.`,
+      stall ?? describeRollout(object, resource),
+    ],
     question: CONTINUE,
     steps: [{ write, done: [`${done} ${what}.`], would: [`Would ${verb} ${what}.`] }, rollout],
   };
+}
+
+/** Says how to change the policy of pods that an operator creates, without changing the label of a running pod. */
+function describeOperatorWays(namespace: string, policy: string | undefined): readonly string[] {
+  const warning = `Do not change the label ${POLICY_LABEL} in the operator's resource while its pods run. ${OPERATOR_LABEL_DANGER}`;
+  if (policy === undefined) {
+    return [
+      warning,
+      `If the policy has spec.binding.autoBind, remove that field, and then let the operator replace the pods. To stop denials without replacing a pod: ${pluginPrefix()} policy monitor POLICY -n ${namespace}`,
+    ];
+  }
+  return [
+    warning,
+    "Instead, set spec.binding.autoBind in the policy, and then let the operator replace the pods. A custom kind must be listed in the chart's value workloadKinds for that.",
+    `If the cluster has no automatic binding, use a policy that needs no label: ${pluginPrefix()} protect namespace ${namespace}`,
+  ];
+}
+
+/** @throws PluginError if Kubernetes would refuse the pod template with this policy label */
+function checkSelector(
+  title: string,
+  resource: WorkloadResource,
+  object: Workload,
+  policy: string | undefined,
+): void {
+  if (!WORKLOADS.includes(resource) || !breaksSelector(object, policy)) return;
+  const { name, namespace = '' } = object.metadata;
+  throw new PluginError(
+    `the policy label of ${title} cannot be changed, because the label is also in spec.selector, which Kubernetes does not let you change`,
+    `Take the label ${POLICY_LABEL} out of the selector in the manifest. With Kustomize, commonLabels puts it there.\n` +
+      `Then delete the ${resource.kind} without its pods, and apply the manifest again: ${kubectlPrefix()} delete ${resource.singular}/${name} --cascade=orphan -n ${namespace}`,
+  );
 }
 
 /** The words with which admission introduces a loss. */
@@ -113,14 +171,16 @@ function describeMismatches(
   const unlisted = containers.filter((container) => rulesOf(spec, container) === undefined);
   const unused = [...spec.rulesByContainer.keys()].filter((container) => !containers.includes(container));
   const effectOn = (container: string): string => {
-    if (spec.unlistedContainers === 'deny') return 'may start nothing';
+    if (spec.unlistedContainers === 'deny') return 'may start no program';
     const { applied } = selectAmong({ container, labels: new Map([[POLICY_LABEL, name]]) }, policies);
     const names = applied.map(({ policy }) => policy.metadata.name);
     return names.length === 0 ? 'stays unrestricted' : `is restricted only by ${names.join(' and ')}`;
   };
   return [
     ...unlisted.map((each) => `container ${each} is not in policy ${name} and ${effectOn(each)}`),
-    ...unused.map((each) => `policy ${name} names container ${each}, which the pods do not have`),
+    ...unused.map(
+      (each) => `policy ${name} has rules for container ${each}, but the pods have no such container`,
+    ),
   ];
 }
 
@@ -128,7 +188,7 @@ function describeMismatches(
  * Sets or removes the policy label of the pod template. Retries conflicts caused by status updates.
  *
  * @param shown the version of the workload that the user confirmed
- * @throws PluginError if its spec has changed since
+ * @throws PluginError if its spec has changed since, or its selector does not allow the label
  */
 export async function changeTemplate(
   client: ApiClient,
@@ -138,6 +198,7 @@ export async function changeTemplate(
 ): Promise<void> {
   const { namespace = '', name, uid, generation } = shown.metadata;
   const { title, get } = objectAt({ client, namespace }, resource, name);
+  checkSelector(title, resource, shown, policy);
   let known = shown;
   for (let attempt = 1; ; attempt++) {
     try {

@@ -102,7 +102,9 @@ describe('protect workloads', () => {
     const { cluster, putLearning, labelOf, specOf } = createShop();
     putLearning('web');
     const early = await cluster.run('protect deploy/web --mode protect --yes');
-    expect(early.stdout).toMatch(/it is not monitored yet +protect deployment\/web -n shop/);
+    expect(early.stdout).toMatch(
+      /the workload must first run in monitor mode +protect deployment\/web -n shop/,
+    );
     expect(early.code).toBe(3);
 
     const { stdout, stderr } = await cluster.run('protect deploy/web', 'y');
@@ -186,7 +188,9 @@ describe('protect workloads', () => {
     putWorkload('web', { policy: 'deploy-web', status: { ...STUCK, conditions } });
     const { stderr } = await cluster.run('protect workloads --yes');
     expect(stderr).toContain('exceeded its progress deadline');
-    await cluster.run(`${/to unbind it: kubectl runtime-enforcer (.*)/.exec(stderr)?.[1] ?? ''} --yes`);
+    await cluster.run(
+      `${/To unbind the workload instead: kubectl runtime-enforcer (.*)/.exec(stderr)?.[1] ?? ''} --yes`,
+    );
     expect(labelOf('web')).toBeUndefined();
   });
 
@@ -197,31 +201,43 @@ describe('protect workloads', () => {
   const ownerReferences = [{ kind: 'Database', name: 'main', controller: true }];
 
   it.each<[string, string, (shop: Shop) => void]>([
-    ['gaps in learning: no start seen', '', (shop) => shop.putLearning('web', {}, 'snapshot')],
-    ['it has no proposal', '', (shop) => shop.putWorkload('web')],
-    ['its rollout is paused', '', (shop) => shop.putLearning('web', { spec: { paused: true } })],
-    ['Database/main owns it', '', (shop) => shop.putLearning('web', { metadata: { ownerReferences } })],
+    ['learning is incomplete: no start seen', '', (shop) => shop.putLearning('web', {}, 'snapshot')],
+    ['the workload has no proposal', '', (shop) => shop.putWorkload('web')],
     [
-      'Subscription/main owns it',
+      'the rollout of the workload is paused',
+      '',
+      (shop) => shop.putLearning('web', { spec: { paused: true } }),
+    ],
+    [
+      'Database/main owns the workload',
+      '',
+      (shop) => shop.putLearning('web', { metadata: { ownerReferences } }),
+    ],
+    [
+      'Subscription/main owns the workload',
       '',
       (shop) =>
         shop.putLearning('web', { metadata: { ownerReferences: [{ kind: 'Subscription', name: 'main' }] } }),
     ],
     [
-      'the add-on manager owns it',
+      'the add-on manager owns the workload',
       '',
       (shop) =>
         shop.putLearning('web', { metadata: { labels: { 'addonmanager.kubernetes.io/mode': 'Reconcile' } } }),
     ],
-    ['it is being deleted', '', (shop) => shop.putLearning('web', { metadata: { deletionTimestamp: TIME } })],
-    ['not all of its pods are current', '', (shop) => shop.putLearning('web', { status: STUCK })],
+    [
+      'the workload is being deleted',
+      '',
+      (shop) => shop.putLearning('web', { metadata: { deletionTimestamp: TIME } }),
+    ],
+    ['some pods of the workload are outdated', '', (shop) => shop.putLearning('web', { status: STUCK })],
     [
       '-A leaves out system',
       ' -A',
       (shop) => shop.putLearning('web', { metadata: { namespace: 'kube-system' } }),
     ],
     [
-      'its policy is in protect mode',
+      'the policy is in protect mode',
       '',
       (shop) => {
         shop.putPolicy('deploy-web', { spec: { mode: 'protect' } });
@@ -229,7 +245,7 @@ describe('protect workloads', () => {
       },
     ],
     [
-      'it would lose protection',
+      'binding the workload would lower its protection',
       '',
       (shop) => {
         const defaultRules = { executables: { imageFiles: 'All' } };
@@ -244,14 +260,14 @@ describe('protect workloads', () => {
       ' --mode protect',
       (shop) => monitored(shop, { violations: [VIOLATION] }),
     ],
-    ['nodes have not reported', ' --mode protect', (shop) => monitored(shop, { observedGeneration: 0 })],
+    ['the nodes have not confirmed', ' --mode protect', (shop) => monitored(shop, { observedGeneration: 0 })],
     [
-      'status of its policy cannot be read',
+      'status of the policy cannot be read',
       ' --mode protect',
       (shop) => monitored(shop, { violations: 'many' }),
     ],
     [
-      'its policy is shared by',
+      'the policy is shared by',
       ' --mode protect -l app=web',
       (shop) => {
         monitored(shop);
@@ -280,7 +296,7 @@ describe('protect workloads', () => {
       });
       putLearning('web');
       const { code, stdout } = await cluster.run(`protect ${scope} --yes --timeout 0s`);
-      expect(stdout).toMatch(/review +deployment\/draft +its namespace is being deleted/);
+      expect(stdout).toMatch(/review +deployment\/draft +the namespace is being deleted/);
       expect([code, labelOf('web')]).toEqual([0, scope.endsWith('-A') ? 'deploy-web' : undefined]);
     },
   );
@@ -389,8 +405,8 @@ describe('protect workloads', () => {
       return await cluster.run('protect cj/report --mode protect --dry-run');
     };
     const { stdout, stderr } = await previewAfter(templateFor({}));
-    expect(stdout).toMatch(/protect +own +no pod seen under its policy/);
-    expect(stderr).toContain('warning: shop cronjob/report: no pod was seen under its policy');
+    expect(stdout).toMatch(/protect +own +no pod has run under the policy yet/);
+    expect(stderr).toContain('warning: shop cronjob/report: no pod has run under the policy yet');
     expect((await previewAfter(bound)).stdout).toMatch(/protect +own +-\n/);
   });
 
@@ -428,7 +444,7 @@ describe('protect workloads', () => {
     putWorkload('web', { spec: { template: { metadata: {}, spec: podSpecOf(CHAINS.postgres) } } });
     cluster.put(PROPOSALS, workloadPolicyProposalObject(learnChain(CHAINS.postgres)));
     const { stdout, stderr } = await cluster.run('protect workloads --restrict --yes');
-    expect(stdout, stderr).toMatch(/deployment\/cart +it cannot be restricted/);
+    expect(stdout, stderr).toMatch(/deployment\/cart +the rules for --restrict cannot be derived/);
     expect(specOf('deploy-web')?.rulesByContainer?.['app']?.executables).toMatchObject({
       drift: 'Deny',
       libraries: 'Allow',
@@ -454,7 +470,7 @@ describe('protect workloads', () => {
   });
 
   it.each([
-    ['protect deploy/web -A', 2, 'names cannot be combined'],
+    ['protect deploy/web -A', 2, 'names of workloads cannot be combined'],
     ['protect workloads --parallel 0', 2, 'invalid --parallel'],
     ['protect workloads -l =', 2, '--selector'],
     ['unprotect workloads --mode protect', 2, 'invalid mode'],

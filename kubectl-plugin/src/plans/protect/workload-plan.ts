@@ -5,7 +5,7 @@ import { describePolicyLosses } from '@runtime-enforcer/api/policy/changes/losse
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { NAMESPACES } from '@runtime-enforcer/kube/resource-path';
-import { printLine, type Terminal } from '../../base/terminal.ts';
+import { printLine, type Terminal, type Warning } from '../../base/terminal.ts';
 import { PluginError } from '../../base/plugin-error.ts';
 import type { Connection } from '../../cluster/connection.ts';
 import {
@@ -25,6 +25,7 @@ import { counted, shortList } from '../../output/named.ts';
 import { formatClusterCommand } from '../../output/shell-word.ts';
 import { type Column, formatTable } from '../../output/table.ts';
 import { fetchWorkloadFacts } from '../../views/protection-facts.ts';
+import { warnOfUnreadyPods } from '../../views/stalled-rollout.ts';
 import { describeWorkloads, type WorkloadDetails } from '../../views/workload-rows.ts';
 import { changeTemplate, describeRebinding, LOWERS } from './binding.ts';
 import { pluginPrefix } from '../../base/programs.ts';
@@ -33,7 +34,8 @@ import { planPromotion } from '../proposals/promotion.ts';
 import { previewDenials } from './protection-preview.ts';
 import { warnOfRecordings } from './recording.ts';
 import { writeRules } from '../rules/rule-additions.ts';
-import { awaitPods, awaitPolicy } from '../waits.ts';
+import { awaitPods } from '../rollout-wait.ts';
+import { awaitPolicy } from '../waits.ts';
 import {
   type AutomaticStep,
   findActiveDenials,
@@ -50,7 +52,7 @@ export const DEFAULT_PARALLEL = 5;
 export const RESULTS = { monitor: 'monitored', protect: 'in protect mode' } as const;
 /** A change of mode replaces no pod, so only the load on the API server limits it. */
 const PARALLEL_MODE_CHANGES = 10;
-const NEVER_RAN = 'no pod seen under its policy';
+const NEVER_RAN = 'no pod has run under the policy yet';
 
 /** A workload, with what its namespace adds to the decision. */
 export interface Candidate extends WorkloadDetails {
@@ -98,8 +100,8 @@ export async function listCandidates(
   // A policy may be shared with a workload of any kind.
   if (forbidden.length > 0)
     throw new PluginError(
-      `you may not list ${forbidden.join(', ')}, so no plan can be made`,
-      'ask an administrator for access, or use promote, bind and policy protect',
+      `you may not list ${forbidden.join(', ')}, so the plugin cannot check which workloads share a policy`,
+      'ask an administrator for access, or take the steps yourself with the commands "promote", "bind" and "policy protect"',
     );
   const terminating = new Set(objects.map((each) => each?.metadata.deletionTimestamp && each.metadata.name));
   return namespaces.flatMap((facts) => {
@@ -125,7 +127,7 @@ export function planWorkloads(
     const step = rollout.decide(workload);
     if (step?.kind === 'manual') leftOut.push({ workload, step });
     else if (step && workload.isTerminating && has({ step }, 'bind', 'unbind', 'wait'))
-      leftOut.push({ workload, step: manual('its namespace is being deleted', []) });
+      leftOut.push({ workload, step: manual('the namespace is being deleted', []) });
     else if (step) planned.push({ workload, step: { ...step, remarks: remarksOn({ workload, step }) } });
   }
   const unchanged = workloads.length - planned.length - leftOut.length;
@@ -150,6 +152,7 @@ export function planWorkloads(
   };
   const notes = [
     ...toWarnings(describeRisks(planned)),
+    ...planned.flatMap((entry) => warnOfStall(entry) ?? []),
     ...warnOfRecordings([...new Set(switched)]),
     ...denials,
   ];
@@ -189,9 +192,10 @@ function remarksOn(entry: Entry): readonly string[] {
 
 function* describeEffects(planned: readonly Entry[], { parallel, restricts }: Rollout): Generator<string> {
   if (planned.some((entry) => has(entry, 'promote')))
-    yield `New policies are in "monitor" mode and have drift: Deny${restricts === true ? ' and conditions' : ''}.`;
-  if (planned.some((entry) => has(entry, 'restrict')))
-    yield 'Conditions keep the programs of start-up, probes and hooks from the application and from kubectl exec.';
+    yield 'The new policies start in monitor mode. They have drift: Deny, so a file that a container has created or changed is a violation.';
+  const restricted: readonly StepAction[] = restricts === true ? ['promote', 'restrict'] : ['restrict'];
+  if (planned.some((entry) => has(entry, ...restricted)))
+    yield 'With --restrict, the application and kubectl exec may not start the programs that only the entrypoint, the probes and the hooks need.';
   const restarted = planned.filter(
     ({ workload: { object }, step }) =>
       has({ step }, 'bind', 'unbind') && object?.progress && !object.blocker,
@@ -224,8 +228,14 @@ function risksOf(entry: Entry): readonly string[] {
   }
   risks.push(...losses.map((loss) => `${LOWERS} ${loss}`));
   if (entry.step.remarks.includes(NEVER_RAN))
-    risks.push('no pod was seen under its policy, so it is not known what protect mode denies');
+    risks.push('no pod has run under the policy yet, so it is not known what protect mode will deny');
   return risks;
+}
+
+function warnOfStall(entry: Entry): Warning | undefined {
+  const { row, object, pods } = entry.workload;
+  if (object?.waitsForReadyPods !== true || !has(entry, 'bind', 'unbind', 'wait')) return undefined;
+  return warnOfUnreadyPods(row.name, pods, wantedLabel(entry));
 }
 
 type StepsOf = (connection: Connection, entry: Entry) => readonly PlanStep[] | Promise<readonly PlanStep[]>;
@@ -288,7 +298,9 @@ function changePolicy(connection: Connection, entry: Entry): readonly PlanStep[]
   function change(object: KubeObject): KubeObject {
     const startsDenying = has(entry, 'protect') && toModeOf(entry)(object) !== undefined;
     if (startsDenying && findActiveDenials(withReadStatus(policyOf(object))).length > 0)
-      throw new PluginError('its policy has reported a violation since the plan was made');
+      throw new PluginError(
+        'the policy has reported a violation since the plan was made, so it stays in monitor mode',
+      );
     return toPolicyChange(entry)(object);
   }
   if (has(entry, 'restrict'))
@@ -333,10 +345,10 @@ function awaitRollout(connection: Connection, entry: Entry): readonly PlanStep[]
 }
 
 function describeRemedy(entry: Entry): string {
-  const remedy = 'resolve the error, and run the same command again to continue';
+  const remedy = 'resolve the error above, and then run the same command again to continue';
   if (!has(entry, 'bind', 'wait') || wantedLabel(entry) === undefined) return remedy;
   const { row: workload } = entry.workload;
-  return `${remedy}; to unbind it: ${pluginPrefix()} unprotect ${operandOf(workload)} -n ${workload.namespace}`;
+  return `${remedy}. To unbind the workload instead: ${pluginPrefix()} unprotect ${operandOf(workload)} -n ${workload.namespace}`;
 }
 
 /** The policy that the pod template names after the step. */

@@ -78,7 +78,7 @@ describe('protect --restrict for a workload that has its policy', () => {
     await protect('--mode protect');
     const { code, stdout, stderr } = await protect('--restrict');
     expect([code, recordOf(stored()['spec'])['mode']]).toEqual([0, 'protect']);
-    expect(stderr).toContain('the conditions deny at once');
+    expect(stderr).toContain('the new rules on callers and arguments deny at once');
     expect(stdout).not.toContain('denies nothing');
     expect(rules()?.allowed).toEqual(expect.arrayContaining(['/bin/valkey-server', '/bin/ps']));
     expect(rules()?.allowedInScripts).toContain('/bin/dash');

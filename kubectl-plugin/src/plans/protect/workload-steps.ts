@@ -45,7 +45,10 @@ export interface ManualStep {
   readonly hasGaps?: true;
 }
 
-const FOREIGN_POLICY = 'it names a policy that was not made for it';
+const FOREIGN_POLICY = 'the pod template names a policy that was not made for this workload';
+const SELECTED_BY_POLICY =
+  'the policy label is also in its spec.selector, which Kubernetes does not let you change. ' +
+  'To unbind the workload, remove the label from its manifest, delete the workload with --cascade=orphan, and apply the manifest again';
 
 /** Undefined: nothing is left to do. */
 export type WorkloadStep = AutomaticStep | ManualStep | undefined;
@@ -73,7 +76,10 @@ export function findStep(
   if (policy !== undefined && !isReadable(policy)) {
     const { name, namespace } = policy.metadata;
     const isSwitch = mode === 'protect' && workload.own?.spec.mode === 'monitor';
-    return manual('its policy cannot be read', isSwitch ? ['policy', 'protect', name, '-n', namespace] : []);
+    return manual(
+      'the policy of the workload cannot be read',
+      isSwitch ? ['policy', 'protect', name, '-n', namespace] : [],
+    );
   }
   const step = findModeStep(workload, mode, options);
   if (options.restricts !== true || policy === undefined || step?.kind === 'manual') return step;
@@ -84,7 +90,9 @@ function findModeStep(workload: WorkloadDetails, mode: PolicyMode, options: Step
   const step = findMonitorStep(workload, options);
   if (mode === 'monitor' || step?.kind === 'manual') return step;
   if (step === undefined) return findProtectStep(workload);
-  const reason = step.actions.includes('wait') ? 'its rollout is not complete' : 'it is not monitored yet';
+  const reason = step.actions.includes('wait')
+    ? 'the rollout of the workload is not complete'
+    : 'the workload must first run in monitor mode';
   const flags = options.restricts === true ? ['--restrict'] : [];
   return manual(
     reason,
@@ -145,7 +153,9 @@ function withRestriction(
   const actions: readonly StepAction[] = ['restrict', ...(step?.actions ?? [])];
   const warnings = [...restriction.warnings];
   if (policy.spec.mode === 'protect' || actions.includes('protect'))
-    warnings.push('the conditions deny at once, and it is not known what it has run since it was learned');
+    warnings.push(
+      'the new rules on callers and arguments deny at once. They are based on what was learned, so they may deny calls that the workload has begun to make since then',
+    );
   return { kind: 'automatic', actions, policy: name, remarks: step?.remarks ?? [], warnings };
 }
 
@@ -153,19 +163,33 @@ function withRestriction(
 export function findStepBack(workload: WorkloadDetails, mode: 'monitor' | undefined): WorkloadStep {
   const { row, object, own } = workload;
   if (row.state === 'exempt') return undefined;
+  if (mode === undefined && object?.selectsByPolicy === true)
+    return manual(SELECTED_BY_POLICY, findMonitorCommand(workload));
   if (own !== undefined)
     return mode === undefined ? findUnbindStep(workload, own) : findRelaxStep(workload, own);
   const isLabelled = object !== undefined && labelOf(object.template) !== undefined;
   return mode === undefined && isLabelled ? manual(FOREIGN_POLICY, commandFor(row, 'unbind')) : undefined;
 }
 
+/** The command that stops the denials of a workload which cannot be unbound. Empty if its policy denies nothing. */
+function findMonitorCommand({ row, own }: WorkloadDetails): readonly string[] {
+  return own?.spec.mode === 'protect' ? commandFor(row, 'unprotect', '--mode', 'monitor') : [];
+}
+
 function findUnbindStep(workload: WorkloadDetails, own: WorkloadPolicy): WorkloadStep {
   const { row, object, intended } = workload;
   const isDenying = own.spec.mode === 'protect';
-  const monitorCommand = isDenying ? commandFor(row, 'unprotect', '--mode', 'monitor') : [];
-  if (own.spec.binding.autoBind) return manual('its policy binds it automatically', monitorCommand);
+  const monitorCommand = findMonitorCommand(workload);
+  if (own.spec.binding.autoBind)
+    return manual(
+      'the policy has spec.binding.autoBind, so new pods would get the label again',
+      monitorCommand,
+    );
   if (object === undefined || row.kind === 'Job')
-    return manual('its pods name the policy themselves', monitorCommand);
+    return manual(
+      'the plugin cannot change the template from which these pods get the policy label',
+      monitorCommand,
+    );
   // `protect` could not restore such a binding.
   if (own !== intended) return manual(FOREIGN_POLICY, commandFor(row, 'unbind'));
   if (workload.ownUsers.length > 1) return manual(describeSharing(workload), commandFor(row, 'unbind'));
@@ -176,7 +200,11 @@ function findUnbindStep(workload: WorkloadDetails, own: WorkloadPolicy): Workloa
   if (labelOf(template) !== undefined) actions.push('unbind');
   else if (progress && blocker === undefined) actions.push('wait');
   if (actions.length === 0) return undefined;
-  return automatic(actions, own.metadata.name, blocker === undefined ? [] : [`its pods stay: ${blocker}`]);
+  return automatic(
+    actions,
+    own.metadata.name,
+    blocker === undefined ? [] : [`running pods keep the label, because ${blocker}`],
+  );
 }
 
 /** The executables of active violations that protect mode would deny. Acknowledged violations are meant to be denied. */
@@ -195,7 +223,9 @@ function findMonitorStep(workload: WorkloadDetails, options: StepOptions): Workl
   const label = object && labelOf(object.template);
   if (label !== undefined && own === undefined) {
     const isMissing = workload.missingPolicy !== undefined;
-    const reason = isMissing ? 'the policy that it names is missing' : 'it names a policy for many pods';
+    const reason = isMissing
+      ? 'the pod template names a policy that does not exist'
+      : 'the pod template names a policy of the whole namespace';
     return manual(reason, isMissing ? findCauseCommand(workload) : []);
   }
   // Without a label in the template, `own` is that of the pods: they are bound at admission, or about to be replaced.
@@ -204,7 +234,7 @@ function findMonitorStep(workload: WorkloadDetails, options: StepOptions): Workl
     return findRolloutStep(workload, own);
   if (intended !== undefined) return findBindStep(workload, intended);
   if (proposal !== undefined) return findPromoteStep(workload, proposal, options);
-  return manual('it has no proposal', []);
+  return manual('the workload has no proposal, because nothing has been learned for it', []);
 }
 
 function findPromoteStep(
@@ -216,14 +246,15 @@ function findPromoteStep(
   const { gaps, concerns } = summarizeProposal(proposal, object?.template.spec);
   const strengthened = strengthenProposal(proposal, object?.template.spec, { restricts, deniesDrift: true });
   const promoted = promote(strengthened.ok ? strengthened.proposal : proposal, 'monitor');
-  if (!promoted.ok) return manual('its policy would have an invalid name', reviewCommand(row));
+  if (!promoted.ok) return manual('the name of the proposal is not valid for a policy', reviewCommand(row));
   const obstacle = findBindObstacle(workload, promoted.value);
   if (obstacle !== undefined) return manual(obstacle, reviewCommand(row));
   if (gaps.length > 0 && !ignoresGaps)
-    return { ...manual(`gaps in learning: ${gaps.join(', ')}`, reviewCommand(row)), hasGaps: true };
-  if (!strengthened.ok) return manual('it cannot be restricted', reviewCommand(row));
+    return { ...manual(`learning is incomplete: ${gaps.join(', ')}`, reviewCommand(row)), hasGaps: true };
+  if (!strengthened.ok)
+    return manual('the rules for --restrict cannot be derived from the proposal', reviewCommand(row));
   const remarks = [...gaps, ...concerns];
-  if (strengthened.conditionWarnings.length > 0) remarks.push('conditions');
+  if (strengthened.conditionWarnings.length > 0) remarks.push('the warnings about --restrict');
   remarks.push(...strengthened.remarks);
   const step = automatic(['promote', 'bind'], promoted.value.metadata.name, remarks);
   return { ...step, warnings: [...strengthened.driftNotes, ...strengthened.conditionWarnings] };
@@ -239,15 +270,16 @@ function findBindStep(workload: WorkloadDetails, policy: WorkloadPolicy): Worklo
 }
 
 function findBindObstacle({ row, object, implicit }: WorkloadDetails, policy: WorkloadPolicy) {
-  if (!implicit.every(isReadable)) return 'a policy of its namespace cannot be read';
-  if (object === undefined) return 'it is no Deployment, StatefulSet, DaemonSet or CronJob that exists';
+  if (!implicit.every(isReadable)) return 'a policy of the namespace cannot be read';
+  if (object === undefined)
+    return 'this command binds only an existing Deployment, StatefulSet, DaemonSet or CronJob';
   const { keeper, blocker, progress, template } = object;
   if (blocker !== undefined) return blocker;
-  if (keeper !== undefined) return `${keeper} owns it, and may remove the label`;
+  if (keeper !== undefined) return `${keeper} owns the workload, and may remove the label again`;
   if (progress?.isReported === true && !progress.isDone)
-    return 'not all of its pods are current and available';
+    return 'some pods of the workload are outdated or not available';
   if (policy.spec.mode === 'protect' || containersIn(policy, 'protect').length > 0)
-    return 'its policy is in protect mode, and would deny at once';
+    return 'the policy is in protect mode, so it would deny as soon as the workload is bound';
   const labels = labelsOf(template);
   const [loss] = describePodLosses(
     { labels, policies: implicit },
@@ -261,7 +293,7 @@ function findBindObstacle({ row, object, implicit }: WorkloadDetails, policy: Wo
     })),
     clusterNowMs(),
   );
-  return loss && `it would lose protection: ${loss}`;
+  return loss && `binding the workload would lower its protection: ${loss}`;
 }
 
 function findRolloutStep(
@@ -273,7 +305,9 @@ function findRolloutStep(
   );
   const progress = object?.progress;
   if (object === undefined || labelOf(object.template) === undefined || object.blocker !== undefined)
-    return hasOldPods ? manual('some pods are older than its binding; replace them', []) : undefined;
+    return hasOldPods
+      ? manual('some pods were created before the workload was bound, so you must replace them', [])
+      : undefined;
   if (progress === undefined || (spec.mode === 'protect' && !hasOldPods)) return undefined;
   // One unavailable pod among running ones is no sign of a failed rollout.
   const isRolling = progress.updated < progress.total || (progress.total > 0 && progress.available === 0);
@@ -289,8 +323,8 @@ function findProtectStep(workload: WorkloadDetails): WorkloadStep {
     return manual(row.note, ['status', '--pods', ...where]);
   if (!isReported(own)) {
     const reason = statusErrorOf(own)
-      ? 'the status of its policy cannot be read'
-      : 'nodes have not reported its policy';
+      ? 'the status of the policy cannot be read'
+      : 'the nodes have not confirmed the policy yet';
     return manual(reason, ['policy', 'show', metadata.name, ...where]);
   }
   const denied = findActiveDenials(own);
@@ -333,7 +367,7 @@ function findSharing(
 }
 
 function describeSharing({ ownUsers }: WorkloadDetails): string {
-  return `its policy is shared by ${shortList(ownUsers)}`;
+  return `the policy is shared by ${shortList(ownUsers)}`;
 }
 
 /** `deployment/web` */

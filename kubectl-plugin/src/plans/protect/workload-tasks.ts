@@ -67,7 +67,9 @@ export function previewTasks(targets: readonly PreviewTarget[], context: TaskCon
       const details = formatTasks(tasks);
       const further = findings.length - SHOWN_FILES;
       if (further > 0)
-        details.push(`The next preview shows ${counted(further, 'further file')}, once these are resolved.`);
+        details.push(
+          `After you have resolved the files above, the next preview shows ${counted(further, 'further file')}.`,
+        );
       const warning = `${key.replace('/', ` ${namespace}/`)} runs what the policy does not allow:`;
       warnings.push({ warning, details: details.map(indentLine) });
     }
@@ -125,13 +127,13 @@ function describeFinding(finding: Finding): string {
   const use = `Container ${containerName} ${loadedAs === 'Library' ? 'loads' : 'starts'}`;
   switch (finding.source) {
     case 'host':
-      return `${use} files of the host, as its spec shows.`;
+      return `${use} files of the host, according to the pod spec.`;
     case 'spec':
-      return `${use} ${executablePath} from volume ${finding.volume}, as its spec shows.`;
+      return `${use} ${executablePath} from volume ${finding.volume}, according to the pod spec.`;
     case 'violation':
-      return `${use} ${executablePath}, as a violation shows.`;
+      return `${use} ${executablePath}, according to a recorded violation.`;
     case 'learning':
-      return `${use} ${executablePath}, as learning has seen.`;
+      return `${use} ${executablePath}, according to the workload's proposal.`;
   }
 }
 
@@ -145,7 +147,7 @@ function adviseOn(
   const commandFor = (settings: typeof HOST_FILES | typeof INIT_FILES) =>
     grantCommand(policy, exec.containerName, settings, scopeFor(policy, exec));
   if (finding.source === 'host') {
-    const text = `To allow them, at the cost that ${describeCosts(HOST_FILES).join(' and ')}:`;
+    const text = `If you allow the files of the host, ${describeCosts(HOST_FILES).join(' and ')}. To allow them:`;
     return [{ text, commands: [commandFor(HOST_FILES)] }];
   }
 
@@ -157,7 +159,7 @@ function adviseOn(
       : commandFor(INIT_FILES);
     return [
       {
-        text: 'An init container fills that volume. To allow what init containers left:',
+        text: 'An init container fills that volume. To allow the files that init containers write to it:',
         commands: [command],
       },
     ];
@@ -184,14 +186,14 @@ function adviseOn(
 function describeFilling(filling: InitFilling | undefined): string {
   switch (filling?.kind) {
     case 'inMemory':
-      return 'The volume is in memory, and initFiles covers only an emptyDir on disk. Remove its medium, or allow the path.';
+      return 'The volume is in memory, and the setting initFiles covers only an emptyDir on disk. Remove medium: Memory from the volume, or allow the path.';
     case 'afterSidecar':
-      return `Sidecar ${filling.sidecar} can write the volume before the init containers have filled it. Start the sidecar after them, or allow the path.`;
+      return `Sidecar ${filling.sidecar} can write the volume before the init containers have filled it. Start the sidecar after the init containers, or allow the path.`;
     case 'tooMany':
-      return `initFiles covers at most ${MAX_INIT_MOUNTS} mounts of a container. Mount fewer such volumes, or allow the path.`;
+      return `The setting initFiles covers at most ${MAX_INIT_MOUNTS} mounts of a container. Mount fewer volumes that init containers fill, or allow the path.`;
     case 'left':
     case undefined:
-      return 'The container can write that volume.';
+      return 'The container can write to that volume, so the policy does not allow its files.';
   }
 }
 
@@ -199,13 +201,14 @@ function describeFilling(filling: InitFilling | undefined): string {
 function describeAdvice(finding: Finding, step: Advice): TaskAdvice[] {
   const { suspicion, policy } = step;
   const { namespace } = policy.metadata;
-  const signs = suspicion === undefined ? [] : [{ text: `Check it first: ${suspicion.why}.` }];
+  const signs =
+    suspicion === undefined ? [] : [{ text: `Check this file before you allow it: ${suspicion.why}.` }];
   if (listPrinted(step.options, 'preview').length > 0)
     return [...signs, ...adviseOnNeed([step], 'preview', listAllowCommands([step], 'preview'))];
   if (finding.source === 'learning') {
     // `explain` knows a file only from its violations.
     const text =
-      'Monitor mode reports its next start, and the preview then shows more. To see what was learned:';
+      'Monitor mode reports the next start of this program, and the preview can then suggest a rule. To see what was learned:';
     return [
       ...signs,
       {
@@ -218,6 +221,6 @@ function describeAdvice(finding: Finding, step: Advice): TaskAdvice[] {
   const commands = [explainCommand(namespace, finding.exec)];
   return [
     ...signs,
-    { text: 'To see why it is a violation, and what would allow it:', commands, showsEvidence: true },
+    { text: 'To see why this exec is a violation, and what would allow it:', commands, showsEvidence: true },
   ];
 }

@@ -31,8 +31,8 @@ import { awaitPolicy } from '../waits.ts';
 const BINDINGS = {
   namespaceDefault: {
     none: 'has no default policy',
-    ended: 'is no longer the default',
-    wouldEnd: 'would no longer be the default',
+    ended: 'is no longer the default policy of its namespace',
+    wouldEnd: 'would no longer be the default policy of its namespace',
     created: [NAMESPACE_POLICY],
   },
   allPods: {
@@ -97,17 +97,17 @@ async function endBinding(
       steps: [...steps, saying('The policy is kept, because pods name it in their label.')],
       isDeleted: false,
     };
-  const report = reporting('Successfully deleted', 'delete', 'it');
+  const report = reporting('Successfully deleted', 'delete', target.title);
   return { steps: [...steps, { write: target.remove, isDependent: true, ...report }], isDeleted: true };
 }
 
 function describeRemaining(policy: Stored): string | undefined {
   const manager = storedManagerOf(policy);
   if (manager !== undefined)
-    return `ClusterWorkloadPolicy ${quote(manager)} still applies. An administrator can change its selector, or add an exception.`;
+    return `ClusterWorkloadPolicy ${quote(manager)} still applies. An administrator can change its namespace selector, or add an exception.`;
   const { name, namespace = '' } = policy.metadata;
   const { allPods, namespaceDefault } = bindingOf(policy);
-  const remaining = `WorkloadPolicy ${quote(name)} still applies. To end it`;
+  const remaining = `WorkloadPolicy ${quote(name)} still applies. To stop applying this policy`;
   if (allPods === true) return `${remaining}: ${pluginPrefix()} unprotect namespace ${namespace}`;
   return namespaceDefault === true
     ? `${remaining}, remove its field spec.binding.namespaceDefault.`
@@ -163,12 +163,13 @@ export function describeDenying(policies: Iterable<WorkloadPolicy>): readonly st
   });
   return Array.from(groups, ([scope, group]) => {
     const names = [...new Set(group.map(({ metadata }) => metadata.namespace))];
+    const where = `${names.length === 1 ? 'namespace' : 'the namespaces'} ${shortList(names)}`;
     const stop = (operands: string) =>
-      `To stop that too: ${pluginPrefix()} unprotect ${operands} --mode monitor`;
+      `To stop those denials too: ${pluginPrefix()} unprotect ${operands} --mode monitor`;
     if (scope === 'namespace')
-      return `A policy for all pods still denies in ${shortList(names)}. ${stop(`namespace ${names.join(' ')}`)}`;
-    if (scope !== 'workloads') return `A cluster policy still denies in ${shortList(names)}. ${stop(scope)}`;
-    return `Policies of workloads still deny in ${shortList(names)}. ${stop(`workloads ${names.length === 1 ? `-n ${names.join('')}` : '-A'}`)}`;
+      return `A policy for all pods still denies execs in ${where}. ${stop(`namespace ${names.join(' ')}`)}`;
+    if (scope !== 'workloads') return `A cluster policy still denies execs in ${where}. ${stop(scope)}`;
+    return `Policies of workloads still deny execs in ${where}. ${stop(`workloads ${names.length === 1 ? `-n ${names.join('')}` : '-A'}`)}`;
   });
 }
 

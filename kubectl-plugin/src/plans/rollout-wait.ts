@@ -1,0 +1,124 @@
+// Waits until Kubernetes has replaced the pods of a workload whose policy label has changed, and says why if it does not.
+import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
+import { quote } from '@runtime-enforcer/api/schema/field-error';
+import { listAllPages } from '@runtime-enforcer/kube/paged-list';
+import { collectionPath, EVENTS } from '@runtime-enforcer/kube/resource-path';
+import { type Event, labelsOf, type Pod, textsOf, type Workload } from '../base/kube-types.ts';
+import { PluginError } from '../base/plugin-error.ts';
+import { kubectlPrefix } from '../base/programs.ts';
+import type { Connection } from '../cluster/connection.ts';
+import { ignoreForbidden, listObjects, objectAt, PODS } from '../cluster/objects.ts';
+import { templatePolicy, type WorkloadName, type WorkloadResource } from '../cluster/workloads.ts';
+import { shortList } from '../output/named.ts';
+import { hasRollouts, progressOf } from '../views/rollout-progress.ts';
+import { findStall } from '../views/stalled-rollout.ts';
+import { groupByWorkload } from '../views/workload-pods.ts';
+import type { Progress, Wait } from './plan.ts';
+import { UNDONE_REMEDY } from './waits.ts';
+
+/** A rollout can end sooner than the owner of a workload restores its template. */
+const MIN_LABEL_AGE_MS = 1_400;
+
+/**
+ * Waits until the pod template and all pods name the policy, and the new pods are available.
+ * @param policy undefined to wait until they name no policy
+ */
+export function awaitPods(
+  connection: Connection,
+  { resource, name }: WorkloadName,
+  policy: string | undefined,
+): Wait {
+  const { namespace, title, get } = objectAt(connection, resource, name);
+  const remedy = `the pod template is changed, so Kubernetes continues the rollout. To follow it: ${kubectlPrefix()} rollout status ${resource.singular}/${name} -n ${namespace}`;
+  const timedOut = `${title}: timed out waiting for the rollout`;
+  const timeout = new PluginError(timedOut, remedy);
+  const explain = async (message: string, object: Workload): Promise<PluginError> => {
+    const [pods, failedCreations] = await Promise.all([
+      listOwnPods(connection, resource, object),
+      listFailedCreations(connection, resource, object),
+    ]);
+    const stall = findStall({ resource, object, policy, pods, failedCreations });
+    if (stall === undefined) return new PluginError(message, remedy);
+    return new PluginError(`${message}, because ${stall.cause}`, stall.remedy);
+  };
+  let hadFailed = false;
+  let isRecent = false;
+  return {
+    async check({ isLast, waitedMs }) {
+      const object = await get();
+      const label = templatePolicy(object, resource);
+      if (label !== policy) {
+        const what = label === undefined ? 'removed again' : `set to ${quote(label)} again`;
+        throw new PluginError(`${title}: the policy label of its pod template was ${what}`, UNDONE_REMEDY);
+      }
+      const { total, updated, available, isDone, hasFailed } = progressOf(object, resource);
+      // A rollout that is complete at the first look was not started by this change.
+      isRecent ||= !isDone || total === 0 || !hasRollouts(resource);
+      if (isRecent && waitedMs < MIN_LABEL_AGE_MS && !isLast)
+        return { pending: 'checking that no operator restores the previous label', timeout };
+      if (!hasRollouts(resource)) return { done: [] };
+      // The failure of the previous rollout stays in the status until this one makes progress.
+      if (hasFailed && hadFailed && !isDone)
+        throw await explain(`${title}: the rollout exceeded its progress deadline`, object);
+      hadFailed = hasFailed;
+      if (!isDone) {
+        const pending =
+          updated < total
+            ? `${updated} of ${total} pods are new`
+            : `${available} of ${total} new pods are available`;
+        return { pending, timeout: isLast ? await explain(timedOut, object) : timeout };
+      }
+
+      const others = (await listOwnPods(connection, resource, object))
+        .filter((pod) => !pod.metadata.deletionTimestamp && labelsOf(pod).get(POLICY_LABEL) !== policy)
+        .map(({ metadata }) => metadata.name);
+      return describeFinishedRollout({ title, total, policy }, others);
+    },
+  };
+}
+
+/** Lists the unfinished pods of a workload. The list is empty if the user may not list pods. */
+export async function listOwnPods(
+  { client, namespace }: Connection,
+  { kind }: WorkloadResource,
+  workload: Workload,
+): Promise<readonly Pod[]> {
+  const selector = Array.from(textsOf(workload.spec?.selector?.matchLabels), (pair) => pair.join('=')).join();
+  const pods = await listObjects(client, PODS, namespace, selector).catch(ignoreForbidden);
+  return groupByWorkload({ pods, workloads: [] }).get(`${kind}/${workload.metadata.name}`)?.pods ?? [];
+}
+
+async function listFailedCreations(
+  { client, namespace }: Connection,
+  { kind }: WorkloadResource,
+  { metadata }: Workload,
+): Promise<readonly Event[]> {
+  const path = collectionPath(EVENTS, namespace);
+  const query = { fieldSelector: `involvedObject.kind=${kind},reason=FailedCreate` };
+  const listed = await listAllPages(client, { path, query }).catch(ignoreForbidden);
+  const events = (listed?.objects ?? []) as readonly Event[];
+  return events.filter(({ involvedObject }) => involvedObject.uid === metadata.uid);
+}
+
+/** @param others the pods that do not have the wanted label */
+function describeFinishedRollout(
+  {
+    title,
+    total,
+    policy,
+  }: { readonly title: string; readonly total: number; readonly policy: string | undefined },
+  others: readonly string[],
+): Progress {
+  const names = shortList(others, 'status --pods');
+  if (others.length > 0 && policy !== undefined) {
+    const pending = `these pods do not name policy ${quote(policy)}: ${names}`;
+    const advice =
+      'delete those pods. If the new pods lack the policy label too, find the admission webhook that changes the label';
+    return { pending, timeout: new PluginError(`${title}: ${pending}`, advice) };
+  }
+  let result = `all ${total} pods are new`;
+  if (total === 0) result = 'it has no pods';
+  if (total === 1) result = 'its pod is new';
+  const warning = `these pods still name a policy: ${names}. If a policy of the workload has spec.binding.autoBind, every new pod gets the label.`;
+  return { notes: others.length > 0 ? [{ warning }] : [], done: [`${title}: ${result}.`] };
+}
