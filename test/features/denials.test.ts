@@ -242,7 +242,7 @@ it('links the page of the last resort, and prints no command for it', async () =
   for (const name of ['ann', 'bob']) web.exec(SHELL, shell(`perl -e 'print "${name}"'`));
   for (const line of [OF_SHELL, OF_WORKLOAD]) {
     const output = await print(cluster, line);
-    expect(output).toMatch(/needs it:[^]*no entry can list[^]*remedies\.md#texts-that-no-entry-can-list/);
+    expect(output).toMatch(/needs it:[^]*no rule can allow[^]*remedies\.md#texts-that-no-entry-can-list/);
     expect(output).not.toContain('shellCallers+=');
   }
 });
@@ -310,7 +310,7 @@ it.each([
   await cluster.run('protect cluster --mode protect --yes');
   const preview = await cluster.run(`protect ${scope} --restrict --yes`);
   expect(preview).not.toContain('shellCallers');
-  expect(preview).toMatch(/--allow-learned, \/app\/server may start every shell/);
+  expect(preview).toMatch(/--allow-learned, \/app\/server may start any shell/);
   expect(preview).toContain('No exception is written. To run a command above, wait');
   const commands = preview.match(/(?<=kubectl runtime-enforcer )policy set .*/g) ?? [];
   expect(commands).toEqual([expect.stringMatching(new RegExp(`violationArguments=Record .*--for ${time}$`))]);

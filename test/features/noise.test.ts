@@ -133,7 +133,7 @@ it('takes no full status for all violations', async () => {
     expect.soft(stderr, line).toContain('shop/cluster-policy had no room for 20 recent violations');
   }
   expect(await cluster.run('protect cluster --mode protect --dry-run')).toMatch(
-    /shop\/ci: .*the status lost/,
+    /shop\/ci: .*(?:was|were) lost/,
   );
 
   const cache = new ClusterCache(cluster.api.client, undefined);

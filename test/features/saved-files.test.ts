@@ -10,7 +10,7 @@ import { startCluster } from '../harness/memory-cluster/cluster.ts';
 
 const MINER = ['/tmp/miner', { fileState: 'Created' }] as const;
 const openingOf = (name: string) =>
-  `the opening of every container of Deployment ${name} in namespace shop, until 20`;
+  `temporary monitor mode for every container of Deployment ${name} in namespace shop, until 20`;
 
 async function save(object: KubeObject): Promise<string> {
   const directory = await mkdtemp(join(tmpdir(), 'saved-files-'));
@@ -118,8 +118,10 @@ it.each([
     exceptions,
   };
   const policy = { apiVersion: API_VERSION, kind: 'WorkloadPolicy', metadata: { name: 'own' }, spec };
-  const warning = expect.stringContaining(`"${kind}"; write ${meant} `) as string;
-  expect((await cluster.apply(policy)).filter((each) => each.includes('covers nothing'))).toEqual([warning]);
+  const warning = expect.stringContaining(
+    `"${kind}"; if you mean the built-in kind, write ${meant}`,
+  ) as string;
+  expect((await cluster.apply(policy)).filter((each) => each.includes('has no effect'))).toEqual([warning]);
   expect((await cluster.tryRun(`check -f ${await save(policy)}`)).stderr).toEqual(warning);
   await cluster.untilQuiet();
   expect(web.exec(...MINER)).toBe('denied');

@@ -278,7 +278,7 @@ it.each(['WorkloadPolicy', 'ClusterWorkloadPolicy'])(
       };
     };
     const mistaken = toObject(['/usr/bin/wget'], 'monitor');
-    const warned = { warnings: [expect.stringContaining('denied sees resolved paths')] };
+    const warned = { warnings: [expect.stringContaining('the denied list is compared with resolved paths')] };
     expect(await judge(admit, { kind, object: mistaken })).toMatchObject(warned);
     expect(await judge(admit, { kind, object: mistaken, oldObject: toObject([], 'monitor') })).toMatchObject(
       warned,

@@ -220,7 +220,7 @@ describe('with several policies', () => {
     ],
     [1, 'gives kubectl exec a shell', [examplePolicy(openShell)]],
     [1, 'gives kubectl exec a shell', [allow(), excepting(openShell)]],
-    [1, 'without drift: Deny', [examplePolicy(scripts)]],
+    [1, 'to prevent that, set drift: Deny', [examplePolicy(scripts)]],
   ])(
     'exits with %i under --strict, with a workload and with an image: %s',
     async (expected, message, policies) => {

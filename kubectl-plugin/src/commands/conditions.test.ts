@@ -199,7 +199,7 @@ describe('allowedShellCommands', () => {
     for (const line of ['policy show db', 'export db'])
       expect((await cluster.run(line)).stdout, line).toContain(PING);
     expect((await set(cluster, 'allowedShellCommands+=perl -e {}')).stderr).toContain(
-      'a value could be the code of "perl"',
+      '"perl" could run the value of a placeholder as code',
     );
     await set(cluster, `allowedShellCommands-=${PING}`);
     expect(JSON.stringify(cluster.get(POLICIES, 'db')?.['spec'])).not.toContain('allowedShellCommands');
@@ -209,7 +209,7 @@ describe('allowedShellCommands', () => {
     const cluster = clusterWith([DENIED]);
     await set(cluster, `allowedShellCommands+=${PING}`);
     expect((await cluster.run(`explain db-0 ${SHELL} -o wide`)).stdout).toContain(
-      `allowedShellCommands? no: the command leaves the entry "${PING}" at "; id", after "ping -c1 a"\n`,
+      `allowedShellCommands? no: the command matches the allowed shell command "${PING}" up to "ping -c1 a", but then continues with "; id"\n`,
     );
     const fitting = await cluster.run([
       'explain',
@@ -232,7 +232,9 @@ describe('allowedShellCommands', () => {
     await set(cluster, `allowedShellCommands+=${PING}`);
     const policy = policyOf(cluster.get(POLICIES, 'db') ?? expect.fail('no policy'));
     expect(groupViolations([policy])).toMatchObject([
-      { shellMismatch: `the command leaves the entry "${PING}" at "; id", after "ping -c1 a"` },
+      {
+        shellMismatch: `the command matches the allowed shell command "${PING}" up to "ping -c1 a", but then continues with "; id"`,
+      },
     ]);
   });
 });

@@ -199,7 +199,7 @@ describe('an exception of a policy', () => {
       metadata: { ...stored().metadata, labels: texts, annotations: texts },
     });
     expect((await cluster.run('policy exceptions')).stderr).toContain(
-      'has no effect: the label is not the digest',
+      'have no effect: the label does not match the checksum',
     );
   });
 });

@@ -316,7 +316,7 @@ describe('policy allow', () => {
       'the entry /usr/bin/apt* of denied',
     );
     expect((await cluster.run('policy set images app denied-=/usr/bin/apt*')).stderr).toContain(
-      'denied no longer has',
+      'the denied list no longer contains',
     );
     expect(spec()).toHaveProperty('rulesByContainer.app', {
       executables: { ...IMAGE_ONLY, readOnlyVolumes: 'Allow', allowed: [], otherMountNamespaces: 'deny' },

@@ -27,7 +27,8 @@ const PINGS = ['a', 'bb', 'c1', 'www.d'].map((host) => `ping -c1 ${host}.example
 const RECORD = /To record [^\n]*?:\s+(kubectl runtime-enforcer .*)/;
 const END_RECORDING = /To end the recording[^\n]*?:\s+(kubectl runtime-enforcer .*)/;
 const ALLOW = /To allow .*shell command.*?, if intended:\s+(.*)/;
-const LAST_RESORT = /As the last resort, at the cost that .* also an injected one:\s+(.*)/;
+const LAST_RESORT =
+  /As the last resort, at the cost that .* including a command that an attacker has injected:\s+(.*)/;
 
 const INITDB = [
   '"/pg/postgres" -V',
@@ -149,7 +150,7 @@ describe('the adoption of a trial', () => {
     const adoption = await run('protect cluster --mode protect --no-wait');
     const line = `  StatefulSet shop/web: container app starts ${SHELL}`;
     expect(adoption.split('\n').filter((each) => each.startsWith(line))).toEqual([
-      expect.stringContaining('seen 2 times; it started a shell whose command was not recorded'),
+      expect.stringContaining('seen 2 times; the workload started a shell whose command was not recorded'),
     ]);
   });
 
@@ -209,8 +210,10 @@ it('warns of an offered entry whose value reaches a program that is not known', 
   const { run, report } = await createTrial();
   report(...[...PINGS, 'wal-g wal-push pg_wal/000000010000000000000001'].map((text) => start(text)));
   const offer = await run('violations');
-  expect(offer).toMatch(/wal-g wal-push pg_wal\/\{\}\{\}\n.*\n +a value can reach "wal-g"/);
-  expect(offer.match(/a value can reach/g)).toHaveLength(1);
+  expect(offer).toMatch(
+    /wal-g wal-push pg_wal\/\{\}\{\}\n.*\n +the value of a placeholder is passed to "wal-g"/,
+  );
+  expect(offer.match(/the value of a placeholder is passed to/g)).toHaveLength(1);
 });
 
 describe('an attack during a trial', () => {
@@ -283,7 +286,7 @@ it('does not ask to record the command of a shell that reads its input', async (
   const { run, report } = await createTrial();
   report(start(undefined, { arguments: ['sh', '-s', 'unix:cmd'], occurrences: 9 }));
   const refusal = await run('policy allow cluster-policy-trial --from-violations');
-  expect(refusal).toMatch(/no entry can list it; .*remedies\.md#texts-that-no-entry-can-list/);
+  expect(refusal).toMatch(/no rule can allow it safely; .*remedies\.md#texts-that-no-entry-can-list/);
   expect(refusal).not.toMatch(/shellCallers|To record/);
   expect(await run('protect cluster --restrict --no-wait')).toMatch(LAST_RESORT);
 });
@@ -387,13 +390,13 @@ describe('after a denial', () => {
 
 describe('texts that no entry can list', () => {
   const TEXTS = ['ann', 'bob'].map((name) => `perl -e 'print "${name}@shop.example"'`);
-  const VARY = /shell commands vary, and no entry can list them/;
+  const VARY = /shell commands vary, and no rule can allow them safely/;
 
   it('are not stored, and each view names their workload until the last resort is taken', async () => {
     const { cluster, run, report, follow, spec } = await createTrial();
     report(...TEXTS.map((text) => start(text)));
     const refusal = await run('policy allow cluster-policy-trial --from-violations');
-    expect(refusal).toMatch(/WILL BE DENIED: these shell commands vary.*perl.*script of the image/);
+    expect(refusal).toMatch(/WILL BE DENIED: these shell commands vary.*perl.*script in the image/);
     await run('policy allow cluster-policy-trial --from-violations --id 0');
     expect(await run('protect cluster --restrict --allow-learned --no-wait')).toMatch(VARY);
     expect(JSON.stringify(spec())).not.toMatch(/shop\.example|shellCallers/);

@@ -40,7 +40,9 @@ async function draft(...containers: readonly object[]) {
   const manifests = writeManifests(...containers.map((each, index) => deploy(each, `web-${index}`)));
   const { stdout, stderr } = await run('generate workload --restrict', manifests);
   const checked = await run('check --strict', manifests, writeTestFile('policy.yaml', stdout));
-  const failures = stdout.includes(' drift: Deny\n') ? [] : [expect.stringContaining('without drift: Deny')];
+  const failures = stdout.includes(' drift: Deny\n')
+    ? []
+    : [expect.stringContaining('to prevent that, set drift: Deny')];
   expect([checked.code, checked.stdout.match(/FAIL.*/g) ?? []]).toEqual([failures.length, failures]);
   const { spec } = parse(stdout.replaceAll('/usr/bin/', '')) as {
     spec: { rulesByContainer: { app: { executables: Record<string, unknown> } } };

@@ -56,7 +56,7 @@ it.each(Object.keys(OLDER))('has no hint or example that names the older command
 
 it('does not print a warning of the plan again when admission repeats it', () => {
   const text =
-    'container "app": without drift: Deny, a copy of a denied program can run under any allowed path';
+    'container "app": an attacker can copy a denied program to an allowed path and run the copy; to prevent that, set drift: Deny';
   expect(repeatsWarning(`warning: ${text}`, [`warning: ${text}`])).toBe(true);
   expect(repeatsWarning(`warning: ${text}`, ['warning: something else'])).toBe(false);
   expect(repeatsWarning('GET /api (3 ms)', ['warning: GET /api (3 ms)'])).toBe(false);

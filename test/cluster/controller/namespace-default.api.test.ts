@@ -128,7 +128,7 @@ it('a binding that leaves the default is warned about, and so is a weaker rule',
   const weaker = { defaultRules: { executables: { drift: 'Allow', denied: ['/usr/bin/apt'] } } };
   expect(await warningsOf('PATCH', `${POLICIES}/base`, { spec: weaker })).toEqual([
     expect.stringMatching(/^this change lowers protection: .*\(drift\)/),
-    expect.stringContaining('without drift: Deny'),
+    expect.stringContaining('to prevent that, set drift: Deny'),
   ]);
 });
 

@@ -227,7 +227,7 @@ it('warns of a saved file that reopens a workload, and of the next file that clo
   await plugin('unprotect deploy/web --for 1h --reason "incident 4713" --yes');
   const { labels, annotations } = (await read(CLUSTER_PATH)).metadata;
   expect(await plugin('unprotect deploy/web --for 0 --yes')).not.toMatch(/warning/i);
-  const opening = 'the opening of every container of Deployment web in namespace shop';
+  const opening = 'temporary monitor mode for every container of Deployment web in namespace shop';
   const saved = {
     ...CLUSTER_POLICY,
     metadata: {
@@ -329,7 +329,7 @@ it('warns of an exception that covers nothing, and marks it in the list', async 
     spec: { ...CLUSTER_POLICY.spec, exceptions: [{ namespace: 'shop', ...exception }] },
   });
   const pattern = { ...FROM_GIT, workload: { kind: 'Deployment', name: 'web-*' } };
-  expect(await apply(withException(pattern))).toContain('no workload can have the name "web-*"');
+  expect(await apply(withException(pattern))).toContain('"web-*" is not a valid name of a workload');
   for (const field of ['until', 'workload'])
     expect(await apply(withException({ mode: 'monitor', [field]: null }), 1)).toContain(
       'an exception has null in its field',

@@ -89,7 +89,9 @@ it('has changed the policy only with commands that the plugin has printed', () =
 it('has left nothing to do before the second round, and has noted the start from before the recording', () => {
   const preview = reader.printed.get(PREVIEW);
   expect(preview?.match(/^warning: .*/gm)).toEqual([expect.stringContaining('still being recorded')]);
-  expect(preview).toContain('Deployment shop/web: it started a shell whose command was not recorded');
+  expect(preview).toContain(
+    'Deployment shop/web: the workload started a shell whose command was not recorded',
+  );
 });
 
 it('ends with one policy, which the exported file has, and with no label, trial or recording', async () => {

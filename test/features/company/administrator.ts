@@ -9,7 +9,7 @@ const ITEM = /^ {2}(\S.*?): .*(?:\n {4}.*)*/gm;
 const TITLE = /^(\w+) ([\w-]+)\/([\w-]+)/;
 const RESTART = /^ +kubectl .*(rollout restart|delete pod)/m;
 /** What no grant should end. */
-const TEAM_MATTER = /looks injected|may have written|no entry can list/;
+const TEAM_MATTER = /looks injected|may have written|no entry can list|no rule can allow/;
 /** `policy protect` gives up the verdict, so the administrator does not run it in the first rounds. */
 const ROUNDS_BEFORE_LAST_RESORT = 2;
 

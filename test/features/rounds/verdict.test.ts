@@ -148,7 +148,7 @@ describe('what would be denied', () => {
       "policy set only-images app 'allowedShellCommands+=migrate up' --image shop/migrate --for 1h",
     );
     expect(await preview(cluster)).toMatch(
-      /shop\/migrate in container app: an exception hides its violations/,
+      /shop\/migrate in container app: a temporary exception keeps violations of the workload from being reported/,
     );
   });
 
@@ -207,7 +207,7 @@ it('names each workload of a crowded namespace whose violations were lost, also 
 
   const text = await cluster.run('protect cluster --mode protect');
   const denied = crowd.filter(({ pod }) => starts.some((start) => pod.decide(...start).verdict === 'denied'));
-  const named = Array.from(text.matchAll(/shop\/(\S+): .*the status lost/g), ([, name = '']) => name);
+  const named = Array.from(text.matchAll(/shop\/(\S+): .*(?:was|were) lost/g), ([, name = '']) => name);
   expect(denied).not.toEqual([]);
   expect(named.sort()).toEqual(denied.map(({ name }) => name).sort());
   expect(text).toContain(`0 need a change, and ${denied.length} cannot be judged`);

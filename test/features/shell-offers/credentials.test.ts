@@ -38,7 +38,7 @@ it('the offered entries outlast a rotation, and one that was found by value need
   const offer = await print(cluster, 'violations -A');
   expect(offer + JSON.stringify([cluster.policy('cluster-policy'), cluster.log])).not.toContain(SECRET);
   expect(offer).toMatch(
-    /export TOKEN=\\\{redacted\}; sync\n.*\n.*WILL BE DENIED: .*by the environment or a file\n/,
+    /export TOKEN=\\\{redacted\}; sync\n.*\n.*WILL BE DENIED: .*in an environment variable or a file\n/,
   );
 
   await print(cluster, 'policy allow only-images --from-violations -A --yes');
@@ -133,7 +133,7 @@ it('a promotion lists a placeholder, and says what to do where it lists none', a
   await cluster.advance('5m');
   const review = await print(cluster, 'proposal review deploy-web -o wide');
   const promotion = await print(cluster, 'promote deploy-web --restrict');
-  expect(promotion.match(/will be denied, .*by the environment or a file/g)).toHaveLength(3);
+  expect(promotion.match(/will be denied, .*in an environment variable or a file/g)).toHaveLength(3);
   expect(promotion).toContain('`redis-cli -a +{}{}? save`');
   expect(review + promotion).not.toMatch(/Zq7|\\u\{?0/);
   expect(cluster.policy('deploy-web')).toMatchObject({
@@ -162,10 +162,10 @@ it('export, check and doctor name a constant entry, which allows no redacted rec
   expect(await print(cluster, 'violations')).toContain('PGPASSWORD=\\{redacted}');
   for (const line of [`export -A -d ${directory}`, `check -f ${directory}`, 'doctor']) {
     const output = await print(cluster, line);
-    expect(output).toContain('spec.exceptions[0].executables.allowedShellCommands[0] holds a credential');
+    expect(output).toContain('spec.exceptions[0].executables.allowedShellCommands[0] contains a credential');
     expect(output).not.toContain(SECRET);
   }
-  expect(await print(cluster, 'doctor')).toMatch(/^note .*holds a credential/m);
+  expect(await print(cluster, 'doctor')).toMatch(/^note .*contains a credential/m);
   expect(await cluster.tryRun('export -A')).toMatchObject({
     code: 0,
     stdout: expect.stringContaining(SECRET) as string,

@@ -47,7 +47,7 @@ it('texts for which the agent has no room are counted, and named before the adop
   }
   expect(await accept()).toMatch(/seen 6 times.*\n +their shell commands were too long or too many to keep/);
   expect(await cluster.run(ADOPT)).toMatch(
-    /seen 6 times.*Deployment shop\/web: it started a shell whose command was not recorded/s,
+    /seen 6 times.*Deployment shop\/web: the workload started a shell whose command was not recorded/s,
   );
 });
 

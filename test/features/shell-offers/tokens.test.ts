@@ -64,7 +64,7 @@ it('offers only the constant where a placeholder would be code, and each command
   for (const line of [`export -A -d ${directory}`, `check -f ${directory}`, 'doctor']) {
     const { stdout, stderr } = await cluster.tryRun(line);
     expect(stdout + stderr).toMatch(
-      /^(?:warning:|note) .*allowedShellCommands\[0\] has a constant that looks like a token/m,
+      /^(?:warning:|note) .*allowedShellCommands\[0\] contains a value that looks like a token/m,
     );
     expect(stdout + stderr).not.toContain(TOKEN);
   }

@@ -112,8 +112,8 @@ enforcedSuite(
       const isByHand = needs.kind === 'texts' && needs.hasEntryByHand === true;
       const label = needs.kind === 'shell' ? 'As the last resort' : 'To allow';
       const { printed, trial } = await callOperator('follow', application.name, lines, label);
-      if (needs.kind === 'shell') assert.match(printed, /WILL BE DENIED: .*no entry can list/);
-      else if (isByHand) assert.match(printed, /WILL BE DENIED: .*only wide placeholders fit/);
+      if (needs.kind === 'shell') assert.match(printed, /WILL BE DENIED: .*no rule can allow/);
+      else if (isByHand) assert.match(printed, /WILL BE DENIED: .*only the placeholder \{\}\{\} matches/);
       else assert.doesNotMatch(printed, /shellCallers|WILL BE DENIED/);
       const leftOut = printed.match(/(?<=^ +shell command: ).*(?=\n.*\n +LEFT OUT)/gm) ?? [];
       assert.deepEqual(leftOut, needs.kind === 'texts' ? (needs.leftOut ?? []) : []);

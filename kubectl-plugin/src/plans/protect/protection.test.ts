@@ -121,7 +121,7 @@ describe('an adoption', () => {
       const { cluster } = createScene({ trial: { executables: SHELLS, exceptions } });
       const execs = parseExecs('FirstProgram /app\n/app /bin/dash');
       cluster.put(PROPOSALS, workloadPolicyProposalObject(learnChain({ execs, running: ['/app'] })));
-      offers.push((await cluster.run(ADOPT)).stderr.includes('may start every shell'));
+      offers.push((await cluster.run(ADOPT)).stderr.includes('may start any shell'));
     }
     expect(offers).toEqual([true, false]);
   });

@@ -505,17 +505,17 @@ describe('unprotect workloads', () => {
       'warning: shop deployment/a, shop deployment/b: this change lowers protection: in container app,';
     expect(lines).toEqual([
       `${start} violations are only reported, and no longer denied`,
-      `${start} nothing is checked any more`,
+      `${start} no program is checked any more`,
     ]);
     expect(
       repeatsWarning(
-        'warning: this change lowers protection: in container app, nothing is checked any more',
+        'warning: this change lowers protection: in container app, no program is checked any more',
         lines,
       ),
     ).toBe(true);
     expect(
       repeatsWarning(
-        'warning: this change lowers protection: in container db, nothing is checked any more',
+        'warning: this change lowers protection: in container db, no program is checked any more',
         lines,
       ),
     ).toBe(false);

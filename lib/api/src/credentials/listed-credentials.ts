@@ -5,8 +5,9 @@ import { hasMark } from '../shell/redaction-mark.ts';
 import { redactCommand, redactShellEntry } from './redaction.ts';
 import { findTokens } from './token-shape.ts';
 
-const MAY_BE_TOKEN = 'has a constant that looks like a token; if it is a credential, rotate it';
-const ROTATE = 'holds a credential, which everybody who can read the policy sees; rotate the credential';
+const MAY_BE_TOKEN = 'contains a value that looks like a token; if the value is a credential, rotate it';
+const ROTATE =
+  'contains a credential, which is visible to everybody who can read the policy; rotate the credential';
 
 /**
  * A clause for each such entry. It names the entry by its field, because the rest of the entry can hold a second
@@ -33,7 +34,7 @@ function describeEntry(list: string, entry: unknown): string | undefined {
   const command = list.endsWith('.allowedCommands') && isObject(entry) ? entry['command'] : undefined;
   if (!Array.isArray(command) || !command.every((each) => typeof each === 'string')) return undefined;
   const redacted = redactCommand(command, { executablePath: command[0] ?? '', isCut: false });
-  return describeTexts(redacted, 'pass it by the environment or a file');
+  return describeTexts(redacted, 'pass it in an environment variable or a file');
 }
 
 function describeTexts(redacted: readonly string[], remedy: string): string | undefined {

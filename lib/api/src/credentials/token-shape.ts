@@ -9,7 +9,7 @@ interface CommandLists {
 
 /** A clause about an entry. */
 export const TOKEN_CAVEAT =
-  'a constant looks like a token, which everybody who can read the policy sees; if it is a credential, write {}{} in its place, or pass it by the environment or a file';
+  'a value in the command looks like a token, and is visible to everybody who can read the policy; if the value is a credential, write {}{} in its place, or pass it in an environment variable or a file';
 
 /** They can look random, and are no secrets. */
 const PUBLIC_PARTS = {

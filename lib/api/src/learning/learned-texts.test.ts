@@ -48,7 +48,9 @@ describe('learned conditions', () => {
     const chain = chainOf(['wal-g wal-push 1', 'wal-g wal-push 2']);
     const restriction = restrictProposal(learnChain(chain), podSpecOf(chain));
     expect(restriction.ok && restriction.conditionWarnings).toEqual([
-      expect.stringContaining('in the shell command `wal-g wal-push {}{}`, a value can reach "wal-g"'),
+      expect.stringContaining(
+        'in the shell command `wal-g wal-push {}{}`, the value of a placeholder is passed to "wal-g"',
+      ),
     ]);
   });
 

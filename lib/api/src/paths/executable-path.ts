@@ -166,12 +166,14 @@ function brokenRule(text: string, byteLength: number): Refusal | undefined {
   if (text.startsWith(MEMFD_PREFIX)) {
     return {
       message: `${quote(text)} is a file that exists only in memory`,
-      remedy: 'remove it: any process can choose its name, so it can never be allowed',
+      remedy:
+        'remove the path, because any process can give a memory file this name, so it can never be allowed',
     };
   }
   return {
     message: `${quote(text)} is a file that was deleted`,
-    remedy: 'remove it: a deleted file can never be allowed; start the program from a file that stays',
+    remedy:
+      'remove the path, because a deleted file can never be allowed, and start the program from a file that is not deleted',
   };
 }
 

@@ -120,10 +120,10 @@ describe('extendsDefault', () => {
     expect(() => specOf({ allowed: ['/p0'] }, { allowed: paths(1000) })).not.toThrow();
     expect(() => specOf({ allowed: ['/q'] }, { allowed: paths(1000) })).toThrow('has 1001 entries');
     expect(() => specOf({ allowedPatterns: shapes(1, 16) }, { allowedPatterns: shapes(16) })).toThrow(
-      'one shape too many',
+      'already has too many such positions',
     );
     expect(() => specOf({}, { allowedLibraries: shapes(16), denied: shapes(1, 16) })).toThrow(
-      'one shape too many',
+      'already has too many such positions',
     );
     const rulesByContainer = Object.fromEntries(
       paths(64, 'c').map((name) => [name, { extendsDefault: true }]),
@@ -151,7 +151,7 @@ describe('losses', () => {
   it('names what binding takes away under a namespace default, and nothing under a policy for all pods', () => {
     const [line, ...others] = bind(named('own', { mode: 'monitor' }), images({ namespaceDefault: true }));
     expect(line).toMatch(
-      /^in container app, violations are only reported.*\(drift\).*\(memoryFiles\); denied no longer has \/d$/,
+      /^in container app, violations are only reported.*\(drift\).*\(memoryFiles\); the denied list no longer contains \/d$/,
     );
     expect(others).toEqual([]);
     expect(bind(named('own', { mode: 'monitor' }), images({ allPods: true }))).toEqual([]);

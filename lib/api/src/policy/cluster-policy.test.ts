@@ -92,7 +92,7 @@ describe('the CRD and the validator', () => {
   it('rejects exceptions that make a managed policy too large', () => {
     const exceptions = [{ namespace: 'shop', executables: { allowed: paths(600, '/b') } }];
     expect(() => policyOf({ executables: { allowed: paths(600, '/a') }, exceptions })).toThrow(
-      /^spec.exceptions\[0\]: in the managed policy of namespace "shop", .*allowed: the list has 1200 entries/,
+      /^spec.exceptions\[0\]: in the copy of the policy for namespace "shop", .*allowed: the list has 1200 entries/,
     );
   });
 });

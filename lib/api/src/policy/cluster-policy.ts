@@ -223,7 +223,7 @@ function* limitError(policy: ClusterWorkloadPolicy, namespace: string): Steps<Fi
       : { ...error, path: 'spec.executables', segments: ['spec', 'executables'] };
   const index = policy.spec.exceptions.findLastIndex((each) => each.namespace === namespace);
   return fieldError(['spec', 'exceptions', index], {
-    message: `in the managed policy of namespace ${quote(namespace)}, ${error.path}: ${error.message}`,
+    message: `in the copy of the policy for namespace ${quote(namespace)}, ${error.path}: ${error.message}`,
     expected: error.expected,
   });
 }

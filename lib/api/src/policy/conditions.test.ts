@@ -246,7 +246,11 @@ describe('the remedy', () => {
       { caller: 'Runtime', arguments: ['env', 'LINES=50', 'bash'] },
       'runs whatever it is given',
     ],
-    [SHELL, { caller: 'Runtime', arguments: ['sh', '-c', 'exec $SHELL'] }, 'may be a shell'],
+    [
+      SHELL,
+      { caller: 'Runtime', arguments: ['sh', '-c', 'exec $SHELL'] },
+      'may start a shell that runs anything',
+    ],
     [SHELL, { caller: SERVER, arguments: ID, argumentsTruncated: true }, 'too long'],
   ])('for %s with %j', (executablePath, facts, expected) => {
     const exec = { containerName: 'app', executablePath, fileState: 'Image', ...facts } as const;
@@ -315,10 +319,10 @@ describe('the remedy', () => {
 
 it.each<[object, string | undefined]>([
   [{}, undefined],
-  [{ drift: 'Allow' }, 'without drift: Deny'],
-  [{ imageFiles: 'All' }, 'the dynamic loader and hard links'],
+  [{ drift: 'Allow' }, 'to prevent that, set drift: Deny'],
+  [{ imageFiles: 'All' }, 'the dynamic loader or a hard link'],
   [{ imageFiles: 'All', allowedInScripts: ['/bin/sh', '/lib/ld-*'] }, 'if /bin/sh is a symbolic link'],
-  [{ allowed: ['/lib/ld-musl-x86_64.so.1'] }, 'move it there'],
+  [{ allowed: ['/lib/ld-musl-x86_64.so.1'] }, 'move the loader from allowed to allowedInScripts'],
   [{ allowedInScripts: [], unlistedCommands: 'Allow' }, 'has no effect'],
   [{ allowedCommands: [{ command: ['sh', '-c'], moreArguments: true }] }, 'a shell that runs anything'],
   [{ allowedCommands: [{ command: ['pg_isready -q'] }] }, 'a single argument'],

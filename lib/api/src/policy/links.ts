@@ -69,9 +69,9 @@ export function followLink(
 /** A sentence without its full stop, for a path that is or may be a link. */
 export function describeLink(path: string, { target, possible }: Link): string | undefined {
   if (target !== undefined)
-    return `${path} is a link to ${target}, as violations show, and rules match only its target`;
+    return `${path} is a link to ${target}, according to the recorded violations, and a rule must name the target of a link`;
   if (possible.length === 0) return undefined;
-  return `in many images ${path} is a link to ${possible.slice(0, 2).join(' or ')}, and rules match only its target; "realpath ${path}" in the container shows it`;
+  return `in many images ${path} is a link to ${possible.slice(0, 2).join(' or ')}, and a rule must name the target of a link; to find the target, run "realpath ${path}" in the container`;
 }
 
 /** Such as `python3.11` of `python3`. */

@@ -33,11 +33,12 @@ export function describeCosts(settings: Settings): string[] {
     ...(settings.allowedPatterns ?? []).map((pattern) => `any file that matches ${pattern} may run`),
     ...libraries.map((pattern) => `any file that matches ${pattern} may be loaded as code`),
     ...(settings.allowedInScripts ?? []).map(
-      (entry) => `${entry} may start every program of allowedInScripts`,
+      (entry) => `${entry} may start every program that is listed in allowedInScripts`,
     ),
     ...(settings.allowedDrift ?? []).map((entry) => `${entry} may run after the container has written it`),
     ...(settings.shellCallers ?? []).map(
-      (entry) => `${entry} may start every shell, with any command, also an injected one`,
+      (entry) =>
+        `${entry} may start any shell with any command, including a command that an attacker has injected`,
     ),
     ...weakened.map((name) => SWITCHES[name].opens),
   ];

@@ -138,7 +138,9 @@ describe('allowedShellCommands', () => {
     );
     expect(errorsOf({ rulesByContainer: Object.fromEntries(large) })).toContain('all containers together');
     const exceptions = numbered('a'.repeat(995), 140).map((entry) => listing([entry]));
-    expect(errorsOf({ exceptions })).toContain('the shell commands of the policy are too long together');
+    expect(errorsOf({ exceptions })).toContain(
+      'the total length of the shell commands in the policy exceeds the limit',
+    );
   });
 
   it.each([
@@ -206,14 +208,14 @@ describe('allowedShellCommands', () => {
   });
 
   it.each([
-    ['ping -c1 {}\n', 'write |- for |'],
+    ['ping -c1 {}\n', 'write |- instead of |'],
     [' ping -c1 {}', 'begins or ends with a space'],
-    ['"locale -a"', 'is in quotation marks'],
-    [`'/bin/ping -c1 a'`, 'is in quotation marks'],
+    ['"locale -a"', 'is enclosed in quotation marks'],
+    [`'/bin/ping -c1 a'`, 'is enclosed in quotation marks'],
     ['ping \u2013c1 {}', 'typographic character U+2013'],
     ['cat \u201c{}\u201d', 'typographic character U+201C'],
-    ['cp %p /archive/%f', 'has %p, which fits only these very characters'],
-    ['ping -c1 {host}', 'has {host}'],
+    ['cp %p /archive/%f', 'contains %p, which is compared literally'],
+    ['ping -c1 {host}', 'contains {host}'],
     ['/bin/sh -c "locale -a"', 'write only the command after -c'],
     ['[sh, -c, locale -a]', 'is a list of arguments'],
     ['find /tmp -exec rm {} +', 'belongs in allowedCommands'],
@@ -240,7 +242,9 @@ describe('allowedShellCommands', () => {
     expect(errorsOf({ defaultRules: listing([`sh -c 'ping {}'`]) })).toContain(
       'write only the command after -c',
     );
-    expect(errorsOf({ defaultRules: listing([`'ping -c1 {}'`]) })).toContain('is in quotation marks');
+    expect(errorsOf({ defaultRules: listing([`'ping -c1 {}'`]) })).toContain(
+      'is enclosed in quotation marks',
+    );
     expect(readYaml(Buffer.from('allowedShellCommands: [ping -c1 {}]'))).toMatchObject({
       errors: [{ remedy: 'inside [...], put an entry with {} in quotation marks' }],
     });
@@ -248,7 +252,7 @@ describe('allowedShellCommands', () => {
 
   it('causes a warning in rules and in exceptions where a program runs its operands, and none for an unknown one', () => {
     const executables = { allowedShellCommands: [PING, 'wal-g wal-push {}{}', 'git log {}'] };
-    const warning = `container "app": in the shell command "git log {}", "git" can run its operands or its input; check what an attacker's value can do`;
+    const warning = `container "app": in the shell command "git log {}", "git" can run its arguments or its input as code; check what an attacker's value can do`;
     expect([...pathWarnings(specOf(executables))]).toEqual([warning]);
     expect([...pathWarnings({ ...specOf(), exceptions: [{ container: 'app', executables }] })]).toEqual([
       warning,
@@ -260,11 +264,17 @@ it.each<[string[], string | undefined]>([
   [['sh', '-c', 'ping -c1 a'], undefined],
   [
     ['sh', '-c', 'ping -c1 a; id'],
-    'the command leaves the entry "ping -c1 {}" at "; id", after "ping -c1 a"',
+    'the command matches the allowed shell command "ping -c1 {}" up to "ping -c1 a", but then continues with "; id"',
   ],
-  [['sh', '-c', 'ping -c1 '], 'the command ends before the entry "ping -c1 {}" does, after "ping -c1 "'],
-  [['sh', '-c', 'ps'], 'no entry begins like "ps"'],
-  [['sh', '-i'], 'it is not a POSIX shell with -c COMMAND or -c -- COMMAND, of at most 1,018 bytes'],
+  [
+    ['sh', '-c', 'ping -c1 '],
+    'the command ends after "ping -c1 ", but the allowed shell command "ping -c1 {}" continues',
+  ],
+  [['sh', '-c', 'ps'], 'no allowed shell command begins like "ps"'],
+  [
+    ['sh', '-i'],
+    'allowedShellCommands applies only to a POSIX shell that is started with -c COMMAND or -c -- COMMAND, with at most 1,018 bytes of arguments',
+  ],
 ])('says why %j fits no entry', (command, clause) => {
   const exec = { containerName: 'app', executablePath: SHELL, caller: '/app/server', arguments: command };
   expect(describeShellMismatch(RULES, exec)).toBe(clause);

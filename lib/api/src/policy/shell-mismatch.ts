@@ -18,21 +18,24 @@ export function describeShellMismatch(rules: Settings | undefined, exec: Recorde
   const entries = rules?.allowedShellCommands ?? [];
   const { command } = toCallFacts(exec);
   if (entries.length === 0 || command === undefined) return undefined;
-  if (command.includes(UNKNOWN_ARGUMENT)) return 'its arguments are too long, or are not text';
+  if (command.includes(UNKNOWN_ARGUMENT))
+    return 'the arguments of the shell are too long or are not valid text, so they cannot be compared';
   const text = findShellText(exec.executablePath, command);
   if (text === undefined)
-    return 'it is not a POSIX shell with -c COMMAND or -c -- COMMAND, of at most 1,018 bytes';
+    return 'allowedShellCommands applies only to a POSIX shell that is started with -c COMMAND or -c -- COMMAND, with at most 1,018 bytes of arguments';
   const mismatch = findMismatch(entries, text);
   if (mismatch === undefined) return undefined;
-  if (isHiddenByRedaction(rules, exec)) return 'a redacted value cannot be compared with the entry';
+  if (isHiddenByRedaction(rules, exec))
+    return 'a value in the command was redacted, so the command cannot be compared with the allowed shell commands';
   const { entry, fitting, rest } = mismatch;
   // A text that shares only a few letters with the entry is not described as a variant of it.
-  if (!/\s/.test(fitting) && fitting !== entry) return `no entry begins like ${showStart(text)}`;
-  const which = `the entry ${formatShellCommand(showMarks(redactShellEntry(entry)))}`;
+  if (!/\s/.test(fitting) && fitting !== entry)
+    return `no allowed shell command begins like ${showStart(text)}`;
+  const which = `the allowed shell command ${formatShellCommand(showMarks(redactShellEntry(entry)))}`;
   if (rest.startsWith('\0') && hasMark(rest))
-    return `the redacted value after ${showEnd(fitting)} does not fit ${which}`;
-  if (rest === '') return `the command ends before ${which} does, after ${showEnd(fitting)}`;
-  return `the command leaves ${which} at ${showStart(rest)}, after ${showEnd(fitting)}`;
+    return `the redacted value after ${showEnd(fitting)} does not match ${which}`;
+  if (rest === '') return `the command ends after ${showEnd(fitting)}, but ${which} continues`;
+  return `the command matches ${which} up to ${showEnd(fitting)}, but then continues with ${showStart(rest)}`;
 }
 
 function showStart(text: string): string {

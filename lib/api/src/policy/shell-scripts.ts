@@ -140,7 +140,7 @@ function readCommand(words: Command, uses: FileUses, around: Surroundings): void
 
 function readText(text: string, uses: FileUses, { directory, depth }: Surroundings): void {
   if (depth === MAX_DEPTH) {
-    uses.problem ??= 'it has too many shells within one another to show what they run';
+    uses.problem ??= 'the command nests so many shells that it is not clear what they run';
     return;
   }
   for (const [, file = ''] of text.matchAll(OUTPUT)) {

@@ -52,8 +52,8 @@ export function findCommandProblem({ command, moreArguments }: AllowedCommand) {
   if (bytes <= MAX_COMMAND_BYTES) return undefined;
   return {
     message: `the command has ${bytes} bytes`,
-    expected: `at most ${MAX_COMMAND_BYTES}, with one more for each argument`,
-    remedy: 'move it into a script of the image',
+    expected: `at most ${MAX_COMMAND_BYTES} bytes, counting one extra byte for each argument`,
+    remedy: 'move the command into a script in the image',
   };
 }
 

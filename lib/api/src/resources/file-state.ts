@@ -28,8 +28,8 @@ export const INIT_FILES = ['Left', 'Changed', 'Unknown'] as const;
 /** Each continues "on a volume, ". */
 export const INIT_FILE_WORDS: Readonly<Record<InitFile, string>> = {
   Left: 'left by an init container',
-  Changed: 'written after the init containers',
-  Unknown: 'of a date that the node cannot judge',
+  Changed: 'written after the init containers had finished',
+  Unknown: 'and the node cannot determine whether an init container wrote it',
 };
 
 /** Reported only under rules that compare files with the image. */

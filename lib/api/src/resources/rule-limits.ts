@@ -82,7 +82,7 @@ function* checkRules(
       characters += entries.reduce((sum, { length }) => sum + length, 0);
       if (entries.length > MAX_PATHS_PER_CONTAINER) {
         return void report(findings, [...place, name], {
-          message: `with those of defaultRules, the list has ${entries.length} entries`,
+          message: `together with the entries of defaultRules, the list has ${entries.length} entries`,
           expected: `at most ${MAX_PATHS_PER_CONTAINER}`,
         });
       }
@@ -91,13 +91,14 @@ function* checkRules(
     characters += commands.reduce((sum, { command }) => sum + commandBytes(command), 0);
     if (commands.length > MAX_COMMANDS_PER_CONTAINER) {
       return void report(findings, [...place, 'allowedCommands'], {
-        message: `with those of defaultRules, the list has ${commands.length} entries`,
+        message: `together with the entries of defaultRules, the list has ${commands.length} entries`,
         expected: `at most ${MAX_COMMANDS_PER_CONTAINER}`,
       });
     }
     if (characters > MAX_MERGED_CHARACTERS) {
       return void report(findings, place, {
-        message: 'the entries that extend defaultRules are too large with their copies of it',
+        message:
+          'the containers with extendsDefault: true are too large together, because each of them counts a copy of defaultRules',
         expected: `at most ${MAX_MERGED_CHARACTERS} characters together`,
         remedy: 'shorten defaultRules',
       });

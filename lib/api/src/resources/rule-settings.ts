@@ -463,7 +463,7 @@ function withinShapeLimit<T extends ListEntry>(set: Check<T[]>): Check<T[]> {
 
 export function describeExcessShape(pattern: string) {
   return {
-    message: `${quote(pattern)} adds one shape too many to its directory`,
+    message: `${quote(pattern)} has its wildcards in a new position, and its directory already has too many such positions`,
     expected: `at most ${PATTERN_LIMITS.shapesPerDirectory} different positions of wildcards below one directory`,
     remedy: 'merge some of the patterns',
   };

@@ -45,7 +45,7 @@ const entry: Check<string> = (input, at, findings) => {
   if (findings.isTolerant) return input;
   if (!isWithinObjectLimit(input, findings)) {
     return report(findings, at, {
-      message: 'the shell commands of the policy are too long together',
+      message: 'the total length of the shell commands in the policy exceeds the limit',
       expected: `at most ${MAX_OBJECT_CHARACTERS} characters`,
     });
   }
@@ -114,9 +114,9 @@ export function* findExcessiveList(
     if (ownCost === undefined) {
       const problem = {
         message: 'the allowedShellCommands of one container are too large or overlap too much',
-        expected: `a table of at most ${MAX_TRANSITIONS} transitions`,
+        expected: `commands that compile to a lookup table of at most ${MAX_TRANSITIONS} transitions for the kernel`,
         remedy:
-          'remove entries, shorten the words with wide placeholders, or merge entries that differ only between placeholders',
+          'remove shell commands, shorten the arguments that contain {}{}, or merge commands that differ only in the text between placeholders',
       };
       return { at, problem };
     }
@@ -125,8 +125,8 @@ export function* findExcessiveList(
     if (cost > MAX_POLICY_COST) {
       const problem = {
         message: 'the allowedShellCommands of all containers together are too large',
-        expected: 'about six tables of the largest size for a policy',
-        remedy: 'remove entries, or move those of defaultRules to the containers that need them',
+        expected: 'at most about six times what one container may have',
+        remedy: 'remove shell commands, or move them from defaultRules to the containers that need them',
       };
       return { at, problem };
     }

@@ -39,7 +39,7 @@ it('are read after the exceptions of the spec, and written beside the spec again
 
 it.each([
   ['the label is missing', stored(JSON.stringify([OPENING]), {})],
-  ['not the digest', stored(JSON.stringify([OPENING]), { [KEY]: digestOf('[]') })],
+  ['does not match the checksum', stored(JSON.stringify([OPENING]), { [KEY]: digestOf('[]') })],
   ['not JSON', stored('[{')],
   ['a list', stored('{}')],
   ['until: the field is missing', stored(JSON.stringify([OPENING, { mode: 'monitor' }]))],

@@ -91,11 +91,13 @@ export function* readTemporaryInSteps(
   const text = annotations.get(TEMPORARY_EXCEPTIONS_KEY);
   const digest = labels.get(TEMPORARY_EXCEPTIONS_KEY);
   if (text === undefined && digest === undefined) return { exceptions: [] };
-  if (text === undefined) return ignored('the annotation is missing');
-  if (digest === undefined) return ignored('the label is missing');
+  if (text === undefined)
+    return ignored('the policy has the label of this name, but the annotation is missing');
+  if (digest === undefined)
+    return ignored('the policy has the annotation of this name, but the label is missing');
   if (Buffer.byteLength(text) > MAX_TEMPORARY_BYTES)
     return ignored(`the annotation is larger than ${MAX_TEMPORARY_BYTES} bytes`);
-  if (digest !== digestOf(text)) return ignored('the label is not the digest of the annotation');
+  if (digest !== digestOf(text)) return ignored('the label does not match the checksum of the annotation');
   let json: unknown;
   try {
     json = JSON.parse(text);
@@ -123,7 +125,10 @@ export function* readStoredInSteps(metadata: PlacedMetadata): Steps<TemporaryRea
 }
 
 function ignored(cause: string): TemporaryReading {
-  return { exceptions: [], problem: `${TEMPORARY_EXCEPTIONS_KEY} has no effect: ${cause}` };
+  return {
+    exceptions: [],
+    problem: `the temporary exceptions in ${TEMPORARY_EXCEPTIONS_KEY} have no effect: ${cause}`,
+  };
 }
 
 function asTemporary(entry: Check<PolicyException>): Check<PolicyException> {

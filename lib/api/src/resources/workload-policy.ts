@@ -150,6 +150,6 @@ function* withTemporaryExceptions(
   return {
     ...policy,
     spec: { ...policy.spec, exceptions: [...lasting, ...openings] },
-    exceptionProblem: `the temporary exceptions that add to the rules have no effect: ${formatFieldError(error)}`,
+    exceptionProblem: `the temporary exceptions that add rules have no effect, because the policy would exceed a limit with them: ${formatFieldError(error)}`,
   };
 }

@@ -61,7 +61,7 @@ export function parseWorkloadTypes(text: string): readonly WorkloadType[] {
     const plural = field('resource', /^[a-z][a-z0-9-]*$/, 'rollouts');
     const prefix = field('prefix', /^[a-z][a-z0-9]*$/, 'rollout', kind.toLowerCase());
     if (prefixes.has(prefix))
-      throw new Error(`[${index}].prefix: another kind uses ${prefix}; set a different one`);
+      throw new Error(`[${index}].prefix: another kind uses ${prefix}; set a different prefix`);
     prefixes.add(prefix);
     return { group, version, plural, kind, prefix };
   });

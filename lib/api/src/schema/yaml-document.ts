@@ -60,7 +60,7 @@ export const TOO_MANY_VALUES: YamlError = {
   column: 1,
   message: 'the document has too many values',
   expected: `at most ${MAX_SEPARATORS}, in at most ${MAX_TOKENS} tokens`,
-  remedy: 'split it',
+  remedy: 'split the document into several smaller ones',
 };
 
 type Problem = Omit<YamlError, 'line' | 'column'>;
@@ -208,7 +208,7 @@ class DataReader {
         this.#report(pair.key, {
           message: `the key ${quote(key)} is repeated`,
           expected: 'every key once',
-          remedy: 'remove one, or merge their values',
+          remedy: 'remove one of the two keys, or merge their values',
         });
       } else {
         entries.set(key, this.read(pair.value, depth + 1));

@@ -75,9 +75,11 @@ export function findInterpretedCode(name: string, operands: readonly Operand[]):
     .slice(at + 1)
     .some(({ constant, beforePlaceholder }) => (constant ?? beforePlaceholder)?.startsWith('-'));
   if (isInline && !/^[-+]/.test(code) && !hasLaterOption) return { kind: 'inline' };
-  if (isInline) throw new Refusal(`a value could be the code of ${quote(name)}`);
+  if (isInline) throw new Refusal(`${quote(name)} could run the value of a placeholder as code`);
   if (VERBS.test(code) || NO_SCRIPT_FILE.test(code))
-    throw new Refusal(`${quote(name)} could run a value, because its first operand is not a script file`);
+    throw new Refusal(
+      `${quote(name)} could run the value of a placeholder, because its first argument is not a script file`,
+    );
   return { kind: 'script', name: code, hasOptions: at > 0 };
 }
 
@@ -103,7 +105,8 @@ export function isPlainAwk(operands: readonly Operand[]): boolean {
   }
   const isOption = operands[at]?.constant?.startsWith('-') === true;
   const { constant, beforePlaceholder } = operands[isOption ? at + 1 : at] ?? {};
-  if (beforePlaceholder !== undefined) throw new Refusal('a value would be in the program of awk');
+  if (beforePlaceholder !== undefined)
+    throw new Refusal('the value of a placeholder would become part of the awk program');
   if (isOption || constant === undefined || AWK_STARTS_COMMAND.test(constant)) return false;
   // The awk of busybox also takes options after the program.
   return operands
@@ -126,6 +129,6 @@ export function isPlainSed(operands: readonly Operand[]): boolean {
   }
   if (scripts.length === 0) scripts.push(...files.slice(0, 1));
   if (scripts.some(({ beforePlaceholder }) => beforePlaceholder !== undefined))
-    throw new Refusal('a value would be in the script of sed');
+    throw new Refusal('the value of a placeholder would become part of the sed script');
   return isPlain && scripts.every(({ constant = '' }) => SED_ONLY_EDITS.test(constant));
 }

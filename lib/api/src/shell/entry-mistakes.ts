@@ -14,19 +14,19 @@ const TAKES_BRACES = /\b(?:g?awk|docker|e?grep|jq|kubectl|sed)\b/;
 /** Why an entry probably fits no text of its application, and what to write instead. As a clause about the entry. */
 export function findEntryMistake(entry: string): string | undefined {
   if (entry.includes('\\{redacted'))
-    return `has the mark of a redacted value, which fits only these very characters; write ${WIDE_PLACEHOLDER} for the value`;
+    return `contains the marker of a redacted value, which is compared literally; replace the marker with ${WIDE_PLACEHOLDER}`;
   // An application takes a text of several lines from a block of YAML or Python, with the white space around it.
   const isBlock = entry.trim().includes('\n');
   if (!isBlock && entry.endsWith('\n'))
-    return 'fits only a command that ends with a line break too; if the command has none, write |- for | in YAML';
+    return 'ends with a line break, which is compared literally; if the real command has no line break, write |- instead of | in the YAML file';
   if (!isBlock && entry !== entry.trim())
-    return 'begins or ends with a space, which the command must have too; remove it';
+    return 'begins or ends with a space, so it matches only a command with the same space; remove the space';
   if (/^\[\s*["']?[\w/]*sh["']?\s*,/.test(entry))
     return 'is a list of arguments; write only the command after -c';
   if (/^(?:\/usr)?(?:\/bin\/)?(?:ba|da|a)?sh +-c /.test(entry))
-    return 'begins with a shell, so it fits only a command that starts a second shell; write only the command after -c';
+    return 'begins with a shell, so it matches only a command that starts a second shell; write only the command after -c';
   if (/^(?:'[^'/\s][^']* [^']*'|"[^"/\s][^"]* [^"]*"|(['"])\/[^'"]* [-/{][^'"]*\1)$/.test(entry))
-    return 'is in quotation marks, which the command must have too; remove them';
+    return 'is enclosed in quotation marks, which are compared literally; remove the quotation marks';
   // In the quotation marks of the shell, such a character can be prose.
   const [typographic] = TYPOGRAPHIC.exec(entry.replaceAll(/'[^']*'|"[^"]*"/g, '')) ?? [];
   if (typographic !== undefined) {
@@ -35,9 +35,9 @@ export function findEntryMistake(entry: string): string | undefined {
   }
   const field = findTemplateField(entry);
   if (field !== undefined)
-    return `has ${field}, which fits only these very characters; write ${PLACEHOLDER} for a value`;
+    return `contains ${field}, which is compared literally; write ${PLACEHOLDER} where a value varies`;
   if (BRACES_OF_FIND_OR_XARGS.test(entry) && /\b(?:find|xargs) /.test(entry))
-    return `has the ${PLACEHOLDER} of find or xargs, which is a placeholder here; a shell command with a literal ${PLACEHOLDER} belongs in allowedCommands`;
+    return `contains the ${PLACEHOLDER} of find or xargs, which the policy treats as a placeholder; a shell command with a literal ${PLACEHOLDER} belongs in allowedCommands`;
   return undefined;
 }
 

@@ -108,12 +108,12 @@ class PlaceholderFinder {
   find(): AcceptedEntry {
     const { entry, source } = this;
     if (this.spellings.length > MAX_PLACEHOLDERS)
-      throw new Refusal(`it has more than ${MAX_PLACEHOLDERS} placeholders`);
+      throw new Refusal(`the command has more than ${MAX_PLACEHOLDERS} placeholders`);
     if (entry.includes(WIDE_PLACEHOLDER + PLACEHOLDER)) throw new Refusal('two placeholders are adjacent');
     if (/[^\P{Cc}\t\n]|\\\n/u.test(entry))
-      throw new Refusal('it has a control character or a continued line');
+      throw new Refusal('the command contains a control character, or a backslash at the end of a line');
     if (source.split(/[({[`]/).length > MAX_BRACKETS + 1)
-      throw new Refusal(`it has more than ${MAX_BRACKETS} opening brackets`);
+      throw new Refusal(`the command has more than ${MAX_BRACKETS} opening brackets`);
     this.visitScript(source);
     if (
       !this.spellings.every((spelling) =>
@@ -129,7 +129,8 @@ class PlaceholderFinder {
     const script = parse(source);
     this.visitList(script.commands);
     const [error] = script.errors ?? [];
-    if (error !== undefined) throw new Refusal(`it is not valid shell syntax: ${quote(error.message)}`);
+    if (error !== undefined)
+      throw new Refusal(`the command is not valid shell syntax: ${quote(error.message)}`);
   }
 
   private visitList(statements: readonly Statement[]): void {
@@ -211,7 +212,7 @@ class PlaceholderFinder {
     };
     const review = new CommandReview(place, this.findings);
     if (assigned.length > 0 && KEEPS_VARIABLES.has(words[0]?.constant ?? ':'))
-      throw new Refusal('a placeholder is in an assignment that outlasts its command');
+      throw new Refusal('a placeholder is assigned to a variable that later commands can read');
     for (const { name } of assigned) review.readVariable(name);
     review.readCommand(words);
     this.checkFiles(review);
@@ -279,7 +280,9 @@ class PlaceholderFinder {
   private checkFiles({ files, relativeFile }: CommandReview): void {
     const written = files.find((file) => this.touchedFiles.has(fileNameOf(file)));
     if (written !== undefined)
-      throw new Refusal(`it runs ${quote(written)}, which an earlier command could write from a value`);
+      throw new Refusal(
+        `the command runs ${quote(written)}, and an earlier part of the command could write the value of a placeholder into that file`,
+      );
     if (this.isDirectoryChosen && relativeFile !== undefined)
       throw new Refusal(`after the builtin cd, a placeholder would choose the file ${quote(relativeFile)}`);
   }
@@ -291,7 +294,9 @@ class PlaceholderFinder {
       throw new Refusal('a placeholder is in the name of a variable');
     const operand = this.readWord(item.value);
     if (operand.isExpanded === true && this.placeholders.length > 0)
-      throw new Refusal(`the shell expands ${this.show(item)}, which could hold a value`);
+      throw new Refusal(
+        `the shell expands ${this.show(item)}, which could contain the value of a placeholder`,
+      );
     return operand;
   }
 
@@ -301,14 +306,14 @@ class PlaceholderFinder {
     if (/^-[^=/]*$/.test(beforePlaceholder)) this.findings.isNewer = true;
     if (choosesOption(beforePlaceholder)) {
       this.findings.risks.add(
-        `a value chooses the option ${this.show(word)} (a negative number is ${MAY_BE_NEGATIVE}${WIDE_PLACEHOLDER})`,
+        `the value of a placeholder chooses the option ${this.show(word)} (for a negative number, write ${MAY_BE_NEGATIVE}${WIDE_PLACEHOLDER})`,
       );
     }
     return operand;
   }
 
   private readRedirect(redirect: Redirection): Operand {
-    if (redirect.type !== 'Redirect') throw new Refusal('it has a here-document');
+    if (redirect.type !== 'Redirect') throw new Refusal('the command contains a here-document');
     const { operator, descriptor, target } = redirect;
     if (target === undefined || descriptor?.type === 'FileDescriptorVariable' || (descriptor?.value ?? 0) > 9)
       throw new Refusal(`shells differ in how they read ${this.show(redirect)}`);
@@ -381,9 +386,11 @@ class PlaceholderFinder {
   /** A value can add words to braces, and characters to brackets. */
   private checkPattern(word: Word, pattern: string): void {
     if (this.entry.slice(word.pos, word.end).includes(PLACEHOLDER + MAY_BE_EMPTY))
-      throw new Refusal(`only a wide placeholder can be empty, as ${WIDE_PLACEHOLDER}${MAY_BE_EMPTY}`);
+      throw new Refusal(
+        `${PLACEHOLDER}${MAY_BE_EMPTY} is not a placeholder, and a value that may be empty needs ${WIDE_PLACEHOLDER}${MAY_BE_EMPTY}`,
+      );
     if (!/^[*?]+$/.test(pattern))
-      throw new Refusal(`${this.show(word)} has a placeholder and brackets or braces`);
+      throw new Refusal(`${this.show(word)} combines a placeholder with brackets or braces`);
     this.findings.isNewer = true;
   }
 
@@ -402,7 +409,7 @@ class PlaceholderFinder {
       match.length > PLACEHOLDER.length ? '\\' : '',
     );
     if (active.test(unescaped))
-      throw new Refusal(`${this.show(word)} has a placeholder and a pattern or an escape`);
+      throw new Refusal(`${this.show(word)} combines a placeholder with a wildcard or a backslash`);
     this.findings.isNewer = true;
   }
 
@@ -422,11 +429,13 @@ class PlaceholderFinder {
       case 'SimpleExpansion':
       case 'ParameterExpansion':
         if (this.hasPlaceholder(part)) throw new Refusal('a placeholder is in the expansion of a variable');
-        if (!PLAIN_VARIABLE.test(part.text)) throw new Refusal(`${this.show(part)} is not a plain variable`);
+        if (!PLAIN_VARIABLE.test(part.text))
+          throw new Refusal(`${this.show(part)} is not a simple variable such as $HOME`);
         return [{ kind: 'variable' }];
       case 'Glob':
       case 'BraceExpansion':
-        if (/[$`('"]/.test(part.text)) throw new Refusal(`the pattern ${this.show(part)} is not plain`);
+        if (/[$`('"]/.test(part.text))
+          throw new Refusal(`the pattern ${this.show(part)} contains a quote or an expansion`);
         return [{ kind: 'pattern', text: part.text }];
       case 'CommandExpansion':
         this.readSubstitution(part);

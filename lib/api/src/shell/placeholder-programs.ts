@@ -91,12 +91,13 @@ export class CommandReview {
   }
 
   readCommand([first, ...operands]: readonly Operand[]): void {
-    if (first === undefined) throw new Refusal('it has a command without a program');
+    if (first === undefined) throw new Refusal('a part of the command names no program');
     if (first.beforePlaceholder !== undefined) throw new Refusal('a placeholder would choose the program');
     const program = first.constant;
     if (program === undefined) throw new Refusal('the name of a program is not constant');
     if (program === 'exec') {
-      if (operands[0]?.constant?.startsWith('-')) throw new Refusal('exec has options');
+      if (operands[0]?.constant?.startsWith('-'))
+        throw new Refusal('the builtin exec is called with options');
       this.readCommand(operands);
     } else if (!this.readBuiltin(program, operands)) this.readProgram(program, operands);
   }
@@ -106,25 +107,26 @@ export class CommandReview {
     this.findings.isNewer = true;
     if (CODE_VARIABLE.test(name)) throw new Refusal(`a value in the variable ${name} could choose what runs`);
     if (!DATA_VARIABLE.test(name) && !this.place.isCredential(name))
-      this.addRisk(`a program can take code from the variable ${name}`);
+      this.addRisk(`a program may run code that it reads from the variable ${name}`);
   }
 
   /** Returns false for a program that is no builtin, or that is safe with any operand, such as `echo` and `kill`. */
   private readBuiltin(name: string, operands: readonly Operand[]): boolean {
-    if (UNSAFE_BUILTINS.has(name)) throw new Refusal(`the builtin ${name} can change what a value means`);
+    if (UNSAFE_BUILTINS.has(name))
+      throw new Refusal(`the builtin ${name} can change how the shell reads the value of a placeholder`);
     if (PREPARING_BUILTINS.has(name)) {
       if (this.place.followsPlaceholder || operands.some(mayHoldValue))
-        throw new Refusal(`the builtin ${name} could run a value`);
+        throw new Refusal(`the builtin ${name} could run the value of a placeholder`);
       this.findings.isNewer = true;
     } else if (BUILTINS_WITHOUT_PLACEHOLDERS.has(name)) {
       if (operands.some(mayHoldValue))
-        throw new Refusal(`a placeholder is an operand of the builtin ${name}`);
+        throw new Refusal(`a placeholder is an argument of the builtin ${name}`);
     } else if (name === 'cd') {
       if (operands.some(hasPlaceholder)) this.findings.isNewer = true;
     } else if (name === 'set') {
       const options = operands.map(({ constant }) => constant ?? '?').join(' ');
       if (!/^(?:-[eu]+|-[eu]*o pipefail)$/.test(options))
-        throw new Refusal('set has other options than -e, -u and -o pipefail');
+        throw new Refusal('the builtin set is called with options other than -e, -u and -o pipefail');
     } else if (name === 'printf') {
       this.readFormat(operands[0]?.constant ?? '-');
     } else if (name === 'test' || name === '[') {
@@ -186,13 +188,13 @@ export class CommandReview {
     const code = findInterpretedCode(name, operands);
     if (code.kind === 'inline' || code.hasOptions) this.findings.isNewer = true;
     if (code.kind === 'inline') {
-      this.addRisk(`the code that is given to ${quote(name)} can run a value`);
+      this.addRisk(`the code that is given to ${quote(name)} can run the value of a placeholder`);
       return;
     }
     if (!code.name.startsWith('/')) this.relativeFile = code.name;
     this.files.push(code.name);
     if (code.hasOptions && RUNNING_MODULES.has(code.name))
-      this.addRisk(`${quote(code.name)} can run its operands`);
+      this.addRisk(`${quote(code.name)} can run its arguments as code`);
     else this.findings.unknownPrograms.add(code.name);
   }
 
@@ -209,9 +211,9 @@ export class CommandReview {
     )
       throw new Refusal(`a placeholder could choose the program that ${quote(name)} starts`);
     if (use === 'language' && listOptionsOfPlaceholders(operands).some((option) => /^-[ce]$/.test(option)))
-      throw new Refusal(`a value would be in the code of ${quote(name)}`);
+      throw new Refusal(`${quote(name)} would run the value of a placeholder as code`);
     this.readOtherOperands(name, operands);
-    this.addRisk(`${quote(name)} can run its operands or its input`);
+    this.addRisk(`${quote(name)} can run its arguments or its input as code`);
   }
 
   /** Any program can be a wrapper, so its operands are searched for the signs of a command. */
@@ -225,11 +227,11 @@ export class CommandReview {
       const following = operands.slice(at + 1);
       const takesCode = operandUseOf(word) === 'script' && CODE_OPTION.test(following[0]?.constant ?? '');
       if (takesCode && following.slice(1, 2).some(hasPlaceholder))
-        throw new Refusal(`a value would be the code of ${quote(word)} among the operands`);
+        throw new Refusal(`the argument ${quote(word)} would run the value of a placeholder as code`);
       const isVerb = COMMAND_VERBS.has(word) && following.some(hasPlaceholder);
       if (!namesShell(word) && !isVerb && !takesCode) continue;
       this.findings.isNewer = true;
-      this.addRisk(`${quote(word)} among the operands of ${quote(name)} can run a value`);
+      this.addRisk(`the argument ${quote(word)} of ${quote(name)} can run the value of a placeholder`);
     }
   }
 
@@ -239,11 +241,11 @@ export class CommandReview {
     for (const { constant, beforePlaceholder, isExpanded } of own) {
       if (constant !== undefined) continue;
       if (beforePlaceholder === undefined || isExpanded === true)
-        throw new Refusal(`an operand of ${name} before its command is not constant`);
+        throw new Refusal(`an argument of ${name} before its command is not constant`);
       const [, variable] = /^(\w+)=/.exec(beforePlaceholder) ?? [];
       if (variable !== undefined) this.readVariable(variable);
       else if (!WRAPPERS_WITH_DATA_OPERANDS.has(name))
-        this.addRisk(`a value chooses how ${quote(name)} starts its command`);
+        this.addRisk(`the value of a placeholder chooses how ${quote(name)} starts its command`);
     }
     this.readCommand(operands.slice(own.length));
   }
@@ -253,7 +255,7 @@ export class CommandReview {
     const words = operands.map(
       ({ constant, beforePlaceholder }) => constant ?? (beforePlaceholder ? `${beforePlaceholder}{}` : '{}'),
     );
-    const unknown = new Refusal(`it is not known where the command of ${name} begins`);
+    const unknown = new Refusal(`it is not clear which argument of ${name} is the program that it starts`);
     if (ONE_OPERAND_WRAPPERS.has(name)) {
       if (words[0]?.startsWith('-')) throw unknown;
       return 1;

@@ -32,8 +32,8 @@ export function findNewerSyntax(entry: string): string | undefined {
   const review = reviewEntry(entry);
   if (!review.ok || !review.isNewer) return undefined;
   return entry.includes(WIDE_PLACEHOLDER)
-    ? `it has the wide placeholder ${WIDE_PLACEHOLDER}`
-    : 'it has a placeholder in a command in which 0.4.0 accepts none';
+    ? `it contains the placeholder ${WIDE_PLACEHOLDER}`
+    : 'it has a placeholder in a position that release 0.4.0 does not accept';
 }
 
 /** The entry with plain placeholders in place of its wide ones, if release 0.4.0 accepts that. It fits fewer texts. */

@@ -62,7 +62,7 @@ export function findEntryProblem(entry: string): EntryProblem | undefined {
     remedy:
       mistake === undefined
         ? `move the command into a script that takes the values as arguments; a shell command with a literal ${PLACEHOLDER} belongs in allowedCommands`
-        : `the entry ${mistake}`,
+        : `the command ${mistake}`,
   };
 }
 
@@ -74,7 +74,7 @@ function findTextProblem(entry: string): EntryProblem | undefined {
   return {
     message: `the command has ${bytes} bytes`,
     expected: `at most ${MAX_SHELL_ENTRY_BYTES}`,
-    remedy: 'move it into a script of the image',
+    remedy: 'move the command into a script in the image',
   };
 }
 
@@ -87,7 +87,7 @@ export function describeUnknownPrograms(entry: string): string | undefined {
   if (!review.ok || review.unknownPrograms.length === 0) return undefined;
   const programs = review.unknownPrograms.map((program) => quote(program)).join(' and ');
   const subject = review.unknownPrograms.length === 1 ? 'that program' : 'these programs';
-  return `a value can reach ${programs}, and nothing is known about ${subject}; check that no argument or input is run as a command`;
+  return `the value of a placeholder is passed to ${programs}, and Runtime Enforcer does not know ${subject}; check that no argument or input is run as a command`;
 }
 
 function findPlaces(entry: string): PlaceholderPositions {

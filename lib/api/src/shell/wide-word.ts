@@ -127,7 +127,8 @@ export function parseWideWord(written: string): WideWord | string {
     take(character);
     for (const byte of toBytes(character)) {
       const step = unquote(quoting, byte);
-      if (step === undefined) return `has ${WIDE_PLACEHOLDER} and an expansion or an unquoted ${character}`;
+      if (step === undefined)
+        return `combines ${WIDE_PLACEHOLDER} with an expansion or an unquoted ${character}`;
       ({ quoting } = step);
       items.push(...step.gained);
     }

@@ -223,7 +223,7 @@ function progressing({ phase, totalNodes, transitioningNodes }: NodeStatus): Con
         reason: 'NodesTransitioning',
         message: `${nodesThat(transitioningNodes, 'has', 'have')} not yet confirmed the current version of the policy`,
       }
-    : { status: 'False', reason: 'Settled', message: 'no node is changing' };
+    : { status: 'False', reason: 'Settled', message: 'the policy is not waiting for any node' };
 }
 
 function degraded({ failedNodes }: NodeStatus, weaknesses: ReadonlyMap<string, string>): ConditionState {

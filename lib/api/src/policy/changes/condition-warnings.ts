@@ -23,7 +23,7 @@ const LOADER = /\/ld-[^/]*$/;
 export function* conditionWarnings(own: Settings, merged: Settings | undefined): Generator<string> {
   yield* restrictedProgramWarnings(own, merged);
   if (isEnabled(merged, 'shells') && !isEnabled(merged, 'drift') && (own.shells ?? own.drift) !== undefined)
-    yield 'without drift: Deny, shells: Deny does not stop a program that copies a shell, or renames its own file to one';
+    yield 'a program can get around shells: Deny by copying a shell, or by giving its own file the name of a shell; to prevent that, set drift: Deny';
   if (isEnabled(own, 'allowedCommands') && !hasConditions(merged))
     yield 'allowedCommands has no effect without allowedInScripts, unlistedCommands: Deny or shells: Deny';
   const restrictsShells = isEnabled(merged, 'shells') || isEnabled(merged, 'allowedInScripts');
@@ -40,18 +40,19 @@ function* restrictedProgramWarnings(own: Settings, merged: Settings | undefined)
   const isWeakenedBy = (name: 'drift' | 'imageFiles') =>
     restricted.length > 0 && (isEnabled(own, 'allowedInScripts') || own[name] !== undefined);
   if (isWeakenedBy('drift') && !isEnabled(merged, 'drift'))
-    yield 'without drift: Deny, a program that moves its file to a path of allowedInScripts may start all of them';
+    yield 'a program that moves its own file to a path in allowedInScripts may then start every program in that list; to prevent that, set drift: Deny';
   if (isWeakenedBy('imageFiles') && isEnabled(merged, 'imageFiles')) {
     if (!restricted.some((entry) => LOADER.test(entry)))
-      yield 'with imageFiles: All, the dynamic loader and hard links run a program of allowedInScripts for anyone; list them there too';
+      yield 'with imageFiles: All, any process can start a program in allowedInScripts through the dynamic loader or a hard link; add the loader and such links to allowedInScripts too';
     const link = entriesOf(own, 'allowedInScripts').find((entry) => /\/a?sh$/.test(entry));
     if (link !== undefined)
-      yield `allowedInScripts sees resolved paths: if ${link} is a symbolic link, list its target`;
+      yield `allowedInScripts is compared with resolved paths, so if ${link} is a symbolic link, list its target`;
   } else if (isEnabled(own, 'allowedInScripts')) {
     const loader = entriesOf(merged, 'allowed').find(
       (path) => LOADER.test(path) && !restricted.includes(path),
     );
-    if (loader !== undefined) yield `${loader} runs a program of allowedInScripts for anyone; move it there`;
+    if (loader !== undefined)
+      yield `any process can start a program in allowedInScripts through the dynamic loader ${loader}; move the loader from allowed to allowedInScripts`;
   }
 }
 
@@ -84,7 +85,7 @@ export function* shellCommandWarnings(settings: Settings): Generator<string> {
     if (!review.ok || review.risks.length === 0) continue;
     const risks = review.risks.join(', and ');
     yield review.opensShell
-      ? `${subject()} can run any command: ${risks}; only ${PLACEHOLDER} outside of quotes keeps shell syntax from it`
+      ? `${subject()} can run any command: ${risks}; only ${PLACEHOLDER} outside of quotes keeps shell syntax out of the value`
       : `in ${subject()}, ${risks}; check what an attacker's value can do`;
   }
 }
@@ -94,9 +95,9 @@ function mistakeIn(entry: AllowedCommand): string | undefined {
   if (isOpenShell(entry))
     return `gives ${startedBy === 'Anyone' ? 'the application and ' : ''}kubectl exec a shell that runs anything`;
   if (command.length === 1 && command.join().includes(' -'))
-    return 'is a single argument; write each argument as an item of the list';
+    return 'is written as a single argument; write each argument as an item of the list';
   const bytes = commandBytes(command);
   return bytes > PORTABLE_COMMAND_BYTES
-    ? `has ${bytes} bytes; nodes before Linux 5.11 take at most ${PORTABLE_COMMAND_BYTES}`
+    ? `has ${bytes} bytes, but nodes with a kernel before Linux 5.11 can compare at most ${PORTABLE_COMMAND_BYTES} bytes`
     : undefined;
 }

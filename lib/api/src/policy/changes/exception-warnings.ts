@@ -20,12 +20,12 @@ export function findUnmatchableWorkloads(exceptions: readonly PolicyException[])
     const { kind, name } = fromExceptedWorkload(workload);
     if (!isDnsSubdomain(name))
       warnings.add(
-        `an exception covers nothing: no workload can have the name ${quote(name)}, and a name is no pattern`,
+        `an exception has no effect, because ${quote(name)} is not a valid name of a workload; write the exact name, without wildcards`,
       );
     const meant = findMeantKind(kind);
     if (meant !== undefined && meant !== kind)
       warnings.add(
-        `an exception covers nothing, unless a custom resource has the kind ${quote(kind)}; write ${meant} for ${quote(name)}`,
+        `the exception for ${quote(name)} has no effect unless a custom resource has the kind ${quote(kind)}; if you mean the built-in kind, write ${meant}`,
       );
   }
   return warnings;

@@ -35,11 +35,11 @@ describe('a change of exceptions', () => {
       [{ image: 'nginx', executables: { shells: 'Allow' } }],
       ['in container app with the image nginx, the application may start every shell (shells)'],
     ],
-    [[{ executables: { denied: ['/a'] } }], [], ['in container app, denied no longer has /a']],
+    [[{ executables: { denied: ['/a'] } }], [], ['in container app, the denied list no longer contains /a']],
     [
       [{ executables: { denied: ['/a', '/b', '/c', '/d'] } }],
       [],
-      ['in container app, denied no longer has /a, /b, /c and 1 more (see the previous rules)'],
+      ['in container app, the denied list no longer contains /a, /b, /c and 1 more (see the previous rules)'],
     ],
     [[], [{ executables: { allowed: ['/a'] } }], []],
     [[], [{ ...OPEN, until: '1960-01-01T00:00:00Z' }], []],
@@ -56,7 +56,9 @@ describe('a change of exceptions', () => {
   it('is compared only up to a limit, which the result names', () => {
     const many = Array.from({ length: 300 }, (_, index) => ({ ...OPEN, image: `image${index}` }));
     const losses = describePolicyLosses(withExceptions([]).spec, withExceptions(many).spec, 0);
-    expect(losses.at(-1)).toBe('it changes too many exceptions to name every loss');
+    expect(losses.at(-1)).toBe(
+      'so many exceptions change that not all of them were compared, so further protection may be lost',
+    );
   });
 
   it('names the namespace in a cluster policy', () => {
@@ -92,7 +94,7 @@ it('counts a written memoryFiles: Deny as stricter than an absent one', () => {
   const absent = policyWith({ executables: { drift: 'Deny' } }).spec;
   const written = policyWith({ executables: { drift: 'Deny', memoryFiles: 'Deny' } }).spec;
   expect(describePolicyLosses(written, absent, 0)).toEqual([
-    'in container app, shared mappings of memory files may hold code (memoryFiles)',
+    'in container app, code may be loaded from a memory file that is mapped as shared (memoryFiles)',
   ]);
   expect(describePolicyLosses(absent, written, 0)).toEqual([]);
   expect(comparePolicies(written, absent, 0)).toMatchObject([
@@ -100,5 +102,5 @@ it('counts a written memoryFiles: Deny as stricter than an absent one', () => {
   ]);
   expect(comparePolicies(absent, written, 0)).toMatchObject([{ memoryFiles: 'Deny' }]);
   const defaultRules = written.rulesByContainer.get('app') ?? expect.fail();
-  expect([...pathWarnings({ ...absent, defaultRules })].join()).toContain('drops memoryFiles: Deny');
+  expect([...pathWarnings({ ...absent, defaultRules })].join()).toContain('loses memoryFiles: Deny');
 });

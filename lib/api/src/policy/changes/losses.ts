@@ -61,7 +61,8 @@ const MAX_COMPARISONS = 256;
 /** This many exceptions of a container count as one more comparison. */
 const EXCEPTIONS_PER_COMPARISON = 50;
 const MAX_NAMESPACES = 8;
-const NOT_COMPARED = 'it changes too many exceptions to name every loss';
+const NOT_COMPARED =
+  'so many exceptions change that not all of them were compared, so further protection may be lost';
 
 /**
  * What a change of a pod's labels, or of its namespace's policies, takes away: one line for each group of containers
@@ -252,7 +253,7 @@ function toGuards(policies: readonly EffectiveRules[]): Guard[] {
 
 function findLosses(before: readonly Guard[], after: readonly Guard[]): string[] {
   if (before.length === 0) return [];
-  if (after.length === 0) return ['nothing is checked any more'];
+  if (after.length === 0) return ['no program is checked any more'];
   const isLost = (forbids: (settings: Settings | undefined) => boolean): boolean =>
     strength(after, forbids) < strength(before, forbids);
   const stopsDenying = isLost(() => true);
@@ -281,8 +282,8 @@ function findLosses(before: readonly Guard[], after: readonly Guard[]): string[]
   if (stopsDenying) losses.push('violations are only reported, and no longer denied');
   for (const name of switches) losses.push(`${SWITCHES[name].opens} (${name})`);
   if (!switches.includes('memoryFiles') && isOpened((settings) => settings?.memoryFiles === 'Deny'))
-    losses.push('shared mappings of memory files may hold code (memoryFiles)');
-  if (denied.length > 0) losses.push(`denied no longer has ${listSome(denied)}`);
+    losses.push('code may be loaded from a memory file that is mapped as shared (memoryFiles)');
+  if (denied.length > 0) losses.push(`the denied list no longer contains ${listSome(denied)}`);
   if (freed.length > 0) losses.push(`the application may start ${listSome(freed)} (allowedInScripts)`);
   return losses;
 }

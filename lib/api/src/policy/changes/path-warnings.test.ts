@@ -32,17 +32,17 @@ it.each<[object, object, string[]]>([
   [
     {},
     { drift: 'Deny', denied: ['/usr/bin/dpkg'] },
-    ['"app": its entry replaces defaultRules and drops drift: Deny, denied;'],
+    ['"app": the rules of this container replace defaultRules, so the container loses drift: Deny, denied;'],
   ],
   [{ executables: { drift: 'Allow' } }, { drift: 'Deny' }, []],
   [{ extendsDefault: true, executables: { denied: ['/usr/bin/apt*'] } }, { drift: 'Deny' }, []],
-  [{ extendsDefault: true }, { denied: ['/usr/bin/dpkg'] }, ['"*": without drift: Deny']],
+  [{ extendsDefault: true }, { denied: ['/usr/bin/dpkg'] }, ['"*": an attacker can copy a denied program']],
   [
     { extendsDefault: true, executables: { drift: 'Allow' } },
     { drift: 'Deny', denied: ['/a'] },
-    ['"app": without drift: Deny'],
+    ['"app": an attacker can copy a denied program'],
   ],
-  [{ executables: { drift: 'Deny', denied: ['/usr/bin/wget'] } }, {}, ['applets of busybox']],
+  [{ executables: { drift: 'Deny', denied: ['/usr/bin/wget'] } }, {}, ['a single command of busybox']],
 ])('warns about the entry %j under the default rules %j', (app, executables, expected) => {
   const { spec } = policyWith(app, { defaultRules: { executables } });
   expect([...pathWarnings(spec)]).toEqual(expected.map((text): unknown => expect.stringContaining(text)));

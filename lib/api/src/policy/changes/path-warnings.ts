@@ -27,7 +27,8 @@ const ARGUMENTS = / (?:--?\w|\.?\/)|\/s?bin\/[^/ ]+ \S/;
 /** Nearly every path. None of the mistakes can be written with these characters. */
 const ORDINARY = /^[\w/.+-]*$/;
 
-const DATED = "appears to contain the kubelet's dated directory, which patterns do not see; remove it";
+const DATED =
+  'appears to contain the timestamped directory that the kubelet creates in a volume; patterns are compared without that directory, so remove it from the pattern';
 
 /** Paths that are usually links: those below a merged `/usr`, and the applets of busybox that people want to deny. */
 const LIKELY_LINK =
@@ -88,7 +89,7 @@ export function* findClusterWarnings(
 
 /** Whether a warning only suspects a symbolic link. A reader of the image knows better. */
 export function suspectsLink(warning: string): boolean {
-  return warning.includes(' sees resolved paths: if ');
+  return warning.includes(' is compared with resolved paths, so if ');
 }
 
 function* entryWarnings(
@@ -99,14 +100,14 @@ function* entryWarnings(
   const { denied = [], drift } = entry.executables;
   const dropped = entry === defaults || entry.extendsDefault === true ? [] : findDropped(entry, defaults);
   if (dropped.length > 0)
-    yield `its entry replaces defaultRules and drops ${dropped.join(', ')}; set extendsDefault: true to keep that`;
+    yield `the rules of this container replace defaultRules, so the container loses ${dropped.join(', ')}; to keep those settings, set extendsDefault: true`;
   const isDeniedWeakened =
     denied.length > 0 || (drift !== undefined && isEnabled(merged?.executables, 'denied'));
   if (isDeniedWeakened && !isEnabled(merged?.executables, 'drift'))
-    yield 'without drift: Deny, a copy of a denied program can run under any allowed path';
+    yield 'an attacker can copy a denied program to an allowed path and run the copy; to prevent that, set drift: Deny';
   const link = denied.find((path) => LIKELY_LINK.test(path));
   if (link !== undefined)
-    yield `denied sees resolved paths: if ${link} is a link, deny its target; it cannot pick applets of busybox`;
+    yield `the denied list is compared with resolved paths, so if ${link} is a symbolic link, deny its target instead; a single command of busybox cannot be denied`;
   yield* conditionWarnings(entry.executables, merged?.executables);
   yield* findMistakes(entry.executables);
 }
@@ -152,5 +153,5 @@ function mistakeIn(path: string): string | undefined {
   if (path !== path.normalize())
     return 'has a decomposed character (NFD, as macOS writes it); paths are compared byte for byte';
   if (ARGUMENTS.test(path)) return 'appears to contain arguments; list only the executable';
-  return path === path.trimEnd() ? undefined : 'ends with a space; remove it';
+  return path === path.trimEnd() ? undefined : 'ends with a space; remove the space';
 }

@@ -7,7 +7,7 @@ import { describeScope, hasEnded } from '../exceptions/exceptions.ts';
 import { describeException } from '../setting-texts.ts';
 import { TEMPORARY_EXCEPTIONS_KEY } from '../../resources/api-names.ts';
 
-export const DOES_NOT_BELONG_IN_FILES = `a file with the label and the annotation ${TEMPORARY_EXCEPTIONS_KEY} replaces the openings at each sync, and does not belong in git; remove both, or save the policy with kubectl runtime-enforcer export`;
+export const DOES_NOT_BELONG_IN_FILES = `a file with the label and annotation ${TEMPORARY_EXCEPTIONS_KEY} does not belong in git, because each sync would overwrite the current temporary exceptions; remove both, or save the policy with kubectl runtime-enforcer export`;
 
 export interface TemporaryChange {
   readonly kind: 'adds' | 'extends' | 'shortens' | 'removes';
@@ -39,11 +39,11 @@ export function findTemporaryChanges(
   return changes;
 }
 
-/** Such as `the opening of every container in namespace shop, until …`. Not escaped. */
+/** Such as `temporary monitor mode for every container in namespace shop, until …`. Not escaped. */
 export function describeTemporary(exception: PolicyException, ownNamespace: string | undefined): string {
   const scope = describeScope(ownNamespace ? { ...exception, namespace: ownNamespace } : exception);
   const { until = '', ...others } = exception;
-  if (isOpening(exception)) return `the opening of ${scope}, until ${until}`;
+  if (isOpening(exception)) return `temporary monitor mode for ${scope}, until ${until}`;
   return `the temporary exception for ${scope}, until ${until}: ${describeException(others)}`;
 }
 

@@ -232,7 +232,7 @@ describe('where no entry can list varying texts, none of them is stored', () => 
   ])('%s', (_, write) => {
     const { settings, unlistable, said } = offer(['1', '2', '3'].map(write), { count: 20 });
     expect([settings, unlistable.length]).toEqual([{}, 3]);
-    expect(said).toMatch(/^these shell commands vary, and no entry can list them: /);
+    expect(said).toMatch(/^these shell commands vary, and no rule can allow them safely, because /);
   });
 
   it('of a list of arguments, the longest stands for the lengths that were not seen', () => {

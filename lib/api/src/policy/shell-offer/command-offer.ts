@@ -76,10 +76,11 @@ export interface Room {
 /** With so many different numbers of arguments, the application passes a list. */
 const LIST_LENGTHS = 3;
 const ANY_PLACEHOLDER = /(?:-\?)?(?:\{\})+\??/g;
-const RUNS_ANYTHING = 'the application can run any command, so SHELL says allowed';
+const RUNS_ANYTHING =
+  'the application can run any command, so the SHELL column of "workloads" will show allowed';
 const RUNS_VALUE =
-  'the program can run a value as a command, so SHELL says allowed; a command that is added to the shell command stays denied';
-const MAY_BE_OPTION = 'the program may take a value for an option';
+  'the program can run a value as a command, so the SHELL column of "workloads" will show allowed; a second command that is appended to the shell command is still denied';
+const MAY_BE_OPTION = 'the program may mistake a value for an option';
 
 interface KnownCommand {
   readonly structure: CommandStructure;
@@ -184,7 +185,7 @@ function offerShape<Seen extends SeenCommand>(
   if (first.isCut) return forAll(toTooLong());
   const text = findShellText(first.executablePath, first.command);
   if (text !== undefined && isLongestList(structure, all))
-    return forAll(toVarying('their number of arguments varies'));
+    return forAll(toVarying('the number of arguments varies'));
 
   const examples = listed.map((each) => each.structure).filter(({ shape }) => shape === structure.shape);
   const structures = [...similar.map(structureOf), ...examples];
@@ -219,7 +220,7 @@ function withCosts<Seen extends SeenCommand>(
     ];
     const reason = reasons.find((each) => each !== undefined);
     if (reason === undefined) return withCostOfRedaction(offer);
-    const why = `with an entry for it, ${reason}; put the script into the image`;
+    const why = `the shell command is not safe to allow, because ${reason}; put the script into the image instead`;
     const wider = { entry: offer.text, settings: offer.settings, costs: [RUNS_ANYTHING, ...offer.caveats] };
     return { kind: 'unlistable', cause: 'chosenCode', why, wider, seen: offer.seen };
   });
@@ -248,7 +249,7 @@ function withinRoom<Seen extends SeenCommand>(
     }
     const caveats = offer.caveats.map((caveat) =>
       caveat.startsWith(SIGN_FITS)
-        ? `the ${omitsSignedEntries ? 'policy' : 'container'} has no room for further entries, so ${SIGN_IS_DENIED}`
+        ? `the ${omitsSignedEntries ? 'policy' : 'container'} has no room for the extra rules for credentials, so ${SIGN_IS_DENIED}`
         : caveat,
     );
     return { ...offer, settings: { allowedShellCommands: [offer.text] }, caveats };
@@ -294,17 +295,21 @@ function offerPlaceholders<Seen extends SeenCommand>(
   if (fitting !== undefined)
     offers.push({ kind: 'listed', settings: { allowedShellCommands }, text: entry, caveats, seen: fitting });
   if (signed !== undefined) offers.push({ ...toSignedArgument(entry, signedWords), seen: signed });
-  if (others !== undefined) offers.push(offerWider(others, `a value does not fit \`${entry}\``, widerEntry));
+  if (others !== undefined)
+    offers.push(offerWider(others, `a recorded value does not match \`${entry}\``, widerEntry));
   return offers;
 }
 
 function toSignedArgument(entry: string, signed: readonly string[]): Answer {
   const opensShell = signed.map(reviewEntry).some((review) => review.ok && review.opensShell);
-  const costs = [opensShell ? `${MAY_BE_OPTION}, so SHELL says allowed` : MAY_BE_OPTION, MAY_BE_PRINTED];
+  const costs = [
+    opensShell ? `${MAY_BE_OPTION}, so the SHELL column of "workloads" will show allowed` : MAY_BE_OPTION,
+    MAY_BE_PRINTED,
+  ];
   return {
     kind: 'unlistable',
     cause: 'credential',
-    why: `its credential begins an argument with one of -+@=; rotate it to a value that does not, or ${PASS_OTHERWISE}`,
+    why: `a credential in the shell command begins with -, +, @ or =, so it could be read as an option; change the credential to begin with another character, or ${PASS_OTHERWISE}`,
     wider: { entry, settings: { allowedShellCommands: [entry, ...signed] }, costs },
   };
 }
@@ -322,7 +327,7 @@ function offerWider<Seen extends SeenCommand>(
   const wider = { entry, settings: { allowedShellCommands }, costs: [RUNS_VALUE] };
   const redacted = seen.find(isRedacted);
   if (redacted === undefined) {
-    const varies = 'these shell commands vary, and only wide placeholders fit their quoted values';
+    const varies = 'these shell commands vary, and only the placeholder {}{} matches their quoted values';
     return { kind: 'unlistable', cause: 'varies', why: varies, wider, seen };
   }
   return { ...toCredential(redacted, why), wider: { ...wider, costs: [RUNS_VALUE, MAY_BE_PRINTED] }, seen };
@@ -360,18 +365,23 @@ export function toConstant(equal: readonly SeenCommand[]): Answer {
   const [first] = equal;
   if (first === undefined || equal.some(({ isCut, command }) => isCut || findCommandProblem({ command })))
     return toTooLong();
-  if (equal.some(isRedacted)) return toCredential(first, 'only a constant entry could list the command');
+  if (equal.some(isRedacted))
+    return toCredential(first, 'only a rule without placeholders could allow the command');
   const kind = kindOfCommand(first, first.executablePath);
   if (kind !== 'fixed') {
     const why =
       kind === 'input'
-        ? 'its command is a shell that runs whatever it is given, so no entry can list it'
-        : 'its arguments do not show what it runs, so it may be a shell, which no entry can list; if it is none, add it to allowedCommands with policy set';
+        ? 'the command starts a shell that runs whatever it is given, so no rule can allow it safely'
+        : 'the arguments do not show what the command runs, so it may start a shell that runs anything, which no rule can allow safely; if you know that it does not, add the command to allowedCommands with "policy set"';
     return { kind: 'unlistable', cause: 'openShell', why };
   }
   const hasValue = structureOf(first).pieces.some((piece) => piece.kind === 'operand');
   const caveats =
-    hasValue && sumOf(equal) === 1 ? ['the values were seen only once, and others will be denied'] : [];
+    hasValue && sumOf(equal) === 1
+      ? [
+          'the command was seen only once, so the rule allows exactly these arguments, and other values will be denied',
+        ]
+      : [];
   return { kind: 'listed', settings: toConstantSettings(equal), text: showCommand(first), caveats };
 }
 
@@ -429,23 +439,23 @@ function toCredential(command: ShellCommand, why: string): Extract<Answer, { kin
   return {
     kind: 'unlistable',
     cause: 'credential',
-    why: `it has a credential, which no entry may hold, and ${why}; ${adviseOnCredential(structureOf(command))}`,
+    why: `the shell command contains a credential, which must not be written into a policy, and ${why}; ${adviseOnCredential(structureOf(command))}`,
   };
 }
 
 function toVarying(why: string): Answer {
   const wayOut =
-    'move the command into a script of the image that quotes its arguments, or, if these are all its commands, list each yourself';
+    'move the command into a script in the image that quotes its arguments, or, if the application runs no other variants, allow each variant yourself';
   return {
     kind: 'unlistable',
     cause: 'varies',
-    why: `these shell commands vary, and no entry can list them: ${why}; ${wayOut}`,
+    why: `these shell commands vary, and no rule can allow them safely, because ${why}; ${wayOut}`,
   };
 }
 
 function toTooLong(): Answer {
   const why =
-    'its command is too long, or is not text, so no entry can list it; move it into a script of the image';
+    'the shell command is too long or is not valid text, so no rule can allow it; move the command into a script in the image';
   return { kind: 'unlistable', cause: 'tooLong', why };
 }
 

@@ -104,8 +104,10 @@ it.each([
 
 it('names the characters that do not fit, for a value without quotes', () => {
   const caveatsOf = (text: string) => JSON.stringify(offersFor([toRecord(text)]));
-  expect(caveatsOf('tool --token=a')).toContain('has no quotes, so a new one with a space or one of !');
-  expect(caveatsOf("tool --token='a'")).not.toContain('has no quotes');
+  expect(caveatsOf('tool --token=a')).toContain(
+    'is not in quotes, so a new credential that contains a space or one of !',
+  );
+  expect(caveatsOf("tool --token='a'")).not.toContain('is not in quotes');
 });
 
 it('offers a placeholder that was found by value alone only with its cost', () => {
@@ -123,7 +125,7 @@ it.each(['PGPASSWORD=ab!cd psql', 'export TOKEN=a; tool', "su app -c 'mysql -pa'
     for (const [offer] of [offersFor([toRecord(text)]), offersFor([toPlainRecord(text)])]) {
       expect(offer).toMatchObject({
         kind: 'unlistable',
-        why: expect.stringContaining('environment or a file') as string,
+        why: expect.stringContaining('environment variable or a file') as string,
       });
       expect(offer).not.toHaveProperty('wider');
     }
@@ -143,13 +145,13 @@ it.each([
 it.each([
   ["/app/retry 'PGPASSWORD=x pg_dump shop'", 'may run as a command'],
   [String.raw`env A=1 /app/retry --job=TOKEN=x\ sync`, 'may run as a command'],
-  ["git clone 'https://Rw4zXq2LmVb77tk9@h/a'", 'SHELL says allowed'],
+  ["git clone 'https://Rw4zXq2LmVb77tk9@h/a'", 'the SHELL column of "workloads" will show allowed'],
   ["/app/retry 'cd /a && TOKEN=x sync'", 'may run as a command'],
   ["/app/retry 'mysqldump -px shop'", 'may run as a command'],
   ["/app/retry 'db.password=x; sync'", 'may run as a command'],
-  ["sshpass -p '-Zq7' ssh h ls", 'SHELL says allowed'],
-  ['docker login -p +Zq7 h', 'SHELL says allowed'],
-  ["redis-cli -a '-Zq7' ping", 'for an option, so SHELL says allowed'],
+  ["sshpass -p '-Zq7' ssh h ls", 'the SHELL column of "workloads" will show allowed'],
+  ['docker login -p +Zq7 h', 'the SHELL column of "workloads" will show allowed'],
+  ["redis-cli -a '-Zq7' ping", 'for an option, so the SHELL column of "workloads" will show allowed'],
   ["TOKEN=+a tool --password '=b'", 'for an option'],
 ])('offers %s only with its cost', (text, cost) => {
   const [offer] = offersFor([toRecord(text)]);
@@ -186,8 +188,8 @@ it.each([
     'can name another host',
   ],
   [['curl https://me:%@h/2026-12-24'], 'curl https://me:{}{}@h/{}{}', 'can name another host'],
-  [['curl https://h/tk9Xq2LmVb77'], 'curl https://h/{}{}', 'another account'],
-  [["curl 'https://h?token=%&day=2026-12-24'"], "curl https://h'?'{}{}", 'another account'],
+  [['curl https://h/tk9Xq2LmVb77'], 'curl https://h/{}{}', 'any other account'],
+  [["curl 'https://h?token=%&day=2026-12-24'"], "curl https://h'?'{}{}", 'any other account'],
   [
     ['dump jdbc:mysql://me:%@a:1,b:2/2026'],
     'dump jdbc:mysql://me:{}{}@a:1,b:2/{}{}',
@@ -230,7 +232,9 @@ describe('a credential that begins with a sign', () => {
   it('fits in one of three variables at a time', () => {
     const text = 'A_TOKEN=a B_TOKEN=+b C_TOKEN=c tool';
     expect(entriesFor(text)).toHaveLength(13);
-    expect(JSON.stringify(offersFor([toRecord(text)]))).toContain('only one credential at a time');
+    expect(JSON.stringify(offersFor([toRecord(text)]))).toContain(
+      'only one of the credentials may do so at a time',
+    );
   });
 
   it.each([
@@ -242,7 +246,9 @@ describe('a credential that begins with a sign', () => {
     const entries = entriesFor(...all);
     expect(entries.length).toBeLessThan(100);
     expect(all.filter((text) => !isAllowed(entries, toPlainRecord(text)))).toEqual([]);
-    expect(JSON.stringify(offersFor(texts.map((text) => toRecord(text))))).toContain('-+@= will be denied');
+    expect(JSON.stringify(offersFor(texts.map((text) => toRecord(text))))).toContain(
+      '-, +, @ or = will be denied',
+    );
   });
 });
 

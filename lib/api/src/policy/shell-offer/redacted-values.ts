@@ -3,12 +3,13 @@ import { toUsualName } from '../../shell/operand-use.ts';
 import { hasMark, marksOf } from '../../shell/redaction-mark.ts';
 import type { CommandStructure, Piece } from './text-structure.ts';
 
-export const PASS_OTHERWISE = 'pass the credential by the environment or a file';
+export const PASS_OTHERWISE = 'pass the credential in an environment variable or a file';
 export const MAY_BE_PRINTED =
   'if a command is denied, the application may print it with its credential, in a log or a response';
-const MAY_BE_RUN = 'its placeholder takes any text, which the program may run as a command';
+const MAY_BE_RUN =
+  'the placeholder for the credential matches any text, which the program may run as a command';
 const UNQUOTED =
-  'the credential has no quotes, so a new one with a space or one of !"#$&\'()*;<>?[\\]^`{|}~ will be denied';
+  'the credential is not in quotes, so a new credential that contains a space or one of !"#$&\'()*;<>?[\\]^`{|}~ will be denied';
 
 /** In these patterns, NUL is the start of a redaction mark. */
 const BEFORE_HOST = /:\/\/[^/?]*\0/;
@@ -31,11 +32,11 @@ export function* describeCredential({ raw, value = '' }: Piece, word: string): G
   if (!hasMark(raw)) return;
   if (!/['"]/.test(raw)) yield UNQUOTED;
   if (BEFORE_HOST.test(value))
-    yield 'the user or password of a URL can contain @ and /, so its placeholder can name another host';
+    yield 'the user or password of a URL can contain @ and /, so a value in the placeholder can name another host';
   else if (AFTER_HOST.test(value) && !CONSTANT_HOST.test(word))
-    yield 'the host of the URL varies, so its placeholder can name another host';
+    yield 'the host of the URL varies, so a value in the placeholder can name another host';
   else if (AFTER_HOST.test(value))
-    yield 'the host of the URL is fixed, but the placeholder also fits the credential of another account there';
+    yield 'the host of the URL is fixed, but the placeholder also matches the credential of any other account on that host';
 }
 
 /**
@@ -49,17 +50,20 @@ export function findHiddenCost(structure: CommandStructure): HiddenCost | undefi
     // For curl, `NAME=VALUE` is the field of a form.
     const mayBeRun = setBy === undefined && program !== 'curl';
     if (mayBeRun && COMMAND_LINE.test(value))
-      return { why: 'its credential is in an operand that looks like a whole command', cost: MAY_BE_RUN };
+      return {
+        why: 'a credential in the shell command is part of an argument that looks like a whole command',
+        cost: MAY_BE_RUN,
+      };
     if (mayBeRun && ASSIGNED.test(value) && marks.some(({ fit }) => fit !== 'plain')) {
       return {
-        why: 'the hidden value of an operand may have a blank, so it may be a whole command',
+        why: 'a redacted value in the shell command may contain a space, so the value may be a whole command',
         cost: MAY_BE_RUN,
       };
     }
     if (marks.some(({ isByValue }) => isByValue) && !AFTER_HOST.test(value)) {
       return {
-        why: "it has a credential of the container's environment in a place that is not known to take one",
-        cost: 'its placeholder takes any value, which the program may use as a host or a file',
+        why: 'the shell command contains a credential from the environment of the container, in an argument that is not known to be meant for credentials',
+        cost: 'the placeholder for the credential matches any value, which the program may use as a host or a file',
       };
     }
   }
@@ -78,7 +82,7 @@ export function adviseOnCredential(structure: CommandStructure): string {
     if (marksOf(piece.raw).some(({ fit }) => fit === 'unfit')) changes.add('put the value in single quotes');
   }
   if (changes.size === 0) return PASS_OTHERWISE;
-  return `${[...changes].join(', and ')}; or remove it from the shell command, and ${PASS_OTHERWISE}`;
+  return `${[...changes].join(', and ')}; or remove the credential from the shell command, and ${PASS_OTHERWISE}`;
 }
 
 /** The words with a redacted value. `program` is the last one of their simple command, or empty. */

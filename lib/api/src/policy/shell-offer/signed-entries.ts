@@ -14,9 +14,10 @@ const USABLE_SHARE = 0.75;
 /** The entries of a policy with all their repetitions. Kubernetes stores at most 1.5 MiB for an object. */
 const MAX_REPEATED_CHARACTERS = 1024 * 1024;
 
-export const SIGN_IS_DENIED = 'a new credential that begins with one of -+@= will be denied';
-export const SIGN_FITS = 'further entries let the credential of a variable begin with one of -+@=';
-export const ONE_SIGN_FITS = `${SIGN_FITS}, but only one credential at a time`;
+export const SIGN_IS_DENIED = 'a new credential that begins with -, +, @ or = will be denied';
+export const SIGN_FITS =
+  'extra rules are added so that a credential in a variable may begin with -, +, @ or =';
+export const ONE_SIGN_FITS = `${SIGN_FITS}, but only one of the credentials may do so at a time`;
 
 /**
  * The further entries for credentials that begin with a sign, or none if one of them would be invalid. With more than

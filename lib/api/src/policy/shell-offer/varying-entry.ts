@@ -38,7 +38,7 @@ export interface WideEntry {
 }
 
 const PLAIN_ONLY =
-  'only letters, digits and _./:,=+@%- fit {}, and a value with quotes or any other character will be denied';
+  'the placeholder {} matches only letters, digits and _./:,=+@%-, so a value with quotes or any other character will be denied';
 const UNCONFINED =
   'a value can contain ../, so a placeholder after a directory or a redirection can name any file';
 /** A path below a variable, as in `"$PGDATA/log/a.log"`. */
@@ -59,9 +59,9 @@ export function toShellEntry(
     )
     .join('');
   if (constant.includes(PLACEHOLDER))
-    return refuse(`they have a literal ${PLACEHOLDER}, which an entry reads as a placeholder`);
+    return refuse(`the commands contain a literal ${PLACEHOLDER}, which a rule would treat as a placeholder`);
   const oneLine = constant.replaceAll(/[\n\t]/g, ' ');
-  if (escapeUnprintable(oneLine) !== oneLine) return refuse('they have an unprintable character');
+  if (escapeUnprintable(oneLine) !== oneLine) return refuse('the commands contain an unprintable character');
 
   const neutral = pieces.map(({ raw }, index) => (patterns[index] === undefined ? raw : 'x'));
   const words = pieces.map(({ raw }) => raw);
@@ -78,7 +78,8 @@ export function toShellEntry(
     const wide = piece.kind === 'expansion' ? undefined : toWideWord(pattern);
     const isWide = wide !== undefined && keepsShellClosed(neutral.with(index, wide).join(''));
     const word = isWide ? wide : toPlainWord(piece, pattern);
-    if (word === undefined) return refuse('a value shares its word with a variable or a pattern');
+    if (word === undefined)
+      return refuse('a varying value is in the same word as a shell variable or a wildcard');
     words[index] = word;
     widerWords[index] = wide ?? word;
     hasPlainPlaceholder ||= !isWide;
@@ -125,7 +126,8 @@ function provideForSigns(
   const served = signedVariables.length > 0 ? ofVariables.length : 0;
   const ofSigns: string[] = [];
   if (served > 0) ofSigns.push(served > MAX_SIGNED_VALUES ? ONE_SIGN_FITS : SIGN_FITS);
-  if (served < credentials) ofSigns.push(served > 0 ? `elsewhere, ${SIGN_IS_DENIED}` : SIGN_IS_DENIED);
+  if (served < credentials)
+    ofSigns.push(served > 0 ? `outside of a variable, ${SIGN_IS_DENIED}` : SIGN_IS_DENIED);
   return { signedVariables, signedWords: listSignedEntries(entry, offsets), ofSigns };
 }
 
@@ -168,7 +170,7 @@ export function toPrefixEntry(
   const text = command[textIndex ?? -1];
   if (textIndex !== undefined && text === undefined)
     return refuse(
-      'only the command of `sh -c COMMAND` can have placeholders, and the shell has other options or further arguments',
+      'placeholders work only in the form `sh -c COMMAND`, but this shell is started with other options or further arguments',
     );
   const withPlaceholders =
     text === undefined
@@ -178,7 +180,7 @@ export function toPrefixEntry(
   if (!review.ok || review.risks.length > 0 || kindOfCommand({ command }) !== 'fixed')
     return refuse(`any arguments could follow \`${command.join(' ')}\`, and they could choose what runs`);
   const caveats = [
-    'any further arguments fit, also options',
+    'the rule allows any further arguments, including options',
     describeUnknownPrograms(withPlaceholders) ?? [],
   ].flat();
   return { ok: true, entry: { command, startedBy: 'Anyone', moreArguments: true }, caveats };

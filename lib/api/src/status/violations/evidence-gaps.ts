@@ -15,11 +15,12 @@ import { toLosses } from './narrowed-rules.ts';
 import { isAllowedNow } from './violation-status.ts';
 
 const GAP_DESCRIPTIONS = {
-  record: 'its rules became stricter or the status lost one of its violations',
-  namespace: 'the rules of its namespace became stricter or the status lost violations of unknown workloads',
-  grant: 'an exception hides its violations until it ends',
-  overflow: 'its node counted violations without their paths',
-  shellCommand: 'it started a shell whose command was not recorded in full',
+  record: 'the rules for the workload became stricter, or one of its violations was lost,',
+  namespace: 'the rules for the namespace became stricter, or violations in the namespace were lost,',
+  grant:
+    'a temporary exception keeps violations of the workload from being reported until the exception ends',
+  overflow: 'a node could only count violations of the workload, without recording the programs,',
+  shellCommand: 'the workload started a shell whose command was not recorded in full',
 } as const;
 
 type GapCause = keyof typeof GAP_DESCRIPTIONS;

@@ -91,7 +91,7 @@ describe('a record without room', () => {
     const gaps = new EvidenceGaps(crowded, SPEC);
     expect(gaps.of(subject('quiet'))).toEqual([]);
     expect(gaps.of(subject()).map(describeGap)).toEqual([
-      'its rules became stricter or the status lost one of its violations at 2026-01-31T12:00:10Z',
+      'the rules for the workload became stricter, or one of its violations was lost, at 2026-01-31T12:00:10Z',
     ]);
   });
 

@@ -518,7 +518,7 @@ it.each<[Scene, string]>([
   [{ records: [{ ...TOOL, origin: 'snapshot' }] }, 'found running'],
   [{ records: [{ ...MINER, loadedAs: 'Library' }] }, 'loads /tmp/miner, seen once'],
   [{ records: [shell('ping a'), shell('ping a; id')] }, 'with a command that looks injected, seen 2 times'],
-  [{ records: [TOOL], ...lost(21) }, 'the status lost one of its violations at 1970-01-22T00:00:00Z'],
+  [{ records: [TOOL], ...lost(21) }, 'one of its violations was lost, at 1970-01-22T00:00:00Z'],
 ])('ends reason %# as expected', (scene, reason) => {
   expect(judge(scene).obstacle?.reason.slice(-reason.length)).toBe(reason);
 });
