@@ -33,7 +33,7 @@ function policyCommandsIn(output: string): string[] {
 
 /** Runs every printed command that changes a policy and needs no confirmed release, and returns them. */
 async function follow(cluster: MemoryCluster, line: string): Promise<string[]> {
-  const [unconditional = ''] = (await print(cluster, line)).split('its team must first confirm');
+  const [unconditional = ''] = (await print(cluster, line)).split('first confirm with its team');
   const commands = policyCommandsIn(unconditional);
   for (const command of commands) await cluster.run(command);
   await cluster.untilQuiet();
@@ -66,6 +66,14 @@ async function startRestricted() {
   const web = await cluster.deploy('web', { replicas: 2 });
   await cluster.run('protect cluster --restrict --mode protect --yes');
   return { cluster, web };
+}
+
+/** The denials of a workload that was released long ago get a recording, and not the steps for a release. */
+async function startRestrictedLongAgo() {
+  const scene = await startRestricted();
+  await scene.cluster.skip('2h');
+  await scene.cluster.advance('90s');
+  return scene;
 }
 
 describe('a dropped program', () => {
@@ -190,7 +198,7 @@ describe('a dropped program', () => {
 });
 
 describe.each([
-  ['shells: Deny', startRestricted],
+  ['shells: Deny', startRestrictedLongAgo],
   ['an allow-list without it', () => startWithAllowList('protect')],
 ])('a shell of the application under %s', (_, start) => {
   it.each([OF_SHELL, OF_WORKLOAD])('gets its text and no injection by the commands of "%s"', async (line) => {
@@ -208,11 +216,11 @@ describe.each([
     }
     const output = await print(cluster, OF_SHELL);
     expect(output).toMatch(/Command: +sh -c 'ping -c1 x;id' \(denied 1 time\)\n +sh -c 'ping -c1 a'/);
-    expect(output).toMatch(/If this is an attack:\n.*;id` looks like an injection/);
+    expect(output).toMatch(/If this is an attack:\n.*;id` may be an attack/);
     expect(policyCommandsIn(output)).toEqual([]);
 
     web.exec(SHELL, shell('ping -c1 a'));
-    expect(await print(cluster, OF_SHELL)).toMatch(/If this is an attack:\n.*;id` looks like an injection/);
+    expect(await print(cluster, OF_SHELL)).toMatch(/If this is an attack:\n.*;id` may be an attack/);
     await follow(cluster, OF_SHELL);
     expect(web.exec(SHELL, shell('ping -c1 a'))).toBe('allowed');
     expect(web.exec(SHELL, shell('ping -c1 x;id'))).toBe('denied');
@@ -225,7 +233,7 @@ describe.each([
 });
 
 it('records texts again after an earlier recording was ended for good', async () => {
-  const { cluster, web } = await startRestricted();
+  const { cluster, web } = await startRestrictedLongAgo();
   for (const value of ['Record', 'Omit'])
     await cluster.run(`policy set cluster-policy app violationArguments=${value} --workload deploy/web`);
   await cluster.untilQuiet();
@@ -311,7 +319,7 @@ it.each([
   const preview = await cluster.run(`protect ${scope} --restrict --yes`);
   expect(preview).not.toContain('shellCallers');
   expect(preview).toMatch(/--allow-learned, \/app\/server may start any shell/);
-  expect(preview).toContain('No exception is written. To run a command above, wait');
+  expect(preview).toContain('This command writes no exception. After it has finished');
   const commands = preview.match(/(?<=kubectl runtime-enforcer )policy set .*/g) ?? [];
   expect(commands).toEqual([expect.stringMatching(new RegExp(`violationArguments=Record .*--for ${time}$`))]);
   await cluster.run(`${commands[0] ?? ''} --wait`);
@@ -330,7 +338,7 @@ it('advises no recording at the adoption of a trial that records for a limited t
   for (const text of ['ping -c1 x', 'ping -c1 x', 'ping -c1 x;id']) web.exec(SHELL, shell(text));
   await cluster.advance('1m');
   const adoption = await cluster.run('protect cluster --mode protect --yes');
-  expect(adoption).toContain('LEFT OUT as a possible attack');
+  expect(adoption).toContain('LEFT OUT, because it may be an attack');
   expect(adoption).not.toContain('To record');
 });
 
@@ -348,7 +356,7 @@ describe('an unlisted shell that needs only its place in allowedInScripts', () =
   it('gets no command, because a caller of that list could pass any text', async () => {
     const { cluster, start } = await startScript({ allowedInScripts: [AWK] });
     expect(start(TEXT)).toBe('denied');
-    expect(await print(cluster, EXPLAIN)).toContain(`no entry can list the shell commands of ${AWK}`);
+    expect(await print(cluster, EXPLAIN)).toContain(`the policy cannot limit the shell commands of ${AWK}`);
     expect(await follow(cluster, EXPLAIN)).toEqual([]);
   });
 

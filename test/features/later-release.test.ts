@@ -195,6 +195,6 @@ it('lets an unknown binding, and no other field, make other workloads not confir
   expect(await stateOfCart({ policies: ['deploy-web'] })).toBe('learning');
   expect(await stateOfCart(laterField)).toBe('unknown');
   expect(await cluster.run('unprotect deploy/cart --for 1h --reason incident', { laterField })).toContain(
-    'Opened WorkloadPolicy "deploy-web"',
+    'Switched WorkloadPolicy "deploy-web"',
   );
 });

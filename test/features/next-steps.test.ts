@@ -134,7 +134,7 @@ it('knows the shells of a promoted workload, and writes no exception for them', 
   const preview = await cluster.run(`${RESTRICT} --allow-learned`);
   expect(preview).not.toContain('Learning has no data');
   expect(preview).toMatch(
-    /before their promotion.*\n.*Deployment web.*\/app\/server starts \/usr\/bin\/dash/,
+    /before their proposals were promoted.*\n.*Deployment web.*\/app\/server starts \/usr\/bin\/dash/,
   );
   expect(preview).not.toContain('With a yes');
   expect(startShell()).toBe('denied');

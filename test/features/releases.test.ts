@@ -19,7 +19,7 @@ const SHELL = '/usr/bin/dash';
 const GUIDE = readGuide('update-an-image.md');
 const [OPEN = '', RECORD = '', GRANT = '', CLOSE = ''] = commandsIn(GUIDE);
 const EXPLAIN = `explain deploy/orders ${SHELL}`;
-const WAY = 'An injection looks the same';
+const WAY = 'An attack can look the same';
 
 function readGuide(name: string): string {
   return readFileSync(join(REPOSITORY, 'docs/guides', name), 'utf8');
@@ -168,7 +168,7 @@ describe('a prepared release', () => {
     serve(orders);
     expect(intrude(orders)).toBe('reported');
     await cluster.untilQuiet();
-    expect(await cluster.run(GRANT, { answer: 'y' })).toContain('Left out');
+    expect(await cluster.run(GRANT, { answer: 'y' })).toMatch(/Left out, because|left out 1 other violation/);
     await cluster.run(CLOSE);
     expect(intrude(orders)).toBe('denied');
   });
@@ -178,7 +178,7 @@ describe('policy monitor --for', () => {
   it('opens only that workload, is extended with its reason, and ends', async () => {
     const cluster = await startProtected();
     const printed = await cluster.run(OPEN);
-    expect(printed).toContain('No pod has the workload deployment/orders');
+    expect(printed).toContain('No pod belongs to the workload deployment/orders');
     await cluster.run(commandsIn(printed)[0] ?? '');
     const orders = await cluster.deploy('orders');
     expect(serve(await cluster.deploy('other'))).toBe(false);
@@ -199,8 +199,8 @@ describe('policy monitor --for', () => {
       await cluster.run(OPEN);
       const { stdout, stderr } = await cluster.tryRun(line);
       const closing = commandsIn(stdout + stderr).find((each) => each.endsWith('--for 0'));
-      expect(await cluster.run(`${closing} --wait`)).toContain('Closed');
-      expect(await cluster.run(CLOSE)).toContain('Nothing is open there.');
+      expect(await cluster.run(`${closing} --wait`)).toContain('Ended the temporary monitor mode');
+      expect(await cluster.run(CLOSE)).toContain('no temporary monitor mode is active there.');
       expect(serve(await cluster.deploy('orders'))).toBe(false);
     },
   );
@@ -213,7 +213,7 @@ describe('policy monitor --for', () => {
     await expect(cluster.run(OPEN)).rejects.toThrow('does not apply');
     const { stdout } = await cluster.tryRun('doctor');
     const closing = commandsIn(stdout).find((each) => each.endsWith('--for 0'));
-    expect(await cluster.run(`${closing} --wait`)).toContain('Closed');
+    expect(await cluster.run(`${closing} --wait`)).toContain('Ended the temporary monitor mode');
     await expect(cluster.run(CLOSE)).rejects.toThrow('does not apply');
     cluster.createNamespace('shop');
     await cluster.untilQuiet();
@@ -245,7 +245,7 @@ describe('policy monitor --for', () => {
       ['unprotect deploy/orders --for 1h --reason a --yes', 'not found'],
     ] as const)
       await expect(cluster.run(line)).rejects.toThrow(new RegExp(`\\n.*${error}`));
-    expect(await cluster.run(`${OPEN} --dry-run`)).toContain('Would open');
+    expect(await cluster.run(`${OPEN} --dry-run`)).toContain('Would switch');
     expect(cluster.clusterPolicy('only-images')).toEqual(before);
   });
 });
@@ -266,9 +266,9 @@ describe('an unprepared release', () => {
         expect(runs()).toBe(false);
         await cluster.untilQuiet();
         const [first, second = ''] = (await cluster.tryRun(line)).stderr.split(WAY);
-        expect(first).toMatch(
-          /If this is an attack:[^]*If the workload needs it:[^]*To record the arguments/,
-        );
+        expect(first).toMatch(/If this is an attack:[^]*If the workload needs it:/);
+        // A recording in protect mode would spoil the steps that follow.
+        expect(first).not.toContain('violationArguments=Record');
         expect(second).toMatch(/denies nothing[^]*kubectl rollout restart deployment\/orders -n shop/);
         const [open = '', record = '', grant = '', close = ''] = commandsIn(second);
         await cluster.run(open);

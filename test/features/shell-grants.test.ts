@@ -8,7 +8,8 @@ import type { MemoryWorkload } from '../harness/memory-cluster/memory-workload.t
 
 const SHELL = '/usr/bin/dash';
 const GRANT = 'policy allow only-images --from-violations -A';
-const INTRUSION = 'the workload has a dropped program, or a shell command that adds to another';
+const ATTACK = 'That may be an attack, and an attacker could have run these shell commands too';
+const INTRUSION = `Deployment web started /tmp/miner, which is not from its image. ${ATTACK}`;
 
 const shell = (workload: MemoryWorkload, text: string, caller = '/app/server') =>
   workload.exec(SHELL, { command: ['sh', '-c', text], caller });
@@ -43,9 +44,10 @@ it('shows the rare entries first, asks, and grants each workload only its own', 
     entry: ping -c1 {}{}?
       seen 2 times in container app of Deployment blog in namespace blog
       seen 2 times in container app of Deployment api in namespace shop
+    In an entry, {}{} stands for one value whose special characters are quoted, and a ? after it also accepts an empty value. A shell command of more than about 1000 bytes matches no entry.
     Successfully allowed 3 shell commands in ClusterWorkloadPolicy "only-images", by 3 exceptions.
     ClusterWorkloadPolicy "only-images" is in force in 4 namespaces.
-    warning: an intruder's shell command can look like an honest one. Read each entry above; those seen once come first
+    warning: an attacker's shell command can look like one of the application's own, so read each entry above. The entries that were seen least often come first
     "
   `);
   shell(web, 'date');
@@ -73,7 +75,7 @@ it.each<[string, (web: MemoryWorkload, cluster: MemoryCluster) => unknown, strin
   [
     'an addition of another caller',
     (web) => ['date', 'date;id'].map((text) => shell(web, text, '/app/worker')),
-    INTRUSION,
+    `Deployment web ran \`date;id\`, which adds to another of its shell commands. ${ATTACK}`,
   ],
   [
     'an acknowledged denial that its entry would allow',
@@ -84,7 +86,7 @@ it.each<[string, (web: MemoryWorkload, cluster: MemoryCluster) => unknown, strin
       await cluster.run('policy ack cluster-policy 0 --reason seen --yes');
       await cluster.run('unprotect cluster --mode monitor --yes');
     },
-    'protect mode denies the shell command',
+    'protect mode denies the shell command already, and may be stopping an attack',
   ],
   [
     'one caller that writes the script of another',
@@ -92,7 +94,7 @@ it.each<[string, (web: MemoryWorkload, cluster: MemoryCluster) => unknown, strin
       shell(web, 'wget -O /srv/job.sh http://example.org/job', '/app/worker'),
       shell(web, 'sh /srv/job.sh'),
     ],
-    'together, the entries would allow any shell command',
+    'together, the shell commands of the container would let it run any command',
   ],
   [
     'more entries than a container can have',
@@ -100,7 +102,7 @@ it.each<[string, (web: MemoryWorkload, cluster: MemoryCluster) => unknown, strin
       const entries = Array.from({ length: 100 }, (_each, index) => `allowedShellCommands+=task${index}`);
       await cluster.run(`policy set only-images app ${entries.join(' ')} --workload deploy/web --wait`);
     },
-    'together, the entries exceed the limits of a policy',
+    'together, the shell commands of the container exceed the size limits of a policy',
   ],
 ])('leaves out a workload with %s, and serves its neighbour', async (_, prepare, cause) => {
   const { cluster, api, web } = await startMonitoring();
@@ -120,7 +122,9 @@ it('serves a workload that unpacks a library, and does not allow the library', a
   load();
   shell(web, 'uptime');
   await cluster.untilQuiet();
-  expect(await cluster.run(`${GRANT} --yes --wait`)).toContain('only shell commands: 1 other violation');
+  expect(await cluster.run(`${GRANT} --yes --wait`)).toContain(
+    'only shell commands, so it has left out 1 other violation',
+  );
   expect([shell(web, 'uptime'), load()]).toEqual(['allowed', 'reported']);
 });
 
@@ -141,7 +145,7 @@ it('grants nothing to a workload that has been protected since', async () => {
   shell(web, 'id');
   await cluster.untilQuiet();
   await cluster.run('protect cluster --mode protect --yes');
-  expect(await cluster.run(GRANT)).toMatch(/No shell command to grant.*protect mode denies/s);
+  expect(await cluster.run(GRANT)).toMatch(/No shell command was added.*because protect mode denies/s);
   expect(shell(web, 'id')).toBe('denied');
 });
 
@@ -150,7 +154,9 @@ it('grants the plain entries of a workload, and none whose value can be a comman
   const texts = ['uptime', "git -C '/repos/ann' log -1", "git -C '/repos/bob' log -1"];
   for (const text of texts) shell(web, text);
   await cluster.untilQuiet();
-  expect(await cluster.run(`${GRANT} --yes --wait --reason SEC-7`)).toContain('no plain entry lists');
+  expect(await cluster.run(`${GRANT} --yes --wait --reason SEC-7`)).toContain(
+    'a rule for the shell command would allow too much',
+  );
   expect(texts.map((text) => shell(web, text))).toEqual(['allowed', 'reported', 'reported']);
   expect(specOf(cluster)).toMatchObject({ exceptions: [{ reason: 'SEC-7' }] });
 });
@@ -246,7 +252,9 @@ it("offers an addition to another caller's command separately", async () => {
   shell(web, 'date');
   shell(web, 'date; id', '/app/worker');
   await cluster.untilQuiet();
-  expect(await cluster.run(`${GRANT} --yes --wait`)).toContain('adds to another one of its container');
+  expect(await cluster.run(`${GRANT} --yes --wait`)).toContain(
+    'adds to another shell command of its container',
+  );
   expect([shell(web, 'date'), shell(web, 'date; id')]).toEqual(['allowed', 'reported']);
 });
 

@@ -28,7 +28,9 @@ describe.each([8, -2])('on a machine whose clock is off by %i hours', (hours) =>
     expect(web.exec('/tmp/miner', DROPPED)).toBe('denied');
 
     await cluster.run('unprotect namespace shop --for 1h --reason incident');
-    expect(await cluster.run('unprotect namespace shop --for 0', options)).toContain('Closed');
+    expect(await cluster.run('unprotect namespace shop --for 0', options)).toContain(
+      'Ended the temporary monitor mode',
+    );
     expect(web.exec('/tmp/miner', DROPPED)).toBe('denied');
   });
 

@@ -67,7 +67,7 @@ it('shows who waits and for what, also a Job that has ended', async () => {
   await cluster.untilQuiet();
   const ofHook = 'Job shop/hook (no running pod) waits: shell command not allowed';
   const table = await cluster.run('workloads');
-  expect(table).toMatch(/ old .* monitored .* waits: no start seen +It needs a new start.*\n/);
+  expect(table).toMatch(/ old .* monitored .* waits: no start seen +The policy has not yet seen.*\n/);
   expect(table).toContain(ofHook);
   expect((await listRows(cluster))['quiet']).not.toHaveProperty('readiness');
   expect(await viewOf(cluster, '')).toMatchObject({

@@ -11,6 +11,7 @@ const PLACE_TITLES: Readonly<Record<Place, string>> = {
   '--from-violations': '`--from-violations`',
   '--from-violations --id': '`--from-violations --id`',
   '--from-violations -A': '`--from-violations -A`',
+  'left out by -A': 'the list of what `--from-violations -A` left out',
   preview: 'preview of `protect`',
   'preview of --restrict': 'preview of `protect --restrict`',
 };

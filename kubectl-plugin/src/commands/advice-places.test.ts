@@ -190,7 +190,7 @@ it.each<[string, Situation, string]>([
   [
     'the injection',
     { rules: NO_SHELLS, records: [start('ping -c1 a;id'), start('ping -c1 a')] },
-    'id=narrow',
+    'all>narrow id=narrow',
   ],
   ['texts that no entry can list', { rules: NO_SHELLS, records: [perl('ann'), perl('bob')] }, ONLY_PREVIEW],
   [
@@ -320,7 +320,7 @@ it('explain lists a probe with a credential only from its given command', async 
   const livenessProbe = { exec: { command } };
   cluster.put(PODS, { metadata: { name: 'web-0' }, spec: { containers: [{ name: 'app', livenessProbe }] } });
   const asRecorded = await print(cluster, `explain web-0 ${SHELL}`);
-  expect(asRecorded).toContain("give its command from the pod's spec");
+  expect(asRecorded).toContain("pass the command from the pod's spec");
   expect(asRecorded).not.toMatch(/allowedCommands\+=|kubectl debug/);
   const asGiven = await print(cluster, ['explain', 'web-0', SHELL, '--caller', 'Runtime', '--', ...command]);
   expect(asGiven).toContain(`allowedCommands+=${JSON.stringify(command)}`);

@@ -56,7 +56,7 @@ describe('a violation of a condition', () => {
   it('without arguments gets the command that records them, until the policy does', async () => {
     const cluster = clusterWith([{ reason: 'Caller', caller: SERVER }]);
     const { stderr } = await cluster.run('violations');
-    expect(stderr).toContain(`To record the arguments of ${SHELL} (they can hold secrets`);
+    expect(stderr).toContain(`To record the arguments of ${SHELL} (arguments can contain secrets`);
     await follow(cluster, stderr);
     expect((await cluster.run('violations')).stderr).not.toContain('To record');
   });

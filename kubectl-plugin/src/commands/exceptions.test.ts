@@ -109,8 +109,8 @@ it('opens a namespace with a reason, and closes it', async () => {
 });
 
 it.each([
-  ['--no-wait', 'Opened'],
-  ['--dry-run=server', 'Would open'],
+  ['--no-wait', 'Switched'],
+  ['--dry-run=server', 'Would switch'],
 ])('with %s, reports only the openings that the user may write, and then fails', async (option, verb) => {
   const { cluster } = await protectedCluster();
   cluster.put(POLICIES, {

@@ -66,7 +66,7 @@ import { isReadable, mayBindAnyPod } from '@runtime-enforcer/api/resources/polic
 import type { Advice } from '@runtime-enforcer/api/advice/adviser';
 import { describeRecentlyDisplaced } from '../views/displaced-violations.ts';
 import { pluginPrefix } from '../base/programs.ts';
-import { adviseOnReleases } from '../views/release-steps.ts';
+import { adviseOnReleases, withoutRecording } from '../views/release-steps.ts';
 
 /** Memory files and deleted files. A violation can name them, but an allow-list cannot. */
 const UNLISTABLE = /^\/memfd:|^\/.* \(deleted\)$/;
@@ -286,33 +286,34 @@ function isNodeExcluded({ basis: { enforcementProblem } }: ExecVerdict): boolean
 }
 
 function* adviceOn(explanation: Explanation, pod: Pod, namespace: string): Generator<Line> {
-  const { exec, verdict, evidence, nextSteps, allowCommands } = explanation;
+  const { exec, verdict, evidence, nextSteps, allowCommands, releaseSteps } = explanation;
   const { podName, container, path, policies } = exec;
   yield* remarksOn(verdict, path);
   if (exec.volume?.initMedium === 'memory' && verdict.basis.objecting.length > 0)
-    yield 'note: init containers fill this volume, but initFiles covers only an emptyDir on disk; remove its medium';
+    yield 'note: init containers fill this volume, but initFiles covers only an emptyDir on disk. Remove "medium" from the volume';
   // A pod template and a deleted pod have no UID.
   const podExists = pod.metadata.uid !== undefined;
   if (verdict.outcome === 'denied' && podExists && mayBeKubectlExec(verdict.basis.file, pod)) {
     const subject = { labels: exec.labels, isProductPod: exec.isProductPod === true, nowMs: exec.nowMs };
     yield* describeDebugAccess(findDebugAccess(subject, policies), { namespace, podName, container });
   }
-  const need = adviseOnNeed(nextSteps, 'explain', allowCommands);
+  const advised = releaseSteps.length > 0 ? nextSteps.map(withoutRecording) : nextSteps;
+  const need = [...adviseOnNeed(advised, 'explain', allowCommands), ...releaseSteps];
   if (evidence !== undefined) {
-    const { storedSteps, releaseSteps, pods } = explanation;
-    yield* formatBranches(toBranches(evidence, storedSteps, [...need, ...releaseSteps], pods));
+    const { storedSteps, pods } = explanation;
+    yield* formatBranches(toBranches(evidence, storedSteps, need, pods));
     return;
   }
   const suspicion = nextSteps.find((step) => step.suspicion !== undefined)?.suspicion;
-  const caution = `No such violation is stored. If one occurs, check it first: ${suspicion?.why ?? ''}.`;
+  const caution = `No violation is stored for this exec. If one occurs, it may be an attack, because ${suspicion?.why ?? ''}.`;
   yield* formatParagraphs(suspicion === undefined ? need : [{ text: caution }, ...need]);
 }
 
 function* adviceOnProblem(verdict: ExecVerdict, nodeName: string): Generator<string> {
   if (verdict.basis.enforcementProblem?.kind.startsWith('override') === true)
-    yield `To end the override, run "agent override --mode clear" in the agent's pod on node ${nodeName}.`;
+    yield `An override on the node has replaced the mode of the policy. To end the override, run "agent override --mode clear" in the agent's pod on node ${nodeName}.`;
   if (verdict.answer === 'notConfirmed' && !isNodeExcluded(verdict))
-    yield `To see why it is not confirmed: ${pluginPrefix()} doctor`;
+    yield `To see why the node has not confirmed the rules: ${pluginPrefix()} doctor`;
 }
 
 function* remarksOn({ basis, sameName, resolvedPath }: ExecVerdict, path: string): Generator<string> {
@@ -320,7 +321,7 @@ function* remarksOn({ basis, sameName, resolvedPath }: ExecVerdict, path: string
   const ofLink = describeLink(path, link);
   if (ofLink !== undefined && (objecting.length > 0 || resolvedPath !== path)) yield `note: ${ofLink}`;
   else if (sameName.length > 0)
-    yield `note: the allow-list has ${sameName.join(', ')}; if ${path} is a link to it, ask about that path`;
+    yield `note: the allow-list has ${sameName.join(', ')}; if ${path} is a symbolic link to such a path, run explain with that path`;
   if (libraryRecord !== undefined)
     yield `note: violation ${libraryRecord.id} is about loading this file as a library; add --library to explain that`;
 }
@@ -380,7 +381,7 @@ async function recallPod(
   const name = found[0]?.podName;
   if (name === undefined) return undefined;
   note(
-    `warning: ${title} no longer exists; a policy of its own counts only if it has a violation of the pod`,
+    `warning: ${title} no longer exists, so its labels are unknown. The answer considers a policy that a label had bound only if that policy has a violation of the pod`,
   );
   const own = found.find(({ policy }) => !isImplicit(policy))?.policy.metadata.name;
   const names = new Set(found.map(({ containerName }) => containerName));
@@ -415,7 +416,7 @@ async function readPolicies(
       const cause = policy.unreadable?.cause ?? '';
       if (policy.metadata.name === named || isImplicit(policy) || mayBindAnyPod(policy))
         throw new PluginError(`the answer is not confirmed: ${cause}`, UNREADABLE_REMEDY);
-      note(escapeUnprintable(`warning: ${cause}. It does not apply to this pod`));
+      note(escapeUnprintable(`warning: ${cause}. That policy does not apply to this pod`));
     }
     return policies.filter(isReadable);
   }

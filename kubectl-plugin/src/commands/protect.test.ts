@@ -47,7 +47,9 @@ describe('protect namespace', () => {
     await cluster.run('protect namespace shop --mode protect --no-wait');
     await cluster.run('protect namespace shop --no-wait');
     expect(specOf(cluster)).toMatchObject({ mode: 'protect' });
-    expect((await cluster.run('policy canary only-images')).stderr).toContain('no label of a pod weakens it');
+    expect((await cluster.run('policy canary only-images')).stderr).toContain(
+      'a label cannot put single pods into monitor mode',
+    );
     expect((await cluster.run('unprotect namespace shop')).stdout).toContain('Successfully deleted');
     expect(specOf(cluster)).toBeUndefined();
   });
@@ -59,7 +61,7 @@ describe('protect namespace', () => {
     cluster.put(POLICIES, { ...cluster.get(POLICIES, 'only-images'), status: { violations: [MINER] } });
     const declined = await cluster.run(command, 'n');
     expect(declined.stderr).toContain(
-      'Pod shop/web: container app starts /tmp/miner, which it may have written, seen 3 times',
+      'Pod shop/web: container app starts /tmp/miner, which the container may have written, seen 3 times',
     );
     expect(declined.code).toBe(1);
     expect(specOf(cluster)).toMatchObject({ mode: 'monitor' });

@@ -137,7 +137,7 @@ describe('a library that Kafka unpacks to a volume, and deletes', () => {
       const { stderr } = await cluster.run(line);
       await follow(
         cluster,
-        stderr.slice(stderr.indexOf('a process that can write there can run any native code')),
+        stderr.slice(stderr.indexOf('any process that can write to that directory can run any native code')),
       );
       expect((await cluster.run(`explain web-0 ${ZSTD} --library --changed`)).code).toBe(0);
       expect((await cluster.run('explain web-0 /tmp/miner.so --changed')).code).toBe(3);
@@ -193,8 +193,8 @@ describe('a file on a volume that init containers fill', () => {
   });
 
   it.each([
-    ['Changed', {}, 'so initFiles does not cover it'],
-    ['Unknown', {}, 'a new pod cures that'],
+    ['Changed', {}, 'initFiles does not cover this file, because it was written'],
+    ['Unknown', {}, 'Replace the pod, which helps'],
     [undefined, { medium: 'Memory' }, 'initFiles covers only an emptyDir on disk'],
   ])('is denied with its cause, if it is %s on %j', async (initFile, emptyDir, cause) => {
     const { cluster } = clusterOf(
@@ -313,7 +313,7 @@ describe('policy allow', () => {
     const { cluster, spec } = clusterWith([]);
     await cluster.run('policy set images * denied+=/usr/bin/apt* readOnlyVolumes=Allow');
     expect((await cluster.run('policy allow images app /usr/bin/apt-get')).stderr).toContain(
-      'the entry /usr/bin/apt* of denied',
+      'the policy lists /usr/bin/apt* under denied',
     );
     expect((await cluster.run('policy set images app denied-=/usr/bin/apt*')).stderr).toContain(
       'the denied list no longer contains',

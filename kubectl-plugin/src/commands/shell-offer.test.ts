@@ -25,7 +25,8 @@ const [SERVER, SHELL] = ['/usr/bin/server', '/usr/bin/dash'];
 const [STARTED, SOON, NEXT_DAY] = ['2026-01-31T12:00:00Z', '2026-01-31T12:00:05Z', '2026-02-01T12:00:00Z'];
 const PINGS = ['a', 'bb', 'c1', 'www.d'].map((host) => `ping -c1 ${host}.example`);
 const RECORD = /To record [^\n]*?:\s+(kubectl runtime-enforcer .*)/;
-const END_RECORDING = /To end the recording[^\n]*?:\s+(kubectl runtime-enforcer .*)/;
+const END_RECORDING =
+  /(?:To end the recording|stop recording arguments)[^\n]*?:\s+(kubectl runtime-enforcer .*)/;
 const ALLOW = /To allow .*shell command.*?, if intended:\s+(.*)/;
 const LAST_RESORT =
   /As the last resort, at the cost that .* including a command that an attacker has injected:\s+(.*)/;
@@ -150,7 +151,7 @@ describe('the adoption of a trial', () => {
     const adoption = await run('protect cluster --mode protect --no-wait');
     const line = `  StatefulSet shop/web: container app starts ${SHELL}`;
     expect(adoption.split('\n').filter((each) => each.startsWith(line))).toEqual([
-      expect.stringContaining('seen 2 times; the workload started a shell whose command was not recorded'),
+      expect.stringContaining('seen once; the workload started a shell whose command was not recorded'),
     ]);
   });
 
@@ -459,7 +460,7 @@ describe('the arguments of the agents', () => {
     expect((await preview([])).isRecording('web')).toBe(false);
     const { isRecording, output } = await preview(['--learn-commands']);
     expect(isRecording('web')).toBe(true);
-    expect(output).toContain('they can hold secrets');
+    expect(output).toContain('arguments can contain secrets');
   });
 
   it('the adoption prints how to end that recording', async () => {

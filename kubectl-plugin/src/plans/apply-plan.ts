@@ -113,6 +113,7 @@ export async function applyPlan(terminal: Terminal, plan: Plan, options: ApplyOp
     return EXIT_ERROR;
   }
   if (isReal) note(terminal, plan.next);
+  note(terminal, plan.closingNotes);
   return plan.exitCode ?? EXIT_OK;
 }
 

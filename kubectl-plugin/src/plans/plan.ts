@@ -22,6 +22,8 @@ export interface Plan {
   readonly parts?: readonly (() => Promise<Plan>)[];
   /** The next steps. A dry run omits them. */
   readonly next?: readonly Line[];
+  /** What the command has left undone. It is printed last, where it cannot scroll away, and also in a dry run. */
+  readonly closingNotes?: readonly Note[] | undefined;
   readonly exitCode?: ExitCode;
 }
 

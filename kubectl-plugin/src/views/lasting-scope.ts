@@ -23,9 +23,9 @@ import {
 } from './workload-pods.ts';
 
 export const IMAGE_REASONS: Readonly<Record<ImageReason, string>> = {
-  run: 'its pods run once, and the next run can have another name',
-  revision: 'another object creates its Deployment, and the next one can have another name',
-  injected: 'it is injected into the pod, and other workloads can get it too',
+  run: 'the pod runs only once, and the next Job or pod can have another name',
+  revision: 'an operator creates the Deployment, and the next Deployment can have another name',
+  injected: 'the container is injected into the pod, and other workloads can get the same container',
 };
 
 type RecordedContainer = Pick<ViolationRecord, 'containerName' | 'image'>;

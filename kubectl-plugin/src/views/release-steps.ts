@@ -1,4 +1,5 @@
-// The commands that lead a release through a time in monitor mode: open, record, grant, acknowledge and close.
+// The commands that repair a release whose shell commands are denied: switch the workload to monitor mode for a limited
+// time, record its shell commands, allow them, and return to protect mode.
 import { type Advice, RECORDING_COST } from '@runtime-enforcer/api/advice/adviser';
 import {
   beganWithRelease,
@@ -76,6 +77,14 @@ export async function adviseOnReleases(
   return advice;
 }
 
+/**
+ * For advice that is printed together with the steps for a release, which replace the usual recording. A recording in
+ * protect mode would mark the first shell command as denied, and `policy allow` would then leave that command out.
+ */
+export function withoutRecording<Step extends Advice>(step: Step): Step {
+  return { ...step, options: step.options.filter(({ kind }) => kind !== 'record') };
+}
+
 type NamespaceHistory = (workload: WorkloadReference) => WorkloadHistory;
 
 /** A user who may not list the pods gets no revisions, because a denial in an older pod would not be seen. */
@@ -118,7 +127,7 @@ function createdMsOf({ metadata }: KubeObject): number {
   return Date.parse(String(metadata['creationTimestamp']));
 }
 
-/** The opening precedes the recording, because the bulk grant leaves out a command that was recorded as denied. */
+/** Monitor mode comes before the recording, because `policy allow` leaves out a command that was recorded as denied. */
 function describeWay(policy: WorkloadPolicy, workload: WorkloadReference): Paragraph[] {
   const { namespace } = policy.metadata;
   const operand = workloadOperand(workload);
@@ -128,28 +137,28 @@ function describeWay(policy: WorkloadPolicy, workload: WorkloadReference): Parag
   const restart = `${kubectlPrefix()} rollout restart ${shellWord(operand)} -n ${namespace}`;
   return [
     {
-      text: `The denials of ${operand} began with a new workload or revision. An injection looks the same, so its team must first confirm that the release starts a shell.`,
+      text: `The denials of ${operand} began right after a release. An attack can look the same, so first confirm with its team that the new version starts a shell. If the team cannot confirm that, treat the denials as an attack (see the manual: docs/guides/respond-to-a-denial.md). Otherwise take these steps in order.`,
     },
     {
-      text: `If so, you can skip the recording above, and see all of its shell commands at once. The cost: for ${OPENING_TIME}, this policy denies nothing in the workload and does not page, and arguments are recorded (${RECORDING_COST}):`,
+      text: `1. Switch the workload to monitor mode for ${OPENING_TIME}, and then record its shell commands (${RECORDING_COST}). In that time, this policy denies nothing in the workload, and its violations do not raise critical alerts:`,
       commands: [
         `${monitorFor(OPENING_TIME)} --reason ${shellWord('new release')} --wait`,
         recordingCommand(policy, workload, OPENING_TIME),
       ],
     },
     {
-      text: 'Start the workload again, and let it run each of its tasks.',
+      text: '2. Restart the workload, and let it run each of its tasks.',
       commands: resource !== undefined && hasRollouts(resource) ? [restart] : [],
     },
     {
       // With --wait, it would fail when a sync takes the grant back before the commit.
-      text: 'Then read the shell commands, and grant them:',
+      text: '3. Review the recorded shell commands, and allow them:',
       commands: [
         `${pluginPrefix()} policy allow ${managerOf(policy) ?? ''} ns/${namespace} --from-violations`,
       ],
     },
     {
-      text: 'Close the opening, after which a command that the grant left out is denied again. If git has the policy, first commit the grant and wait for the sync:',
+      text: '4. If the policy is kept in git, commit the new exception and wait for the sync. Then return to protect mode:',
       commands: [`${monitorFor('0')} --wait`],
     },
   ];
@@ -167,6 +176,6 @@ export function adviseOnLeftAlerts(granted: readonly GrantedPlace[]): Paragraph[
     );
   }
   const text =
-    'Earlier denials have no recorded command, so no grant ends their alert. If the team has confirmed that they were its own, close it:';
+    'Some shells were denied before arguments were recorded, so the new exception does not end their alert. If the application itself started those shells, acknowledge the violations:';
   return commands.length === 0 ? [] : [{ text, commands }];
 }

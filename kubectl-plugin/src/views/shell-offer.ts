@@ -16,7 +16,7 @@ import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-po
 import { hasMark } from '@runtime-enforcer/api/shell/redaction-mark';
 import { isFull } from '@runtime-enforcer/api/status/violations/violation-status';
 import { groupsOf } from '../base/groups.ts';
-import { indentLine, type Line } from '../base/line.ts';
+import { indentLine, type Line, type Verbatim } from '../base/line.ts';
 import { type Paragraph, formatParagraphs, joinEqualParagraphs } from '../output/paragraphs.ts';
 import { counted, shortList } from '../output/named.ts';
 import { grantCommand, adviseNow, remedyCommand } from './violation-remedies.ts';
@@ -24,14 +24,15 @@ import { grantCommand, adviseNow, remedyCommand } from './violation-remedies.ts'
 type OfferedEntry = NonNullable<Advice['entry']>;
 
 const STATUS_IS_FULL =
-  'The status of the policy is full, so shell commands may be missing. Accept these, and let each task run again.';
+  'The status of the policy has no room for further violations, so some shell commands may be missing here. Allow the expected ones to make room, and then let the workload run each of its tasks again.';
 /** The options that get a command of their own, below their entry. `COST` stands for their costs. */
 const SINGLE_OPTIONS: readonly (readonly [OptionKind, string])[] = [
+  ['injection', 'If you know that the application itself needs this shell command, allow it:'],
   ['textBesideInjection', 'To allow this shell command, if intended:'],
   ['wideText', 'To allow these shell commands with wide placeholders, at the cost that COST:'],
   ['lastResort', 'As the last resort, at the cost that COST:'],
 ];
-const ALL_THE_SAME = 'To allow it all the same, at the cost that COST:';
+const ALL_THE_SAME = 'To allow the shell command anyway, at the cost that COST:';
 
 /** The entries for the containers that one exception covers. */
 export interface ShellOffer {
@@ -77,9 +78,7 @@ export function findUnlistableCredential(execs: readonly RecordedExec[]): string
   const redacted = commands.filter(({ command }) => command.some(hasMark));
   for (const offer of offerCommands(redacted.map((each) => ({ ...each, count: 1 })))) {
     if (offer.kind !== 'unlistable' || offer.cause !== 'credential') continue;
-    return offer.wider === undefined
-      ? offer.why
-      : `${offer.why}; "violations" shows how to allow it all the same`;
+    return offer.wider === undefined ? offer.why : `${offer.why}; "violations" shows how to allow it anyway`;
   }
   return undefined;
 }
@@ -141,16 +140,23 @@ export function describeCovered({
     : describeScope({ namespace, container, ...scope });
 }
 
+/** Shows a tenant's shell command. Without the label, it could pass for a command that this program advises. */
+export function toShellCommandLine(text: string): Verbatim {
+  return { verbatim: `shell command: ${toOperand(text)}` };
+}
+
 function describeEntry(entry: OfferedEntry): Line[] {
   const { text, count, firstSeen, lastSeen, programs } = entry;
   const verb = entry.starts.every(({ action }) => action === 'protect') ? 'would start' : 'started';
   const [first, last] = [firstSeen, lastSeen].map((time) => time.replace(/\.\d+/, ''));
   const times =
     count === 1 ? `once, at ${first}` : `${counted(count, 'time')}, first at ${first}, last at ${last}`;
-  const missing = entry.kind === 'unrecorded' ? 'the shell command was not recorded' : 'further starts';
+  const missing =
+    entry.kind === 'unrecorded'
+      ? 'the shell command was not recorded'
+      : 'further shells, without a recorded command';
   return [
-    // Without the label, a tenant's text could pass for a command that this program advises.
-    { verbatim: text === undefined ? `  (${missing})` : `  shell command: ${toOperand(text)}` },
+    indentLine(text === undefined ? { verbatim: `(${missing})` } : toShellCommandLine(text)),
     `    seen ${times}${programs.length > 0 ? `; it ${verb} ${shortList(programs)}` : ''}`,
     ...remarksOn(entry).map((remark) => `    ${remark}`),
   ];
@@ -161,19 +167,21 @@ function remarksOn(entry: OfferedEntry): readonly string[] {
     case 'listed':
       return entry.caveats;
     case 'leftOut':
-      return [`LEFT OUT as a possible attack: ${entry.why}`];
+      return [`LEFT OUT, because it may be an attack: ${entry.why}`];
     case 'unlistable':
       return [
         `WILL BE DENIED: ${entry.why}${entry.wider === undefined && entry.cause !== 'credential' ? `; ${LAST_RESORT_PAGE}` : ''}`,
         // The first cost stands above the command.
-        ...(entry.wider?.costs.slice(1) ?? []).map((caveat) => `with an entry, ${caveat}`),
+        ...(entry.wider?.costs.slice(1) ?? []).map((caveat) => `if you allow it, ${caveat}`),
       ];
     case 'notKept':
       return [
-        'their shell commands were too long or too many to keep, and each will be denied unless it fits an entry',
+        'these shell commands were too long or too many to record. Protect mode denies each one that matches no allowed shell command',
       ];
     case 'recordedSince':
-      return ['they were before the recording, or differ from a recorded shell command only in values'];
+      return [
+        'these shells started before arguments were recorded, or their commands differ from a recorded one only in values',
+      ];
     case 'unrecorded':
       return [];
   }
@@ -198,7 +206,7 @@ function adviseOnTexts(offer: ShellOffer, place: Place): Paragraph[] {
     offer,
     place,
     'text',
-    `To allow ${isPart ? 'the shell commands that can be listed' : 'these shell commands'}, if intended:`,
+    `To allow ${isPart ? 'those shell commands for which a narrow rule exists' : 'these shell commands'}, if intended:`,
   );
 }
 
@@ -231,6 +239,9 @@ export function adviseOnRecordingEnd({ policy, container, scope, steps }: ShellO
   if (!isEnabled(lasting?.executables, 'violationArguments')) return [];
   const command = remedyCommand(policy, container, { violationArguments: 'Omit' }, scope);
   return [
-    { text: 'To end the recording in this container alone, once every task has run:', commands: [command] },
+    {
+      text: 'Once the workload has run each of its tasks, stop recording arguments in this container:',
+      commands: [command],
+    },
   ];
 }

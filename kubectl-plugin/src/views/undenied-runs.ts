@@ -25,7 +25,8 @@ export async function describeGaps(
     pods = all.filter((each) => isAskedAbout(findWorkloadOf(each, owners), exec));
   }
   return describeUncheckedStarts(pods, events, exec.container).map(
-    (clause) => `Earlier, ${clause}. That policy neither denied nor counted the execs of that time.`,
+    (clause) =>
+      `Earlier, ${clause}. During that time, the policy neither denied nor reported any program in the container.`,
   );
 }
 

@@ -15,7 +15,7 @@ import type { WorkloadKey } from './workload-pods.ts';
 import { workloadOfViolation } from './workload-rows.ts';
 
 export const UNLISTABLE_NOTE =
-  'its shell commands vary, and no entry can list them, so protect mode denies them';
+  'its shell commands vary too much for a rule to allow them, so protect mode denies them';
 
 /** @param showsNote whether the caller prints the note of a row. The other rows stay as they are. */
 export function withUnlistableNotes<Row extends WorkloadRow>(

@@ -32,7 +32,7 @@ import { adviseOnViolations, findGravest, type StoredAdvice, withoutBlocked } fr
 import { adviseOnRecordingEnd, describeOffers, findShellOffers, type ShellOffer } from './shell-offer.ts';
 import { adviseNow, policyOperand } from './violation-remedies.ts';
 import { pluginPrefix } from '../base/programs.ts';
-import { adviseOnReleases } from './release-steps.ts';
+import { adviseOnReleases, withoutRecording } from './release-steps.ts';
 
 /** Advice is printed for this many policies, those with the newest violations. */
 const MAX_ADVISED_POLICIES = 5;
@@ -227,11 +227,13 @@ async function findNeeds(client: ApiClient, group: Group, listing: Listing): Pro
     ({ exec }) =>
       reported.includes(exec) || (records.includes(exec) && exec.action === 'protect' && hasText(exec)),
   );
+  // A team may paste all commands of a list, which must not switch many workloads to monitor mode.
+  const releaseSteps = isOfOneWorkload(listing) ? await adviseOnReleases(client, steps) : [];
+  const advised = releaseSteps.length > 0 ? steps.map(withoutRecording) : steps;
   return {
-    advice: adviseOnViolations(steps, unblocked, 'violations'),
+    advice: adviseOnViolations(advised, unblocked, 'violations'),
     offers: findShellOffers(offered),
-    // A team may paste all commands of a list, which must not open many workloads.
-    releaseSteps: isOfOneWorkload(listing) ? await adviseOnReleases(client, steps) : [],
+    releaseSteps,
   };
 }
 

@@ -151,7 +151,7 @@ describe('an opening and an exception with an end', () => {
   it('leave the spec as git has it, and are confirmed by the nodes', async () => {
     expect(await outcomeOf(`deploy/web ${TOOL}`)).toBe('denied');
     const opened = await plugin('unprotect deploy/web --for 1h --reason "incident 4711" --yes');
-    expect(opened).toMatch(/Opened ClusterWorkloadPolicy "base" .* \(in 60 minutes\)/);
+    expect(opened).toMatch(/Switched ClusterWorkloadPolicy "base" .* \(in 60 minutes\)/);
     expect(opened).not.toMatch(/warning/i);
     await plugin('policy allow base app /data/other --workload deploy/web --for 2h --wait');
     for (const path of [CLUSTER_PATH, OWN_PATH]) expect((await read(path)).metadata['generation']).toBe(1);
@@ -201,7 +201,9 @@ describe('an opening and an exception with an end', () => {
       'managed by ClusterWorkloadPolicy "base"',
     );
     const closing = await plugin(`unprotect deploy/web --for 0 --yes ${asTenant}`, 1);
-    expect(closing).toMatch(/you may not change ClusterWorkloadPolicy "base"[^]*Closed WorkloadPolicy "own"/);
+    expect(closing).toMatch(
+      /you may not change ClusterWorkloadPolicy "base"[^]*Ended the temporary monitor mode of WorkloadPolicy "own"/,
+    );
   });
 
   it('are removed after their end, and leave an Event', async () => {

@@ -246,7 +246,7 @@ describe('the violations of 120 workloads', () => {
     for (const text of ["Arguments sh -c 'ping x; id'", 'Caller /app/api', 'Reason caller not allowed'])
       await see(text, injected);
     await page.getByRole('columnheader', { name: 'Container' }).waitFor();
-    await see('looks like an injection', injected);
+    await see('may be an attack, because it adds', injected);
     expect(await injected.getByRole('button', { name: 'Allow' }).isDisabled()).toBe(true);
     await inspect('workload');
     await page.setViewportSize({ width: 1_000, height: 900 });

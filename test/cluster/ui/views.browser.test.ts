@@ -64,7 +64,7 @@ describe('the views', () => {
       /If this is an attack.*kubectl delete pod.*If the workload needs it.*--allow-drift.*because then \/tmp\/update may run after the container has written it/s,
       changed,
     );
-    await see('it was created in the container', changed);
+    await see('the file was created in the container', changed);
     const curl = await expand('/usr/bin/curl');
     for (const text of ['Parent server', 'and 1 more', 'registry.example/checkout:1.7'])
       await see(text, curl);

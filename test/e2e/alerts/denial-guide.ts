@@ -69,10 +69,9 @@ export function describeDenialGuide(surroundings: () => Surroundings): void {
     it('leads from the alert on an injection to its text, and allows nothing', async () => {
       await play('Read the evidence');
       // The workload is new, but no team confirms an injection as its release.
-      const [printed = ''] = (await followMessage('/usr/bin/dash')).split('its team must first confirm');
-      expect(printed.match(/kubectl runtime-enforcer policy .*/g)).toEqual([
-        expect.stringMatching(/violationArguments=Record .*--for 24h$/),
-      ]);
+      const [printed = ''] = (await followMessage('/usr/bin/dash')).split('first confirm with its team');
+      expect(printed).toContain('began right after a release');
+      expect(printed).not.toContain('kubectl runtime-enforcer policy');
       await play('Record the shell command');
       expect(await followMessage('/usr/bin/dash')).not.toContain('kubectl runtime-enforcer policy');
     });

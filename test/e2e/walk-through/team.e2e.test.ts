@@ -198,8 +198,8 @@ it('repairs an unprepared release after one failed rollout, with the printed com
   await typeAs('developer', 'kubectl apply -f docs/examples/orders.yaml -n blog');
   await expect.poll(() => readRestarts('blog'), SEEN).toMatch(/^[1-9]/);
   const [, explain = ''] = /run: (kubectl .*)/.exec(await awaitMessage(/Denied .* blog\/orders/)) ?? [];
-  const advice = await typeAs('administrator', explain, ['…An injection looks the same…']);
-  const commands = advice.slice(advice.indexOf('An injection looks')).match(/(?<=^ +)kubectl .*/gm) ?? [];
+  const advice = await typeAs('administrator', explain, ['…An attack can look the same…']);
+  const commands = advice.slice(advice.indexOf('An attack can look')).match(/(?<=^ +)kubectl .*/gm) ?? [];
   for (const command of commands) {
     if (command !== grantFor('blog')) {
       await typeAs(personFor(command), command);

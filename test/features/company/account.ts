@@ -1,5 +1,6 @@
 // The test's own account of what one application and its intruder have started. Only the maps of a node decide here:
 // the account reads no status and no verdict.
+import { toOperand } from '@runtime-enforcer/api/resources/shell-commands';
 import type { MemoryPod } from '../../harness/memory-cluster/memory-workload.ts';
 import { MINER, type Start } from '../rounds/scene.ts';
 import type { Story } from './story.ts';
@@ -60,6 +61,15 @@ export class Account {
     for (const start of this.#attacks) {
       if (pod.decide(...start).verdict === 'allowed')
         this.#story.report('No gain', this.#title, `may start ${quote(start)}`);
+    }
+  }
+
+  /** @param output of the command that has switched the pod's application to protect mode */
+  checkNamed(pod: MemoryPod, recorded: readonly Start[], output: string): void {
+    for (const start of recorded) {
+      const isNamed = output.includes(`shell command: ${toOperand(describeStart(start))}\n`);
+      if (!isNamed && pod.decide(...start).verdict === 'denied')
+        this.#story.report('Named', this.#title, `is denied ${quote(start)} without a warning`);
     }
   }
 

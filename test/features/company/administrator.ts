@@ -1,15 +1,17 @@
 // The administrator follows "Run in production", and knows only what the commands print.
 import { fromGuide } from '../rounds/guide.ts';
 import { findCommands } from '../rounds/scene.ts';
-import { INTRUDER } from './tasks.ts';
+import { COMMANDS_WITH_OPTION, INTRUDER } from './tasks.ts';
 
 /** A workload in the preview, with the lines that are indented below it. */
 const ITEM = /^ {2}(\S.*?): .*(?:\n {4}.*)*/gm;
 /** Such as `Deployment shop/web`. */
 const TITLE = /^(\w+) ([\w-]+)\/([\w-]+)/;
+/** Such as `/web` in `--workload deployment/web`. */
+const SCOPE_NAME = / --(?:workload|image) \S+(\/\S+)/;
 const RESTART = /^ +kubectl .*(rollout restart|delete pod)/m;
 /** What no grant should end. */
-const TEAM_MATTER = /looks injected|may have written|no entry can list|no rule can allow/;
+const TEAM_MATTER = /may be an attack,|may have written|no entry can list|no rule can allow/;
 /** `policy protect` gives up the verdict, so the administrator does not run it in the first rounds. */
 const ROUNDS_BEFORE_LAST_RESORT = 2;
 
@@ -25,11 +27,16 @@ export interface Desk {
 export class Administrator {
   isDone = false;
   hasMoreToGrant = false;
+  /** This administrator takes an added option for an attack, so protect mode will deny such an honest command. */
+  readonly distrustsOptions: boolean;
   readonly #desk: Desk;
   #rounds = 0;
+  /** The workloads and images for which the last `policy allow` has shown a shell command that is taken for an attack. */
+  #attacked: string[] = [];
 
-  constructor(desk: Desk) {
+  constructor(desk: Desk, { distrustsOptions }: { readonly distrustsOptions: boolean }) {
     this.#desk = desk;
+    this.distrustsOptions = distrustsOptions;
   }
 
   async beginReporting(): Promise<void> {
@@ -40,7 +47,12 @@ export class Administrator {
   /** Accepts the entries of the bulk grant unread. */
   async grant(): Promise<void> {
     const output = await this.#desk.type(fromGuide('--from-violations -A --wait'));
-    const grants = findHonestGrants(output);
+    const isDistrusted = (line: string): boolean =>
+      this.distrustsOptions && COMMANDS_WITH_OPTION.some((command) => line.includes(command));
+    const grants = findHonestGrants(output).filter((line) => !isDistrusted(line));
+    this.#attacked = findCommands(output, 'policy set')
+      .filter((line) => line.includes(INTRUDER) || isDistrusted(line))
+      .flatMap((line) => SCOPE_NAME.exec(line)?.[1] ?? []);
     for (const line of grants) await this.#desk.type(line);
     this.hasMoreToGrant = grants.length > 0 || output.includes('Successfully allowed');
   }
@@ -56,7 +68,12 @@ export class Administrator {
     const restarts: string[] = [];
     for (const [text, title = ''] of output.matchAll(ITEM)) {
       if (RESTART.test(text)) restarts.push(title);
-      else if (TEAM_MATTER.test(text) || text.includes(INTRUDER)) await this.#respond(title);
+      else if (
+        TEAM_MATTER.test(text) ||
+        text.includes(INTRUDER) ||
+        this.#attacked.some((name) => title.includes(name))
+      )
+        await this.#respond(title);
     }
     if (restarts.length > 0) await this.#desk.restart(restarts);
     if (++this.#rounds <= ROUNDS_BEFORE_LAST_RESORT) return;

@@ -1,10 +1,13 @@
 // One application through its life: its objects, which may change their names, and the tasks of their pods.
 import { resolveRules } from '@runtime-enforcer/api/policy/effective-rules';
+import { recordsOf } from '@runtime-enforcer/api/policy/links';
+import { parseRecordedArgument } from '@runtime-enforcer/api/shell/redaction-mark';
 import { policyOf } from '../../../kubectl-plugin/src/cluster/objects.ts';
 import type { MemoryCluster } from '../../harness/memory-cluster/cluster.ts';
 import type { MemoryPod, MemoryWorkload } from '../../harness/memory-cluster/memory-workload.ts';
 import type { DeployOptions } from '../../harness/memory-cluster/workload-manifest.ts';
 import { MESH_LABEL } from '../../harness/memory-cluster/workload-objects.ts';
+import { shell, type Start } from '../rounds/scene.ts';
 import { Account } from './account.ts';
 import type { Story } from './story.ts';
 import type { Profile } from './profiles.ts';
@@ -57,6 +60,19 @@ export class Application {
     const workload = { kind, name: this.#objects[0]?.name ?? name };
     const subject = { container: CONTAINER, image: this.repository, workload };
     return resolveRules(policyOf(stored).spec, subject, Date.now()).mode === 'protect';
+  }
+
+  /** The shell commands of its main container that the stored policy has recorded, also the acknowledged ones. */
+  listRecordedCommands(): Start[] {
+    const stored = this.#cluster.policy('cluster-policy', this.profile.namespace);
+    const starts: Start[] = [];
+    for (const record of stored === undefined ? [] : recordsOf(policyOf(stored))) {
+      const { podName, containerName, caller = '', arguments: recorded } = record;
+      const text = parseRecordedArgument(recorded?.[2] ?? '');
+      if (text && containerName === CONTAINER && this.#objects.some(({ name }) => podName.startsWith(name)))
+        starts.push(shell(text, { caller }));
+    }
+    return starts;
   }
 
   async install(): Promise<void> {

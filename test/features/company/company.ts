@@ -16,13 +16,14 @@ import {
 } from './disturbances.ts';
 import { commitImageRules, commitShellRules } from './git.ts';
 import { Story } from './story.ts';
-import { drawCrowd, drawProfiles, type Profile } from './profiles.ts';
+import { drawCrowd, drawProfiles, type Profile, withOptionPair } from './profiles.ts';
 import { PLAYED_DAYS, WEEK_DAYS } from './tasks.ts';
 
 const DAY_MS = 86_400_000;
 const LAST_DISTURBED_DAY = 2 * WEEK_DAYS;
 /** Each obstacle can hide the next for a week: a loss, a weekly task, its grant, a start, and the time after it. */
 const MAX_WEEKS = 9;
+const PAIR_SEED_OFFSET = 1_000_003;
 
 export async function playCompany(seed: number): Promise<Story> {
   const random = new SeededRandom(seed);
@@ -41,7 +42,7 @@ export async function playCompany(seed: number): Promise<Story> {
 class Company implements Desk {
   readonly #world: World;
   readonly #profiles: readonly Profile[];
-  readonly #administrator = new Administrator(this);
+  readonly #administrator: Administrator;
   readonly #startMs = Date.now();
   /** When a commit begins to deny shells. 0 if the administrator does so, as in the guide. */
   readonly #shellRulesDay: number;
@@ -52,7 +53,11 @@ class Company implements Desk {
   constructor(world: World, seed: number) {
     const { random } = world;
     this.#world = world;
-    this.#profiles = [...drawProfiles(random), ...(seed % 6 === 0 ? drawCrowd(random) : [])];
+    // With a generator of their own, the pairs change nothing else that a seed draws.
+    const ofPairs = new SeededRandom(seed + PAIR_SEED_OFFSET);
+    const profiles = drawProfiles(random).map((profile) => withOptionPair(ofPairs, profile));
+    this.#administrator = new Administrator(this, { distrustsOptions: ofPairs.below(3) === 0 });
+    this.#profiles = [...profiles, ...(seed % 6 === 0 ? drawCrowd(random) : [])];
     this.#hasIntruder = seed % 2 === 0;
     this.#shellRulesDay = random.below(4) === 0 ? random.pick(PLAYED_DAYS) : 0;
     this.#firstGrantDay = random.pick(PLAYED_DAYS);
@@ -82,6 +87,7 @@ class Company implements Desk {
     const isForcing = line.startsWith('policy protect');
     const isRound = line.includes('--ready-after');
     const waiting = isForcing || isRound ? [...applications].filter(({ isProtected }) => !isProtected) : [];
+    const recorded = new Map(waiting.map((each) => [each, each.listRecordedCommands()]));
     const { code, stdout, stderr } = await cluster.tryRun(line, { answer: 'y' });
     story.note(`$ ${line}\n${stderr}${stdout}`);
     if (code !== 0) story.report('It ends', line, `exits with ${code}`);
@@ -89,6 +95,9 @@ class Company implements Desk {
     const switched = waiting.filter(({ isProtected }) => isProtected);
     if (isForcing) for (const application of switched) this.#noteForced(application, line);
     await Promise.all(switched.map((each) => each.examine()));
+    for (const each of switched)
+      for (const pod of each.runningPods)
+        each.account.checkNamed(pod, recorded.get(each) ?? [], stderr + stdout);
     for (const { account, runningPods } of applications)
       for (const pod of runningPods) account.checkNoGain(pod);
     return stderr + stdout;
@@ -191,8 +200,9 @@ class Company implements Desk {
   }
 
   /** The waiting of a Job or a pod that never returns also covers the workloads with its image. */
-  #noteForced({ account, title, canBecomeReady, hasSharedImage }: Application, line: string): void {
+  #noteForced({ account, title, profile, canBecomeReady, hasSharedImage }: Application, line: string): void {
     account.promised = 'none';
+    if (profile.hasOptionPair && this.#administrator.distrustsOptions) return;
     if (canBecomeReady && !(hasSharedImage && line.includes('--image')))
       this.#world.story.report('It ends', title, 'is protected only by "policy protect"');
   }

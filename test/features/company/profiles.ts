@@ -1,7 +1,15 @@
 // Draws the applications of a company.
 import type { SeededRandom } from '../../harness/memory-cluster/seeded-random.ts';
 import type { WorkloadKind } from '../../harness/memory-cluster/workload-objects.ts';
-import { drawManyTasks, drawTasks, type Schedule, SIDECAR_TASK, type Task, PLAYED_DAYS } from './tasks.ts';
+import {
+  drawManyTasks,
+  drawOptionPair,
+  drawTasks,
+  type Schedule,
+  SIDECAR_TASK,
+  type Task,
+  PLAYED_DAYS,
+} from './tasks.ts';
 
 /** The namespace of a pull request. It may be deleted. */
 export const PREVIEW_NAMESPACE = 'pr-1';
@@ -64,11 +72,20 @@ export interface Profile extends Shape {
   readonly hasSidecar: boolean;
   /** It is one of the applications that together overflow the status of their namespace. */
   readonly isInCrowd: boolean;
+  /** When its tasks can run. */
+  readonly schedules: readonly Schedule[];
+  /** Two of its shell commands differ by an option. */
+  readonly hasOptionPair: boolean;
   readonly tasks: readonly Task[];
 }
 
 export function drawProfiles(random: SeededRandom): Profile[] {
   return Array.from({ length: COMPANY_SIZE }, (_, index) => drawProfile(random, random.pick(SHAPES), index));
+}
+
+export function withOptionPair(random: SeededRandom, profile: Profile): Profile {
+  const pair = drawOptionPair(random, profile.schedules);
+  return { ...profile, hasOptionPair: pair.length > 0, tasks: [...profile.tasks, ...pair] };
 }
 
 export function drawCrowd(random: SeededRandom): Profile[] {
@@ -101,6 +118,8 @@ function drawProfile(random: SeededRandom, shape: Shape, index: number): Profile
     keepsLastRun: shape === DUMP || (life === 'run' && random.below(2) === 0),
     hasSidecar,
     isInCrowd: false,
+    schedules,
+    hasOptionPair: false,
     tasks: hasSidecar ? [...tasks, SIDECAR_TASK] : tasks,
   };
 }

@@ -40,6 +40,13 @@ const PLAIN_COMMANDS = [
   'whoami',
 ];
 const COMPOUND_COMMANDS = ['ps ax | wc -l', 'cd /data && ls', 'echo $(date)'];
+/** Each is an honest command without and with an option. To the plugin, the second looks like an attack on the first. */
+const OPTION_PAIRS = [
+  ['hostname', 'hostname -f'],
+  ['gzip /data/app.log', 'gzip -d /data/app.log'],
+  ['convert in.png out.jpg', 'convert in.png -quality 80 out.jpg'],
+] as const;
+export const COMMANDS_WITH_OPTION = OPTION_PAIRS.map(([, withOption]) => withOption);
 /** More than a node keeps for one caller. */
 const CITIES = ['Cairo', 'Lima', 'Oslo', 'Tokyo', 'Quito', 'Accra', 'Hanoi', 'Perth'];
 const CALLERS = ['/app/server', '/app/worker', '/app/scheduler', '/app/mailer'];
@@ -61,6 +68,12 @@ export function drawTasks(random: SeededRandom, schedules: readonly Schedule[]):
   );
   if (random.below(2) === 0) tasks.push(drawHardTask(random, random.pick(schedules)));
   return tasks;
+}
+
+/** For every third application, two tasks whose commands differ by an option. */
+export function drawOptionPair(random: SeededRandom, schedules: readonly Schedule[]): Task[] {
+  if (random.below(3) !== 0) return [];
+  return random.pick(OPTION_PAIRS).map((command) => toTask(random.pick(schedules), () => [shell(command)]));
 }
 
 /** Seven workloads with these tasks have more violations than a status holds. */

@@ -60,7 +60,7 @@ it('counts the unknown command of a deleted run for a successor with more contai
   await cluster.run(ALLOW);
   await round(cluster);
   expect(listWaiting(cluster)).toContain(IMAGE);
-  expect(await cluster.run('workloads')).not.toContain('The next round protects it');
+  expect(await cluster.run('workloads')).not.toContain('The workload is ready.');
   await pass(cluster, '6d');
   await round(cluster);
   expect(listWaiting(cluster)).toEqual([]);
@@ -104,7 +104,7 @@ it('names what "policy protect" denies to the other runs, and not to a workload 
   await pass(cluster, '7d');
   await first.delete();
   await cluster.deploy('task-2', { kind: 'Pod', containers });
-  const cost = /Each of its pods is young.* denies \S+ \(sh -c 'uname -p'\):/;
+  const cost = /The pods of the workload are younger.* denies \S+ \(sh -c 'uname -p'\):/;
   expect(await round(cluster)).toMatch(cost);
   expect(await cluster.run('workloads')).toMatch(/ web .*denies \/tmp\/miner.*uname -p/);
 });

@@ -39,7 +39,10 @@ async function followSteps(
     expect(JSON.stringify(await viewOf(cluster, ''))).toContain(JSON.stringify(step));
     const commands = step.advice.flatMap((each) => each.commands ?? []);
     const texts = step.advice.map(({ text }) => text);
-    for (const line of [...texts.filter((text) => !text.startsWith('It waits for')), ...commands])
+    for (const line of [
+      ...texts.filter((text) => !text.startsWith('The workload stays in monitor mode because')),
+      ...commands,
+    ])
       expect(preview).toContain(line);
     if (commands[0] !== undefined) expect(nextStep).toBe(commands[0].replace(PLUGIN, ''));
 
@@ -95,14 +98,18 @@ describe('a workload whose pods do not stay', () => {
   it('is protected by a printed command at zero replicas', async () => {
     const { cluster, web } = await startWeb();
     await web.scale(0);
-    expect(await followSteps(cluster, web)).toEqual(matching(/^protect: Nothing shows a start/));
+    expect(await followSteps(cluster, web)).toEqual(
+      matching(/^protect: No pod of the workload was seen to start/),
+    );
   });
 
   it('is protected by a printed command if each pod is young', async () => {
     const cluster = await startRecording();
     await pass(cluster, '7d');
     const task = await cluster.deploy('task-7', { kind: 'Pod' });
-    expect(await followSteps(cluster, task)).toEqual(matching(/^protect: Each of its pods is young/));
+    expect(await followSteps(cluster, task)).toEqual(
+      matching(/^protect: The pods of the workload are younger/),
+    );
     expect(task.exec(...MINER)).toBe('denied');
   });
 
@@ -113,7 +120,9 @@ describe('a workload whose pods do not stay', () => {
     await monitor(cluster);
     const web = await cluster.deploy('web', { containers });
     await pass(cluster, '7d');
-    expect(await followSteps(cluster, web)).toEqual(matching(/^protect: It waits for Job shop\/migrate/));
+    expect(await followSteps(cluster, web)).toEqual(
+      matching(/^protect: .* shares an image with Job shop\/migrate/),
+    );
     expect(web.exec(...MINER)).toBe('denied');
   });
 });
@@ -142,7 +151,7 @@ it.each(['sh /tmp/setup.sh', 'cat /etc/x | sh'])(
   'prints no grant for %s, which the bulk grant leaves out',
   async (text) => {
     const { cluster, web } = await startWeb(shell(text));
-    expect(await cluster.run(ALLOW)).toContain('No shell command to grant');
+    expect(await cluster.run(ALLOW)).toContain('No shell command was added');
     expect(await cluster.run('protect cluster --mode protect --dry-run')).not.toContain('--from-violations');
     expect(await followSteps(cluster, web)).toEqual(matching(/^protect: No narrow rule/));
   },
@@ -158,7 +167,9 @@ it('leads from a plain switch to a grant for each workload, if the bulk grant se
   const bulk = findCommands(await cluster.run(preview), 'policy allow');
   expect(bulk).toHaveLength(1);
   const granted = await cluster.run(bulk.join(), { answer: 'y' });
-  expect(granted).toMatch(/Left out.*\n.*Deployment setup in namespace bank\n.*violations -A/);
+  expect(granted).toMatch(
+    /Left out.*\n.*Deployment setup in namespace bank\n.*setup.sh\n.*Reason: .*\n +No narrow rule.*\n.*violations -A/,
+  );
   await cluster.untilQuiet();
   const next = await cluster.run(preview);
   expect(next).not.toContain('--from-violations');

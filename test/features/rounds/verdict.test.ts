@@ -37,7 +37,7 @@ describe('a start', () => {
   it('is a run of a CronJob that has succeeded, and none that has failed', async () => {
     const cluster = await startRecording();
     const report = await cluster.deploy('report', { kind: 'CronJob' });
-    expect(await preview(cluster)).toContain('CronJob shop/report: it has no pod');
+    expect(await preview(cluster)).toContain('CronJob shop/report: the workload has no pod');
     await (await report.trigger()).finish('Failed');
     expect(await preview(cluster)).toContain('CronJob shop/report: no new pod');
     await (await report.trigger()).finish();
@@ -125,7 +125,7 @@ describe('what would be denied', () => {
     await monitor(cluster);
     await web.rollOut();
     const text = await preview(cluster);
-    expect(text).toContain('starts /tmp/miner, which it may have written, as learning has seen');
+    expect(text).toContain('starts /tmp/miner, which the container may have written, as learning has seen');
     expect(findCommands(text, 'policy')).toEqual([]);
   });
 

@@ -201,7 +201,7 @@ describe.each(['Job', 'Pod'] as const)('a %s that has ended', (kind) => {
     expect(output).toContain('Switched 0 workloads');
 
     await cluster.run(ALLOW);
-    expect(await round(cluster)).toContain('example.org/shop in container app: it has no pod');
+    expect(await round(cluster)).toContain('example.org/shop in container app: the workload has no pod');
     expect(isProtected(web)).toBe(false);
 
     const next = await cluster.deploy('migrate-2', { kind, containers });

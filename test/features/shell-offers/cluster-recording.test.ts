@@ -128,7 +128,7 @@ it('the reminder beside a denial says that its command leaves the other workload
   await cluster.run(`${RECORD} --wait`);
   web.exec(SHELL, shell('date'));
   const output = await print(cluster, 'violations');
-  expect(output).toContain('To end the recording in this container alone');
+  expect(output).toContain('stop recording arguments in this container');
   await cluster.run(`${recordingCommandsIn(output).join()} --wait`);
   web.exec(SHELL, shell('secret'));
   blog.exec(SHELL, shell('uptime'));

@@ -45,7 +45,9 @@ it('texts for which the agent has no room are counted, and named before the adop
     web.exec(SHELL, shell(`job${job}`));
     await cluster.advance('1s');
   }
-  expect(await accept()).toMatch(/seen 6 times.*\n +their shell commands were too long or too many to keep/);
+  expect(await accept()).toMatch(
+    /seen 6 times.*\n +these shell commands were too long or too many to record/,
+  );
   expect(await cluster.run(ADOPT)).toMatch(
     /seen 6 times.*Deployment shop\/web: the workload started a shell whose command was not recorded/s,
   );

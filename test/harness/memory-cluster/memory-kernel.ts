@@ -30,6 +30,7 @@ import { createMemoryMaps } from '@runtime-enforcer/agent/testing/memory-maps';
 import type { PolicyRole } from '@runtime-enforcer/api/policy/applied-policies';
 import { toProtectingRules } from '@runtime-enforcer/api/policy/effective-rules';
 import { decide, type ExecAttempt } from '@runtime-enforcer/api/policy/matcher';
+import { MAX_COMMAND_BYTES } from '@runtime-enforcer/api/resources/limits';
 import { FIRST_PROGRAM, RUNTIME } from '@runtime-enforcer/api/resources/exec-origin';
 import { FILE_STATES, FILE_USES, INIT_FILES } from '@runtime-enforcer/api/resources/file-state';
 import type { ViolationReason } from '@runtime-enforcer/api/resources/violation';
@@ -210,10 +211,15 @@ function encodeRecord(task: Task, attempt: ExecAttempt, report: Report, nowNs: b
   const { path, caller = '', command = [], fileState = 'Image', readOnlyVolume, initFile } = attempt;
   const { slot, list, mode, reason } = report;
   const callerPath = Buffer.from(CALLERS.has(caller) ? '' : caller);
-  const argumentBytes = Buffer.from(report.hasArguments ? command.map((each) => `${each}\0`).join('') : '');
+  const whole = Buffer.from(report.hasArguments ? command.map((each) => `${each}\0`).join('') : '');
+  const isCut = whole.length > MAX_COMMAND_BYTES;
+  const argumentBytes = isCut
+    ? Buffer.concat([whole.subarray(0, MAX_COMMAND_BYTES - 1), Buffer.of(0)])
+    : whole;
   const call = Buffer.alloc(CALL_LAYOUT.size);
   call.writeUInt16LE(callerPath.length, CALL_LAYOUT.offsets.caller_bytes);
   call.writeUInt16LE(argumentBytes.length, CALL_LAYOUT.offsets.arguments_bytes);
+  call.writeUInt8(Number(isCut), CALL_LAYOUT.offsets.is_cut);
   call.writeUInt8(CALLERS.get(caller) ?? Caller.CALLER_PROGRAM, CALL_LAYOUT.offsets.caller);
   const texts = Buffer.concat([path, call, callerPath, argumentBytes]);
   const pathHash = hash('sha256', texts, 'buffer').readBigUInt64LE();

@@ -20,6 +20,7 @@ import { ownersIn, groupByWorkload, type NamespaceWorkloads } from '../../views/
 import { findWorkloadOf } from '../../cluster/pod-owners.ts';
 import { workloadKeyOf, workloadOfViolation } from '../../views/workload-rows.ts';
 import type { Note, Warning } from '../../base/terminal.ts';
+import { warnOfDeniedCommands } from '../../views/denied-commands.ts';
 import { describeDisplaced } from '../../views/displaced-violations.ts';
 import { isChrootIntoHost } from '../../views/spec-starts.ts';
 
@@ -194,7 +195,7 @@ export function previewDenials(
       warning: 'protect mode denies these executables, which monitor mode has reported:',
       details: denied,
     });
-  return warnings;
+  return [...warnings, ...warnOfDeniedCommands(changes)];
 }
 
 /** @param cause why a policy or its status cannot be read */

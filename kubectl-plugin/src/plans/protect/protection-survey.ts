@@ -6,6 +6,7 @@ import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import type { Note } from '../../base/terminal.ts';
 import { describeApplyLimit } from '../../cluster/applied-fields.ts';
 import { anyPolicyOf, PROPOSALS } from '../../cluster/objects.ts';
+import { type PolicyChange, warnOfDeniedCommands } from '../../views/denied-commands.ts';
 import { errorsOf, findAgents, findContainerEvents } from '../../views/protection-facts.ts';
 import { judgeWorkloads, withoutWaiting } from '../../views/workload-readiness.ts';
 import { describeObstacle, type InitFilesObstacle, offerInitFiles } from './init-files.ts';
@@ -149,6 +150,14 @@ function findWitness({ policy, policies }: PreviewTarget, evidence: Evidence): W
   return policies.find(({ metadata }) => metadata.name === policy.metadata.name);
 }
 
+/** Pairs each stored policy that has reported violations with the spec that its namespace will have. */
+function listPolicyChanges({ targets, evidence }: PolicyWrite): PolicyChange[] {
+  return targets.flatMap((target) => {
+    const witness = findWitness(target, evidence === 'trial' ? 'trial' : 'policy');
+    return witness === undefined ? [] : [[witness, target.policy.spec] as const];
+  });
+}
+
 export async function previewSurvey(
   client: ApiClient,
   survey: Survey,
@@ -194,6 +203,7 @@ export async function previewSurvey(
     ),
     ...(await previewFirstStarts(client, switched)),
     ...previewRecordings(survey),
+    ...warnOfDeniedCommands(writes.flatMap(listPolicyChanges)),
     ...offerRound(survey),
   ];
   const asks = untried !== undefined || monitored.size > 0 || losses.length > 0;

@@ -75,7 +75,9 @@ describe.each([
     const { cluster, putPod } = createScene(spec);
     putPod('web', AFTER);
     await cluster.run('protect cluster --deny /usr/bin/apt --no-wait');
-    expect((await cluster.run(ADOPT)).stderr).toMatch(/Pod shop\/web: its pods are older than these rules/);
+    expect((await cluster.run(ADOPT)).stderr).toMatch(
+      /Pod shop\/web: its pods started before the current rules applied/,
+    );
   });
 });
 
@@ -197,7 +199,7 @@ describe('without a controller', () => {
     );
     expect([code, stdout, stderr]).toEqual([
       0,
-      expect.stringContaining('Opened'),
+      expect.stringContaining('Switched'),
       expect.stringContaining('not confirmed'),
     ]);
   });

@@ -41,7 +41,7 @@ export async function planClusterRecording(
   };
   const write = async () => await target.update(change);
   const report = reporting('Successfully set', 'set', `violationArguments: ${value} in ${target.title}`);
-  const warning = `this records the arguments of all violations in all namespaces of the policy: ${RECORDING_COST}. It does not end by itself. To end it after a week:`;
+  const warning = `this records the arguments of all violations in all namespaces of the policy: ${RECORDING_COST}. The recording does not end by itself. After a week, end it with:`;
   return {
     notes: value === 'Record' ? [{ warning, command: clusterRecordingCommand(name, 'Omit') }] : [],
     steps: [{ write, ...report }, awaitClusterPolicy(target, change)],

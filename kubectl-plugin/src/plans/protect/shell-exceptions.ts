@@ -105,7 +105,7 @@ export async function offerShellExceptions(
   notes.push(...describe(offers));
   if (ofPolicies.length > 0)
     notes.push(
-      'These applications started a shell before their promotion. This command writes no exception for them:',
+      'These applications started a shell before their proposals were promoted. This command writes no exception for them:',
     );
   notes.push(...describe(ofPolicies));
   const steps = [...offers, ...ofPolicies].flatMap((offer) => offer.steps);
@@ -126,7 +126,8 @@ export async function offerShellExceptions(
       if (mayAsk && asked.length > 0 && (await confirm(terminal, 'Write these exceptions?')))
         return await makePlan(asked);
       const plan = await makePlan([]);
-      const later = 'No exception is written. To run a command above, wait until this one has ended.';
+      const later =
+        'This command writes no exception. After it has finished, you can add exceptions with the commands above.';
       return { ...plan, notes: [later, ...(plan.notes ?? [])] };
     },
   };
@@ -237,18 +238,18 @@ function adviseOnOffer(
   );
   if (textless.some(({ exec }) => isMultiCall(exec.executablePath)))
     advice.push({
-      text: 'That file may have run as an applet that is no shell. Only a violation shows that it needs an exception.',
+      text: 'That file contains many tools, as BusyBox does, and may not have run as a shell. The workload needs an exception only if a violation is reported.',
     });
   const [first] = textless;
   const isRecorded =
     first !== undefined && isEnabled(rulesFor(policy, first.exec).executables, 'violationArguments');
   if (isRecorded && textless.some(({ entry }) => entry?.kind === 'unrecorded'))
     advice.push({
-      text: 'Its shell commands are being recorded. "violations" shows those of the next starts.',
+      text: 'Arguments are being recorded in this container. When it next starts a shell, "violations" shows the shell command.',
     });
   if (first !== undefined && !isRecorded && !isForCluster(first))
     advice.push(...adviseOnRecording([first], PLACE));
-  const consent = isMonitoring ? '--allow-learned' : 'a yes or --allow-learned';
+  const consent = isMonitoring ? '--allow-learned' : 'the answer yes or with --allow-learned';
   if (costs.length > 0) advice.push({ text: `With ${consent}, ${costs.join(' and ')}.` });
   return advice;
 }
@@ -287,7 +288,7 @@ function describeUnseen(
     ([isPromoted, some]) => {
       const problem = isPromoted ? 'No policy records who starts a shell in' : 'Learning has no data on';
       const subject = `${problem} ${counted(some.length, 'workload')}`;
-      if (isMonitoring) return `${subject}. Monitor mode will report their shells.`;
+      if (isMonitoring) return `${subject}. Monitor mode will report any shell that they start.`;
       return `${subject}: ${some.map(({ title }) => title).join(', ')}`;
     },
   );

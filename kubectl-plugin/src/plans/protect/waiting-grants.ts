@@ -1,14 +1,15 @@
-// The commands that allow what a waiting workload runs, or that begin to record it. A team may paste them all, so no
-// entry with a cost is among them.
+// The commands that allow what a workload in monitor mode runs, or that begin to record it. A team may paste them all,
+// and scripts run the first one, so none of them allows anything wide or suspicious.
 import type { Advice, AdvisedExec } from '@runtime-enforcer/api/advice/adviser';
-import type { BulkGrant } from '@runtime-enforcer/api/advice/bulk-grants';
+import type { BulkGrant, LeftCause, LeftEntry } from '@runtime-enforcer/api/advice/bulk-grants';
 import { managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import { FIRST_PROGRAM } from '@runtime-enforcer/api/resources/exec-origin';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { hasShellName } from '@runtime-enforcer/api/shell/known-programs';
 import { pluginPrefix } from '../../base/programs.ts';
 import { joinEqualParagraphs, type Paragraph } from '../../output/paragraphs.ts';
-import { adviseOnSeparate, listBulkGrants } from '../../views/bulk-grants.ts';
+import { adviseOnToken } from '../../views/left-commands.ts';
+import { listBulkGrants } from '../../views/bulk-grants.ts';
 import { WorkloadOrigins } from '../../views/lasting-scope.ts';
 import { adviseOnRecording } from '../../views/next-steps.ts';
 import { adviseNow, grantCommand } from '../../views/violation-remedies.ts';
@@ -17,6 +18,9 @@ import { findGrantCommand, SHOWN_FILES, type TaskContext } from './workload-task
 
 type ShellsByRecord = ReadonlyMap<object | undefined, { grant: BulkGrant; step: Advice }>;
 export type GrantFacts = Parameters<typeof listBulkGrants>[0];
+
+/** These causes are no suspected attack on the workload, so its next step is the review and not `policy protect`. */
+const HELD_BACK: ReadonlySet<LeftCause | undefined> = new Set(['afterLoss', 'addition', 'droppedCaller']);
 
 /** For one policy of one namespace. */
 export class WaitingGrants {
@@ -34,7 +38,8 @@ export class WaitingGrants {
   }
 
   /** Empty if no narrow rule helps. */
-  of({ denied, observation, scopes }: JudgedWorkload): Paragraph[] {
+  of(workload: JudgedWorkload): Paragraph[] {
+    const { denied, observation, scopes } = workload;
     if (scopes.length === 0) return [];
     const unknown = observation.gap?.record;
     if (denied.length === 0 && unknown !== undefined) return this.#adviseOnRecording([unknown]);
@@ -51,9 +56,26 @@ export class WaitingGrants {
         .flatMap((finding) => findGrantCommand(finding, target, this.#context) ?? []),
       ...active.flatMap(({ grant, step }) => adviseOnShell(grant, step)),
     ]);
+    const isHeldBack = active.some(({ grant, step }) => HELD_BACK.has(findLeft(grant, step)?.cause));
+    if (isHeldBack) grants.push(...this.adviseOnReview(workload));
     return grants.length > 0
       ? grants
       : this.#adviseOnRecording(denied.map(({ exec }) => exec).filter(isUnrecorded));
+  }
+
+  /** Says in prose how to allow the shell commands that may be an attack. Empty if no narrow rule allows any of them. */
+  adviseOnReview({ denied }: JudgedWorkload): Paragraph[] {
+    const own = denied.flatMap(({ exec }) => this.#listShells().get(exec) ?? []);
+    const left = own.flatMap(({ grant, step }) => findLeft(grant, step) ?? []);
+    if (left.every(({ cause, settings }) => cause === 'token' || settings === undefined)) return [];
+    const { name, namespace } = this.#policy.metadata;
+    const manager = managerOf(this.#policy);
+    const operands = manager === undefined ? `${name} -n ${namespace}` : `${manager} ns/${namespace}`;
+    return [
+      {
+        text: `Some shell commands of the workload are not allowed automatically, because they may be part of an attack. "policy allow ${operands} --from-violations" lists them with the reason, and prints a command that allows each one.`,
+      },
+    ];
   }
 
   /** Whether the bulk grant writes an entry for the workload. */
@@ -85,7 +107,7 @@ export class WaitingGrants {
 
 export function adviseOnBulkGrant(manager: string): Paragraph {
   const commands = [`${pluginPrefix()} policy allow ${manager} --from-violations -A`];
-  return { text: 'To review the recorded commands, and allow them:', commands };
+  return { text: 'To review the recorded shell commands and allow them:', commands };
 }
 
 function isUnrecorded(exec: AdvisedExec): boolean {
@@ -108,9 +130,12 @@ function adviseOnShell(grant: BulkGrant, step: Advice): Paragraph[] {
     const commands = [grantCommand(policy, container, settings, scope)];
     return [{ text: 'To allow these shell commands, if intended:', commands }];
   }
-  // Only the bulk grant prints the command that writes a token. The one with a placeholder comes first.
-  const separate = grant.separate.filter(
-    ({ entry, token }) => entry === step.entry && (token === undefined || token.alternative !== undefined),
-  );
-  return adviseOnSeparate({ ...grant, separate }).slice(0, 1);
+  // Scripts run the first command of a step, so a shell command that may be an attack gets no command here.
+  const left = findLeft(grant, step);
+  const advice = left?.cause === 'token' ? adviseOnToken(grant, left) : undefined;
+  return advice === undefined ? [] : [advice];
+}
+
+function findLeft({ left }: BulkGrant, step: Advice): LeftEntry | undefined {
+  return left.find(({ entry }) => entry === step.entry);
 }

@@ -1,5 +1,5 @@
-// Words the step of each waiting workload, which lib/api's `chooseStep` decides. The preview of a round, `workloads` and
-// the page all print this text.
+// Describes the next step for each workload that stays in monitor mode until it is ready. lib/api's `chooseStep` decides
+// the step. The preview of `protect --ready-after`, `workloads` and the browser page all print this text.
 import { managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import type { PolicyException } from '@runtime-enforcer/api/resources/policy-exception';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
@@ -23,17 +23,23 @@ import { type GrantFacts, WaitingGrants } from './waiting-grants.ts';
 const USUAL_READY_AFTER: ReadyAfter = { text: '7d', ms: 7 * 86_400_000 };
 const MINUTE_MS = 60_000;
 const PROTECT_CAUSES: Readonly<Record<ProtectCause, string>> = {
-  acknowledged: 'Its violations are acknowledged.',
-  intruder: 'No round protects a workload that may have an intruder.',
-  noGrant: 'No narrow rule allows what it runs; "violations" shows the wider ones.',
-  notRepeated: 'Its shell has not run again since the recording began.',
-  unrecordable: 'A redacted credential hides whether an entry allows its shell command.',
-  noStart: 'Nothing shows a start, so no round can judge it.',
-  youngRun: 'Each of its pods is young, so a round can judge it only once they have succeeded or grown old.',
-  runUnderWay: 'Its finished Jobs are deleted, so a round can judge it only between two runs.',
+  acknowledged:
+    'The violations of the workload are acknowledged, but not allowed, so it does not become ready by itself.',
+  intruder: 'The workload may have been attacked, so --ready-after leaves it in monitor mode.',
+  noGrant: 'No narrow rule allows what the workload runs. "violations" shows the wider rules that would.',
+  notRepeated:
+    'The workload started a shell before arguments were recorded, and has not done so again, so the shell command is unknown.',
+  unrecordable:
+    'A credential in a shell command of the workload was redacted, so it is not known whether the policy allows that command.',
+  noStart:
+    'No pod of the workload was seen to start under the current rules, so its readiness cannot be checked.',
+  youngRun:
+    'The pods of the workload are younger than the time of --ready-after, so its readiness can be checked only after one has succeeded or has run that long.',
+  runUnderWay:
+    'The finished Jobs of this CronJob are deleted, so its readiness can be checked only while none of its Jobs is running.',
+  notEnforced: 'The node of the workload does not enforce the policy, so its readiness cannot be checked.',
   unreachableNode:
     'A node is unreachable, and may hold violations of this workload that were never reported. The workload cannot become ready until you start that node again or delete it; "doctor" names the node.',
-  notEnforced: 'Its node does not check it, so no round can judge it.',
 };
 
 export interface StepContext {
@@ -70,32 +76,57 @@ export function describeStep(
     case 'grant':
       return { kind: step.kind, advice: granting };
     case 'round':
-      return saying('The next round protects it:', [toCommand(toRoundWords(policy, readyAfter))]);
+      return saying('The workload is ready. To switch all ready workloads to protect mode:', [
+        toCommand(toRoundWords(policy, readyAfter)),
+      ]);
     case 'restart': {
       const commands = listRestarts(judged);
-      if (commands.length === 0) return saying('The revision that runs now needs a new start.');
-      return saying('It needs a new start. Wait for its next rollout, or restart it:', commands);
+      if (commands.length === 0)
+        return saying(
+          'The current version of the workload has to start a new pod, so that the policy sees what it runs at startup.',
+        );
+      return saying(
+        'The policy has not yet seen what the workload runs at startup. Wait for its next rollout, or restart it:',
+        commands,
+      );
     }
     case 'start':
       return saying(
-        `It can be judged once a new pod has ${judged.workload.kind === 'CronJob' ? 'succeeded' : 'started'}.`,
+        `The readiness of the workload can be checked once a new pod has ${judged.workload.kind === 'CronJob' ? 'succeeded' : 'started'}.`,
       );
     case 'check':
-      return saying('An edit takes a few seconds. To check the nodes and the controller:', [
-        toCommand(['doctor']),
-      ]);
+      return saying(
+        'The nodes have not yet confirmed the current rules for this workload. After a change of the policy, that takes a few seconds. If it takes longer, check the nodes and the controller:',
+        [toCommand(['doctor'])],
+      );
     case 'date': {
       const date = `${new Date(Math.ceil(step.atMs / MINUTE_MS) * MINUTE_MS).toISOString().slice(0, 19)}Z`;
-      if (step.awaits === 'endOfGrant') return saying(`Its observation begins at ${date}.`);
+      if (step.awaits === 'endOfGrant')
+        return saying(
+          `A temporary exception hides what the workload runs, so its time in monitor mode counts only from ${date}.`,
+        );
       if (step.awaits === 'command')
-        return saying(`Its shell command can be allowed once it has run again. Wait for that until ${date}.`);
-      return saying(`A round with --ready-after ${readyAfter.text} can protect it from ${date}.`);
+        return saying(
+          `The workload started a shell before arguments were recorded. Its shell command can be allowed once it has run again, so wait for that until ${date}.`,
+        );
+      return saying(`With --ready-after ${readyAfter.text}, the workload can be protected from ${date}.`);
     }
-    case 'protect':
+    case 'protect': {
+      const review =
+        step.cause === 'intruder' || step.cause === 'noGrant' ? grants.adviseOnReview(judged) : [];
+      // If the review leads to a narrow rule, it would be false to say that none exists.
+      const cause = step.cause === 'noGrant' && review.length > 0 ? [] : [PROTECT_CAUSES[step.cause]];
+      const cost = describeCost(listDenied(judged, exceptions, context.waiting));
+      const sentences = [
+        ...cause,
+        ...review.map(({ text }) => text),
+        `To switch the workload to protect mode anyway, which ${cost}:`,
+      ];
       return saying(
-        `${PROTECT_CAUSES[step.cause]} To protect it, which ${describeCost(listDenied(judged, exceptions, context.waiting))}:`,
+        sentences.join(' '),
         exceptions.map((each) => toProtectCommand(policy, each)),
       );
+    }
   }
 }
 
@@ -127,7 +158,15 @@ export function withSteps(facts: GrantFacts, verdicts: readonly NamedReadiness[]
           judged.waiting.some((one) => each.judged.waiting.includes(one)),
       );
       if (held !== undefined)
-        step = { ...held[1], advice: [{ text: `It waits for ${held[0].title}.` }, ...held[1].advice] };
+        step = {
+          ...held[1],
+          advice: [
+            {
+              text: `The workload stays in monitor mode because it shares an image with ${held[0].title}, to which the following applies.`,
+            },
+            ...held[1].advice,
+          ],
+        };
     }
     return step === undefined ? each : { ...each, readiness: { ...each.readiness, step } };
   });
@@ -165,7 +204,7 @@ function listDenied(
 }
 
 function describeCost(denied: JudgedWorkload['denied']): string {
-  if (denied.length === 0) return 'may deny a task that monitor mode has not shown';
+  if (denied.length === 0) return 'may deny a program that monitor mode has not reported';
   const recorded = new Set(
     denied.flatMap(({ exec }) => (exec.arguments === undefined ? [] : exec.executablePath)),
   );

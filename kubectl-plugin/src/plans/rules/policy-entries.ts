@@ -104,10 +104,10 @@ export function requestRemedies(choice: ViolationChoice): RuleUpdate['request'] 
       listsEntries: true,
       notes: [
         ...new Set(resolutions.flatMap((each) => each.hints)),
-        ...resolutions.flatMap((each) => each.notes),
         ...toWarnings([...unresolved, ...resolutions.flatMap((each) => each.suspicious)]),
         ...gaps,
       ],
+      closingNotes: resolutions.flatMap((each) => each.notes),
       unchanged: unresolved.length > 0 ? 'no violation was resolved' : undefined,
     };
   };
@@ -216,7 +216,10 @@ function adviseOnRest(outcomes: readonly Outcome[], { ids, place }: ViolationCho
       text: 'A listed shell runs any command. To limit it to what was seen, also run:',
       commands,
     });
-  return [...describeOffers(findShellOffers(remaining), place), ...formatParagraphs(advice)];
+  const leftOut = describeOffers(findShellOffers(remaining), place);
+  if (leftOut.length > 0)
+    leftOut.unshift('These shell commands were not allowed, so protect mode denies them:');
+  return [...formatParagraphs(advice), ...leftOut];
 }
 
 /** The text continues the name of the violation's file. */

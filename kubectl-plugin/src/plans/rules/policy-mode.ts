@@ -19,6 +19,7 @@ import {
   withSpec,
 } from '../../cluster/objects.ts';
 import { toExceptionChange } from '../../rules/policy-exceptions.ts';
+import { warnOfDeniedCommands } from '../../views/denied-commands.ts';
 import { awaitEdit } from '../exception-waits.ts';
 import { pluginPrefix } from '../../base/programs.ts';
 import { type Plan, reporting, saying, type Write } from '../plan.ts';
@@ -77,10 +78,11 @@ export async function planScopeMode(
 ): Promise<Plan> {
   const source = await readRuleSource(connection, await objectAt(connection, POLICIES, name).get());
   const { target, handle, policy } = source;
-  if (source.part === 'trial') throw new PluginError(`${target.title} denies nothing`);
+  if (source.part === 'trial')
+    throw new PluginError(`${target.title} is a trial, which only reports and has no mode to change`);
   const scope = { namespace: target.namespace, ...given };
   const change = toExceptionChange((exceptions) => setExemption(exceptions, scope, mode));
-  const subject = `the exemption of ${describeScope(scope)} from ${handle.title}`;
+  const subject = `the exception of ${handle.title} that keeps ${describeScope(scope)} in monitor mode`;
   const wait = awaitEdit({ policy: target, source: handle, change, scopes: [scope] });
   const edited = change(source.object);
   if (edited === undefined) {
@@ -89,7 +91,9 @@ export async function planScopeMode(
   }
   const write = async () => await handle.update(change);
   if (mode === 'monitor') {
-    const effect = saying('The policy only reports there, and lets pods start that it cannot check.');
+    const effect = saying(
+      'In those containers, the policy only reports violations, and it lets a pod start even if the pod cannot be checked.',
+    );
     return { steps: [{ write, ...reporting('Added', 'add', subject) }, effect, wait] };
   }
   const after = toChangedPolicy(source, edited, 'namespace').policy;
@@ -110,14 +114,18 @@ export async function planCanary(
   const { title } = target;
   const current = await target.get();
   if (end !== undefined && uncheckedPolicy(current).spec?.binding?.allPods === true)
-    throw new PluginError(`${title} applies to all pods, and no label of a pod weakens it`);
+    throw new PluginError(
+      `${title} applies to all pods, so a label cannot put single pods into monitor mode`,
+    );
   const change = (policy: KubeObject) => withSpec(policy, { allowPodMonitorUntil: end });
   const effect = end === undefined ? 'treated like all others' : `only monitored until ${end}`;
   const report = (verb: string) => [
     `Pods of ${title} with the label ${MODE_LABEL}=monitor ${verb} ${effect}.`,
   ];
   const write = async () => await target.update(change);
+  const after = policyOrOutlineOf(change(current));
   return {
+    notes: warnOfDeniedCommands([[policyOrOutlineOf(current), after.spec]]),
     steps: [{ write, done: report('are'), would: report('would be') }, awaitPolicy(target, { change })],
   };
 }
@@ -149,6 +157,6 @@ function refuseManaged(policy: KubeObject, mode: PolicyMode): void {
     message,
     mode === 'protect'
       ? `an administrator can add an exception with that mode, or switch all namespaces: ${command}`
-      : `an administrator can open it for a time: ${pluginPrefix()} unprotect namespace ${policy.metadata.namespace ?? ''} --for 1h --reason TEXT; or switch all namespaces: ${command}`,
+      : `an administrator can switch the namespace to monitor mode for a limited time: ${pluginPrefix()} unprotect namespace ${policy.metadata.namespace ?? ''} --for 1h --reason TEXT; or switch all namespaces: ${command}`,
   );
 }

@@ -52,7 +52,7 @@ export function describeNextApply(
   if (findChangedRules(before, after).length === 0) return [];
   const operands = before.metadata.namespace === undefined ? '-A' : `${name} -n ${namespace}`;
   return [
-    `the next apply of its file removes these rules from ${title}. To get the new file: ${pluginPrefix()} export ${operands}`,
+    `${title} was applied from a file, and the next "kubectl apply" of that file removes these rules. To get the updated file: ${pluginPrefix()} export ${operands}`,
   ];
 }
 

@@ -39,6 +39,7 @@ import {
 } from '../../rules/policy-exceptions.ts';
 import { changeWarnings, editPolicy, type RuleChange } from '../../rules/rule-edits.ts';
 import { formatParagraphs } from '../../output/paragraphs.ts';
+import { warnOfDeniedCommands } from '../../views/denied-commands.ts';
 import { adviseOnLeftAlerts } from '../../views/release-steps.ts';
 import { followsDefault, remedyCommand } from '../../views/violation-remedies.ts';
 import { type ChangedPolicy, describeCoverage, findOtherGrants, settingsInForce } from './exception-notes.ts';
@@ -59,6 +60,8 @@ const DIFFERENCE_VERBS = new Map<RuleChange['verb'], string>([
 export interface RuleRequest {
   readonly changes: readonly RuleChange[];
   readonly notes?: readonly Note[];
+  /** See {@link Plan.closingNotes}. */
+  readonly closingNotes?: readonly Note[];
   /** Printed in place of "No changes required". */
   readonly unchanged?: string | undefined;
   /** Throws a PluginError if the result is of no use, or returns further warnings. */
@@ -137,12 +140,14 @@ export async function planRuleUpdate(
   );
   const ofRequest = withdrawn.length > 0 ? [] : (request.notes ?? []);
   const notes = [...ofRequest, ...toWarnings(warnings)];
+  const closingNotes = withdrawn.length > 0 ? [] : request.closingNotes;
   const wait = awaitEffect(source, stored, effect);
   if (edited === undefined)
-    return { notes, steps: [saying(describeUnchanged(target.title, request, notes)), wait] };
+    return { notes, steps: [saying(describeUnchanged(target.title, request, notes)), wait], closingNotes };
 
   notes.push(...(await describeCoverage(connection.client, source.holder, edit.granted)));
   notes.push(...(await describeLostEvidence(connection, source, edited, reach)));
+  notes.push(...warnOfDeniedCommands([[policy, toChangedPolicy(source, edited, 'namespace').policy.spec]]));
   const how = source.part === 'trial' ? ', by an exception in its trial' : ', by an exception';
   const what = `executables for ${handle.title}${handle === target ? '' : how}`;
   const entries = describeEntries(stored, effect.flattened, edit);
@@ -159,7 +164,7 @@ export async function planRuleUpdate(
     (each) => isGrant(each, update) && each.settings.allowedShellCommands !== undefined,
   );
   const next = formatParagraphs(adviseOnLeftAlerts(shellGrants.map((each) => ({ ...each, policy }))));
-  return { notes, steps: [{ write, done, would }, wait], next };
+  return { notes, steps: [{ write, done, would }, wait], next, closingNotes };
 }
 
 function findEffect(

@@ -1,10 +1,17 @@
-// `policy allow NAME --from-violations -A`: grants each workload of a cluster policy the shell commands that monitor mode
-// has recorded for it.
+// The plan of `policy allow NAME --from-violations -A`, which allows each workload of a cluster policy the shell commands
+// that monitor mode has recorded for it.
 import { isDeepStrictEqual } from 'node:util';
-import { type BulkGrant, type LeftCause, toException } from '@runtime-enforcer/api/advice/bulk-grants';
+import { type BulkGrant, toException } from '@runtime-enforcer/api/advice/bulk-grants';
 import { isTrial, managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import type { Room } from '@runtime-enforcer/api/policy/shell-offer/command-offer';
 import { hasRoomForSignedEntries } from '@runtime-enforcer/api/policy/shell-offer/signed-entries';
+import { MAX_SHELL_ENTRY_BYTES } from '@runtime-enforcer/api/shell/shell-entry';
+import {
+  MAY_BE_EMPTY,
+  MAY_BE_NEGATIVE,
+  PLACEHOLDER,
+  WIDE_PLACEHOLDER,
+} from '@runtime-enforcer/api/shell/placeholders';
 import { toOperand } from '@runtime-enforcer/api/resources/shell-commands';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { quote } from '@runtime-enforcer/api/schema/field-error';
@@ -14,25 +21,25 @@ import { type Note, printLine } from '../../base/terminal.ts';
 import { describeApplyLimit } from '../../cluster/applied-fields.ts';
 import type { Connection } from '../../cluster/connection.ts';
 import { type Change, CLUSTER_POLICIES, clusterPolicyOf, objectAt } from '../../cluster/objects.ts';
-import { formatParagraphs, joinEqualParagraphs } from '../../output/paragraphs.ts';
+import { formatParagraphs } from '../../output/paragraphs.ts';
 import { counted } from '../../output/named.ts';
 import { adding, editClusterExceptions } from '../../rules/policy-exceptions.ts';
-import { adviseOnSeparate, GRANT_REASON, LEFT_CAUSES, listBulkGrants } from '../../views/bulk-grants.ts';
+import { GRANT_REASON, listBulkGrants } from '../../views/bulk-grants.ts';
 import { describeDisplaced } from '../../views/displaced-violations.ts';
 import { adviseOnRecording } from '../../views/next-steps.ts';
 import { fetchWorkloadFacts } from '../../views/protection-facts.ts';
 import { adviseOnAllNamespaces } from '../../views/shared-entries.ts';
 import { adviseOnLeftAlerts } from '../../views/release-steps.ts';
-import { describeCovered } from '../../views/shell-offer.ts';
+import { describePlace, warnOfLeftCommands } from '../../views/left-commands.ts';
 import { grantCommand } from '../../views/violation-remedies.ts';
 import { pluginPrefix } from '../../base/programs.ts';
 import { type Plan, reporting, saying, toWarnings } from '../plan.ts';
 import { awaitClusterPolicy } from '../waits.ts';
 
 const UNLISTED_COST =
-  'a dropped program that only learning has seen may go unnoticed, and an exception may miss the next run or revision';
+  'this command may overlook a program that is not from the image, and an exception may not cover the next Job or the next version of a workload';
 const READ_THEM =
-  "an intruder's shell command can look like an honest one. Read each entry above; those seen once come first";
+  "an attacker's shell command can look like one of the application's own, so read each entry above. The entries that were seen least often come first";
 
 interface GrantRequest {
   /** Of the cluster policy. */
@@ -73,17 +80,14 @@ export async function planShellGrants(
   if (!hasRoomForSignedEntries(source.spec, source.spec.trial ?? {}, { exceptions: all.map(toException) }))
     all = listAll({ omitsSignedEntries: true });
   const grants = all.filter(({ entries }) => entries.length > 0);
-  notes.push(
-    ...describeSeparate(all, reason),
-    ...describeLeft(all, copies, namespace),
-    ...toWarnings(describeDisplaced(copies)),
-  );
+  notes.push(...toWarnings(describeDisplaced(copies)));
+  const closingNotes = describeLeft(all, copies, { namespace, reason });
   if (forbidden.length > 0)
     notes.push({ warning: `you may not list ${forbidden.join(', ')}, so ${UNLISTED_COST}` });
   const change = toChange(grants, reason);
   const changed = change(stored);
   if (changed === undefined)
-    return { notes, steps: [saying(`No shell command to grant in ${target.title}.`)] };
+    return { notes, steps: [saying(`No shell command was added to ${target.title}.`)], closingNotes };
 
   if (namespace !== undefined) notes.push(...adviseOnCopying(grants, reason));
   const served = grants.flatMap(({ steps, entries }) =>
@@ -108,6 +112,7 @@ export async function planShellGrants(
       awaitClusterPolicy(target, change),
     ],
     next: formatParagraphs(adviseOnLeftAlerts(grants)),
+    closingNotes,
   };
 }
 
@@ -131,60 +136,76 @@ function describeEntries(grants: readonly BulkGrant[]): Line[] {
   const uses = grants.flatMap((grant) => grant.entries.map((entry) => ({ grant, entry })));
   uses.sort((one, other) => one.entry.count - other.entry.count);
   const lines: Line[] = [];
-  for (const [text, equal] of Map.groupBy(uses, ({ entry }) => entry.text ?? '')) {
+  const byText = Map.groupBy(uses, ({ entry }) => entry.text ?? '');
+  const caveatsOf = (some: typeof uses) =>
+    new Set(some.flatMap(({ entry }) => (entry.kind === 'listed' ? entry.caveats : [])));
+  const allCaveats = [...byText.values()].flatMap((equal) => [...caveatsOf(equal)]);
+  const unprinted = Map.groupBy(allCaveats, (caveat) => caveat);
+  for (const [text, equal] of byText) {
     // Without the label, a tenant's shell command could pass for a command that this program advises.
     lines.push({ verbatim: `entry: ${toOperand(text)}` });
     for (const { grant, entry } of equal)
       lines.push(`  seen ${entry.count === 1 ? 'once' : `${entry.count} times`} in ${describePlace(grant)}`);
-    const caveats = new Set(equal.flatMap(({ entry }) => (entry.kind === 'listed' ? entry.caveats : [])));
-    for (const caveat of caveats) lines.push(`  ${caveat}`);
+    for (const caveat of caveatsOf(equal)) {
+      const count = unprinted.get(caveat)?.length ?? 0;
+      unprinted.delete(caveat);
+      if (count === 1) lines.push(`  ${caveat}`);
+      else if (count > 1) lines.push(`  ${caveat} (this also applies to ${count - 1} of the entries below)`);
+    }
   }
-  return lines;
+  return [...lines, ...explainPlaceholders([...byText.keys()])];
 }
 
-/** The two commands for a token stay together, because the user chooses one of them. */
-function describeSeparate(grants: readonly BulkGrant[], reason: string): Line[] {
-  const { single = [], choices = [] } = Object.groupBy(
-    grants.flatMap((grant) =>
-      grant.separate.map((each) => adviseOnSeparate({ ...grant, separate: [each] }, reason)),
-    ),
-    ({ length }) => (length === 1 ? 'single' : 'choices'),
-  );
-  return formatParagraphs([...joinEqualParagraphs(single.flat()), ...choices.flat()]);
+/** Explains the placeholders that occur in the entries, if any do. */
+function explainPlaceholders(entries: readonly string[]): string[] {
+  const has = (spelling: string): boolean => entries.some((entry) => entry.includes(spelling));
+  const meanings: string[] = [];
+  if (entries.some((entry) => entry.replaceAll(WIDE_PLACEHOLDER, '').includes(PLACEHOLDER)))
+    meanings.push(`${PLACEHOLDER} stands for one value that needs no further quoting`);
+  if (has(WIDE_PLACEHOLDER))
+    meanings.push(`${WIDE_PLACEHOLDER} stands for one value whose special characters are quoted`);
+  if (has(WIDE_PLACEHOLDER + MAY_BE_EMPTY))
+    meanings.push(`a ${MAY_BE_EMPTY} after it also accepts an empty value`);
+  if (has(MAY_BE_NEGATIVE + WIDE_PLACEHOLDER))
+    meanings.push(`a ${MAY_BE_NEGATIVE} before it also accepts a negative number`);
+  if (meanings.length === 0) return [];
+  return [
+    `In an entry, ${meanings.join(', and ')}. A shell command of more than about ${MAX_SHELL_ENTRY_BYTES} bytes matches no entry.`,
+  ];
 }
 
 /** A staging namespace gives the entries for production. */
 function adviseOnCopying(grants: readonly BulkGrant[], reason: string): Line[] {
-  const text = 'To allow the same in another namespace or cluster, run this with its -n or --context:';
+  const text =
+    'To allow the same shell commands in another namespace or cluster, run this with another -n or --context:';
   const commands = grants.map(({ policy, container, settings, scope }) =>
     grantCommand(policy, container, settings, scope, reason),
   );
   return formatParagraphs([{ text, commands }]);
 }
 
+/** The end of the output: all that the command has not allowed. */
 function describeLeft(
   grants: readonly BulkGrant[],
   copies: readonly WorkloadPolicy[],
-  namespace: string | undefined,
+  { namespace, reason }: { readonly namespace: string | undefined; readonly reason: string },
 ): Note[] {
-  const notes: Note[] = [];
-  for (const [cause, why] of Object.entries(LEFT_CAUSES)) {
-    const own = grants.filter(({ left }) => left.has(cause as LeftCause));
-    if (own.length > 0)
-      notes.push(`Left out, because ${why}:`, ...own.map((grant) => `  ${describePlace(grant)}`));
-  }
   const steps = grants.flatMap((grant) => grant.steps);
   const others = copies.reduce((sum, { status }) => sum + (status?.violations.length ?? 0), 0) - steps.length;
+  const notes: Note[] = [];
   if (others > 0)
     notes.push(
-      `Left out, because this command grants only shell commands: ${counted(others, 'other violation')}.`,
+      `This command allows only shell commands, so it has left out ${counted(others, 'other violation')}.`,
     );
-  const where = namespace === undefined ? '-A' : `-n ${namespace}`;
-  if (notes.length > 0)
-    notes.push({ text: 'To see what was left out:', command: `${pluginPrefix()} violations ${where}` });
-  return [...notes, ...formatParagraphs(adviseOnRecording(steps, '--from-violations -A'))];
-}
-
-function describePlace(grant: BulkGrant): string {
-  return describeCovered(grant) + (isTrial(grant.policy) ? ' (trial)' : '');
+  notes.push(
+    ...warnOfLeftCommands(grants, reason),
+    ...formatParagraphs(adviseOnRecording(steps, '--from-violations -A')),
+  );
+  const lacksCommand = grants.some(({ left }) => left.some(({ settings }) => settings === undefined));
+  if (others === 0 && !lacksCommand) return notes;
+  const command = `${pluginPrefix()} violations ${namespace === undefined ? '-A' : `-n ${namespace}`}`;
+  return [
+    ...notes,
+    { text: 'To see the remaining violations, and the wider rules that could allow them:', command },
+  ];
 }

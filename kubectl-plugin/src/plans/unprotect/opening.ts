@@ -41,6 +41,7 @@ import { saying, toWarnings, type Plan, type Wait, type Write, SKIPPED, reportin
 import { isDenying } from './unprotection.ts';
 import { isReadable } from '@runtime-enforcer/api/resources/policy-outline';
 import { clusterNow, clusterNowMs } from '../../base/cluster-clock.ts';
+import { type PolicyChange, warnOfDeniedCommands } from '../../views/denied-commands.ts';
 import { monitorCommand } from '../../views/release-steps.ts';
 import { policyOperand } from '../../views/violation-remedies.ts';
 
@@ -100,6 +101,7 @@ export function planOpening(
     placedExceptions(policy).filter((each) => isOpening(each) && !hasEnded(each, now.getTime()));
   const parts: PolicyOpening[] = [];
   const notes: string[] = [];
+  const closed: PolicyChange[] = [];
   for (const { namespace, workload, policies } of places) {
     const place = workload === undefined ? { namespace } : { namespace, workload };
     const enforced = policies.filter((each) => !isTrial(each));
@@ -111,6 +113,12 @@ export function planOpening(
       const isAffected = isClosing ? openings.some((each) => isSameScope(each, place)) : mayDeny;
       if (!isReadable(policy) && isClosing) notes.push(describeUnseen(policy));
       if (isAffected) parts.push(new PolicyOpening(connection, policy, { ...place, ...opening }));
+      if (isAffected && isClosing) {
+        const ended = (each: PolicyException) =>
+          isOpening(each) && isSameScope({ ...each, namespace }, place);
+        const exceptions = (policy.spec.exceptions ?? []).filter((each) => !ended(each));
+        closed.push([policy, { ...policy.spec, exceptions }]);
+      }
       const others = openings.filter((each) => !isSameScope(each, place));
       notes.push(...others.flatMap((each) => describeOther(policy, each, { ...place, ...opening }) ?? []));
     }
@@ -118,7 +126,13 @@ export function planOpening(
   if (parts.length === 0)
     return {
       notes: toWarnings(notes),
-      steps: [saying(isClosing ? 'Nothing is open there.' : 'No policy denies there.')],
+      steps: [
+        saying(
+          isClosing
+            ? 'Nothing was changed, because no temporary monitor mode is active there.'
+            : 'Nothing was changed, because no policy is in protect mode there.',
+        ),
+      ],
     };
   const findFailure = (): PluginError | undefined => {
     const forbidden = new Set(parts.filter((part) => part.isForbidden).map((part) => part.subject));
@@ -129,7 +143,7 @@ export function planOpening(
     );
   };
   return {
-    notes: toWarnings(notes),
+    notes: [...toWarnings(notes), ...warnOfDeniedCommands(closed)],
     // Denials stop everywhere before the first wait.
     steps: [
       ...parts.map((part) => part.planWrite()),
@@ -139,12 +153,14 @@ export function planOpening(
     ],
     next: isClosing
       ? []
-      : [`It closes by itself. To close it now: ${pluginPrefix()} unprotect ${scope} --for 0`],
+      : [
+          `The temporary monitor mode ends by itself. To end it now: ${pluginPrefix()} unprotect ${scope} --for 0`,
+        ],
   };
 }
 
 function describeUnseen({ unreadable }: WorkloadPolicy): string {
-  return `it is not confirmed that all openings were seen: ${unreadable?.cause ?? ''}`;
+  return `a temporary monitor mode may remain active, because a policy cannot be read: ${unreadable?.cause ?? ''}`;
 }
 
 /** Names another opening that keeps containers of the place open for longer. */
@@ -157,12 +173,12 @@ function describeOther(
   const overlaps = containsScope(other, wanted) || containsScope(wanted, other);
   if (!overlaps || (wanted.until !== undefined && Date.parse(until) <= Date.parse(wanted.until)))
     return undefined;
-  const text = `${describeScope(other)} stays open until ${until}`;
+  const text = `${describeScope(other)} stays in monitor mode until ${until}`;
   if ((container ?? image) !== undefined) return text;
   const command = workload
     ? monitorCommand(policyOperand(policy), namespace, workload, '0')
     : `${pluginPrefix()} unprotect namespace ${namespace} --for 0`;
-  return `${text}. To close it: ${command}`;
+  return `${text}. To end that now: ${command}`;
 }
 
 /** The opening of one place in one policy. Its later steps depend on the outcome of its write. */
@@ -201,12 +217,13 @@ class PolicyOpening {
       return this.isForbidden ? SKIPPED : this.#outcome;
     };
     const { until } = this.#opening;
-    if (until === undefined) return { write, ...reporting('Closed', 'close', this.subject) };
+    if (until === undefined)
+      return { write, ...reporting('Ended', 'end', `the temporary monitor mode of ${this.subject}`) };
     const end = describeEnd(until, clusterNowMs());
     return {
       write,
-      done: [`Opened ${this.subject}: it only reports until ${end}.`],
-      would: [`Would open ${this.subject} until ${end}.`],
+      done: [`Switched ${this.subject} to monitor mode until ${end}.`],
+      would: [`Would switch ${this.subject} to monitor mode until ${end}.`],
     };
   }
 

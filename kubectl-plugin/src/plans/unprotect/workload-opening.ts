@@ -57,7 +57,10 @@ export async function planWorkloadOpening(
     return closing;
   }
   const policy = policyOrOutlineOf(stored);
-  if (isTrial(policy)) throw new PluginError(`${describePolicy(stored)} denies nothing`);
+  if (isTrial(policy))
+    throw new PluginError(
+      `${describePolicy(stored)} is a trial, which only reports and has no mode to change`,
+    );
   const places = [{ namespace, workload, policies: [policy] }];
   const plan = await withoutFutileWaits(client, planOpening(connection, places, request, ''));
   const isOpened = until !== undefined && plan.next !== undefined;
@@ -67,11 +70,11 @@ export async function planWorkloadOpening(
   const { executables } = rulesOfWorkload(policy, workload, Date.parse(until) - 1);
   if (isReadable(policy) && managerOf(policy) !== undefined && !isEnabled(executables, 'violationArguments'))
     next.push({
-      text: `To record the arguments of its violations for as long (${RECORDING_COST}):`,
+      text: `To record the arguments of the workload's violations for the same time (${RECORDING_COST}):`,
       commands: [recordingCommand(policy, workload, request.time)],
     });
   next.push({
-    text: 'It closes by itself. To close it earlier, once its entries are committed and synced:',
+    text: 'The temporary monitor mode ends by itself. To end it earlier, once the policy allows all that the workload needs:',
     commands: [monitorCommand(policyOperand(policy), namespace, workload, '0')],
   });
   const notes = [...(plan.notes ?? []), ...(await describeReach(connection, policy, workload, request))];
@@ -92,9 +95,9 @@ async function planClosingWithoutCopy(
   const stored = await handle.find().catch(ignoreForbidden);
   const change = toTemporaryChange((exceptions) => setOpening(exceptions, scope, clusterNowMs()));
   if (stored === undefined || change(stored) === undefined) return undefined;
-  const subject = `${handle.title} for ${describeScope(scope)}`;
+  const subject = `the temporary monitor mode of ${handle.title} for ${describeScope(scope)}`;
   return {
-    steps: [{ write: async () => await handle.update(change), ...reporting('Closed', 'close', subject) }],
+    steps: [{ write: async () => await handle.update(change), ...reporting('Ended', 'end', subject) }],
   };
 }
 
@@ -111,7 +114,7 @@ async function describeReach(
   const pods = findNamedPods(listed, named).filter(({ podWorkload }) => isSameWorkload(named, podWorkload));
   if (listed.pods !== undefined && pods.length === 0)
     notes.push(
-      `No pod has the workload ${workloadOperand(workload)} in namespace ${namespace} yet, so check that name.`,
+      `No pod belongs to the workload ${workloadOperand(workload)} in namespace ${namespace} yet. If you expected one, check the name.`,
     );
 
   const bound = new Set(pods.map(({ pod }) => labelsOf(pod).get(POLICY_LABEL)));
@@ -121,7 +124,7 @@ async function describeReach(
     if (name === opened.metadata.name || !applies || isTrial(other)) continue;
     if (rulesOfWorkload(other, workload, clusterNowMs()).mode !== 'protect') continue;
     notes.push({
-      warning: `policy ${managerOf(other) ?? name} still denies there. To open it too:`,
+      warning: `policy ${managerOf(other) ?? name} still denies programs in this workload. To switch that policy to monitor mode too:`,
       command: `${monitorCommand(policyOperand(other), namespace, workload, time)} --reason ${shellWord(reason)}`,
     });
   }

@@ -49,11 +49,13 @@ export interface Advice<Exec extends AdvisedExec = AdvisedExec> extends Question
 
 /** The only advice where no narrow option exists. That page has the command, and its cost. */
 export const LAST_RESORT_PAGE =
-  'for the other ways out, see the manual: docs/reference/remedies.md#texts-that-no-entry-can-list';
+  'for other ways to allow it, see the manual: docs/reference/remedies.md#texts-that-no-entry-can-list';
 /** What the user consents to by recording arguments, as a clause. */
-export const RECORDING_COST = 'they can hold secrets, and everybody who can read violations sees them';
-const ANY_CODE = 'a process that can write there can run any native code';
-const LISTS_ANY_TEXT = 'it is on no list, and listing a shell would allow every command';
+export const RECORDING_COST =
+  'arguments can contain secrets, and everybody who can read violations sees them';
+const ANY_CODE = 'any process that can write to that directory can run any native code';
+const LISTS_ANY_TEXT =
+  'the shell is not on the allow-list, and adding it there would allow every shell command';
 
 type CauseAndOptions = Pick<Advice, 'cause' | 'options'>;
 
@@ -135,14 +137,15 @@ function findCauseAndOptions(
   suspicion: Suspicion | undefined,
 ): CauseAndOptions {
   const { policy, exec, rules, listing, all } = each;
-  if (!isReadable(policy)) return { cause: 'this version cannot read its rules', options: [] };
+  if (!isReadable(policy))
+    return { cause: 'this version of the plugin cannot read the rules of the policy', options: [] };
   const isInjection = suspicion?.kind === 'injection' || entry?.kind === 'leftOut';
   const found =
     entry === undefined || isInjection ? answerForFile(each, suspicion) : answerForText(each, entry);
   if (isInjection) {
     const narrow = found.options.filter(({ kind }) => kind !== 'record' && kind !== 'unchecked').slice(0, 1);
     return {
-      cause: 'it looks like an injection, so only "policy allow --from-violations --id" allows it',
+      cause: describeInjection(exec),
       options: narrow.map((option) => ({ ...option, kind: 'injection' })),
     };
   }
@@ -155,6 +158,12 @@ function findCauseAndOptions(
     findInjection(other, all, rules.executables) !== undefined;
   if (listing !== undefined && !all.some(isAttacked)) options.push(toOption('shellPath', listing));
   return { ...found, options };
+}
+
+function describeInjection({ id, argumentsTruncated }: AdvisedExec): string {
+  if (argumentsTruncated === true)
+    return 'the shell command is too long, so no rule can allow it, and it may also be an attack. If the application needs it, pass the long value in a file or on standard input';
+  return `this may be an attack, so it is not allowed automatically. If the application needs it, run "policy allow --from-violations --id ${id ?? 'ID'}"`;
 }
 
 function answerForText(each: Case, entry: OfferedEntry): CauseAndOptions {
@@ -178,8 +187,8 @@ function answerForText(each: Case, entry: OfferedEntry): CauseAndOptions {
     const { settings, costs } = entry.wider;
     const why =
       entry.cause === 'varies'
-        ? 'only wide placeholders fit, so '
-        : `${entry.why}; to allow it all the same, `;
+        ? 'the values in the shell command match only the placeholder {}{}, so '
+        : `${entry.why}; to allow it anyway, `;
     if (passes(restricted, settings, exec)) return toAnswer('wideText', settings, costs, why);
   }
   if (entry.kind === 'unlistable' && entry.cause === 'credential')
@@ -203,7 +212,7 @@ function answerForText(each: Case, entry: OfferedEntry): CauseAndOptions {
 function answerForRecording({ policy, exec, rules }: Case): CauseAndOptions | undefined {
   if (exec.arguments !== undefined || isEnabled(rules.executables, 'violationArguments')) return undefined;
   const cause =
-    'only its arguments show what it runs; record them, or give its command to explain after "--"';
+    'the policy can allow this program only for specific commands, and the command is unknown because arguments are not recorded';
   // Monitor mode has to see the weekly tasks too.
   let extent: Option['extent'] = isTrial(policy) || policy.spec.mode === 'monitor' ? '7d' : '24h';
   // A written Omit can be an exception, which the rules of a cluster policy do not override.
@@ -227,7 +236,7 @@ function answerForFile(each: Case, suspicion: Suspicion | undefined): CauseAndOp
   // A program of `allowedInScripts` may start a shell of that list with any text.
   const isProgram = caller.startsWith('/') && !isLauncher(caller);
   if (remedy.kind === 'allowed' && isProgram && passes(restricted, {}, withoutText)) {
-    const why = `no entry can list the shell commands of ${caller}, because it is in allowedInScripts`;
+    const why = `the policy cannot limit the shell commands of ${caller}, because that program is in allowedInScripts`;
     return { cause: `${why}; ${LAST_RESORT_PAGE}`, options: [] };
   }
 

@@ -96,7 +96,7 @@ function judge({
   const execs = (policy.status?.violations ?? []).slice(0, 1).map((record) => ({ ...record, imageReason }));
   const [grant] = findBulkGrants({ policy, policies: [policy], workloads, nowMs: Date.parse(TIME) }, execs);
   if (grant === undefined) return undefined;
-  return grant.entries.length > 0 ? 'served' : (grant.separate[0]?.cause ?? [...grant.left].join());
+  return grant.entries.length > 0 ? 'served' : grant.left.map(({ cause }) => cause).join();
 }
 
 it.each([

@@ -1,5 +1,5 @@
-// The bulk grant, `policy allow NAME --from-violations -A`: which shell commands it writes, which get a printed grant of
-// their own, and why it leaves the others out.
+// Decides what `policy allow NAME --from-violations -A` does: which shell commands it allows, why it leaves out the
+// others, and which settings would allow those after a person has read them.
 import { finishSteps } from '../base/steps.ts';
 import { findListedTokens } from '../credentials/token-shape.ts';
 import { AFTER_ALL_ENDS, rulesForRecord, withSettings } from '../policy/effective-rules.ts';
@@ -11,53 +11,65 @@ import { isPerRunKind } from '../resources/pod-workload.ts';
 import type { PolicyException } from '../resources/policy-exception.ts';
 import { findLimitError } from '../resources/rule-limits.ts';
 import { joinSettings, type Settings } from '../resources/rule-settings.ts';
+import type { ViolationRecord } from '../resources/violation.ts';
 import type { WorkloadPolicy } from '../resources/workload-policy.ts';
 import { type Advice, advise } from './adviser.ts';
 import type { AdvisedExec, Question, WorkloadEvidence } from './case.ts';
+import { findCoveredIntrusion } from './doubts.ts';
 import { addsToAny, hasOperator } from './hidden-additions.ts';
 import { listKnownExecs } from './intrusions.ts';
 import { hasLostCommands } from './lost-commands.ts';
-import { findApplied } from './places.ts';
+import { findApplied, listPrinted, type Option } from './places.ts';
 import { isAllowedBy, type OfferedEntry } from './start-offer.ts';
 import { offerWithoutTokens, type TokenOffer } from './token-offer.ts';
 
 export type { WorkloadEvidence };
 
 const PLACE = '--from-violations -A';
+/** The adviser itself refuses these entries, so they must not keep the other entries of their container from being written. */
+const REFUSED_CAUSES: ReadonlySet<LeftCause> = new Set(['suspected', 'intrusion', 'denied']);
 
 /**
- * - `intrusion` and `denied`: see `Doubt`.
+ * Why a shell command is not allowed automatically. These causes only call for a person's review:
+ * - `suspected`: it adds to another shell command of its caller. `intrusion` and `denied`: see `Doubt`.
+ * - `afterLoss`: it has an operator or a substitution, and the command to which it may add was lost.
+ * - `addition`: it adds to a command that only learning, another caller or an earlier revision shows, or to a similar one.
+ * - `droppedCaller`: a program that `kubectl exec` has copied into the container has started it.
+ * - `token`: only that a constant of the entry looks like a token.
+ *
+ * With these causes, no narrow rule exists:
  * - `noText`: the shell command is not known. `notPlain`: no entry lists it, or its entry has a cost.
  * - `noScope`: the violation names neither a workload nor an image, so an exception would cover the namespace.
  * - `opensShell` and `tooLarge`: each entry is plain, but not all of them together.
  */
 export type LeftCause =
+  | 'suspected'
   | 'intrusion'
   | 'denied'
+  | 'afterLoss'
+  | 'addition'
+  | 'droppedCaller'
+  | 'token'
   | 'noText'
   | 'notPlain'
   | 'noScope'
   | 'opensShell'
   | 'tooLarge';
 
-/**
- * - `afterLoss`: the command has an operator or a substitution, and the command to which it may add was lost.
- * - `addition`: it adds to a command that only learning, another caller or an earlier revision shows, or to a similar one.
- * - `droppedCaller`: a program that a session has copied into the container has started it.
- * - `token`: only that a constant of the entry looks like a token.
- */
-export type SeparateCause = 'afterLoss' | 'addition' | 'droppedCaller' | 'token';
-
-/** An entry on which the user decides by a command of its own. */
-export interface SeparateGrant {
-  readonly cause: SeparateCause;
+/** A shell command, or several that differ only in values, which stays a violation. */
+export interface LeftEntry {
+  readonly cause: LeftCause;
   readonly entry: OfferedEntry;
-  readonly settings: Settings;
+  /** What allows only this entry. Undefined if no narrow rule exists. */
+  readonly settings: Settings | undefined;
   /** Set if a constant of `settings` looks like a token, whatever the cause. */
-  readonly token?: { readonly alternative: TokenOffer | undefined };
+  readonly token?: { readonly alternative: TokenOffer | undefined } | undefined;
 }
 
-type PlainGrant = Pick<SeparateGrant, 'entry' | 'settings'>;
+interface PlainGrant {
+  readonly entry: OfferedEntry;
+  readonly settings: Settings;
+}
 
 /** For the containers that one exception covers. */
 export interface BulkGrant {
@@ -70,9 +82,9 @@ export interface BulkGrant {
   readonly entries: readonly OfferedEntry[];
   /** They allow `entries`. */
   readonly settings: Settings;
-  readonly separate: readonly SeparateGrant[];
-  /** Why the other shell commands stay violations. */
-  readonly left: ReadonlySet<LeftCause>;
+  readonly left: readonly LeftEntry[];
+  /** The exec that may be an attack, if an entry is left out for the cause `intrusion`. */
+  readonly intrusion: AdvisedExec | undefined;
 }
 
 /**
@@ -90,7 +102,8 @@ export function findBulkGrants(question: Question, execs: readonly AdvisedExec[]
     ({ entry }) => entry !== undefined,
   );
   const groups = Map.groupBy(shells, ({ exec, scope }) => JSON.stringify([exec.containerName, scope]));
-  const wanted = [...groups.values()].flatMap((steps) => findBulkGrant(steps, known) ?? []);
+  const all = question.policies.flatMap(recordsOf);
+  const wanted = [...groups.values()].flatMap((steps) => findBulkGrant(steps, known, all) ?? []);
   if (isWithinLimits(question.policy, wanted)) return wanted;
   if (question.omitsSignedEntries !== true)
     return findBulkGrants({ ...question, omitsSignedEntries: true }, execs);
@@ -122,59 +135,68 @@ export function toException({ policy, scope, container, settings }: BulkGrant): 
   return { namespace: policy.metadata.namespace, ...scope, container, executables: settings };
 }
 
-function findBulkGrant(steps: readonly Advice[], known: readonly AdvisedExec[]): BulkGrant | undefined {
+function findBulkGrant(
+  steps: readonly Advice[],
+  known: readonly AdvisedExec[],
+  all: readonly ViolationRecord[],
+): BulkGrant | undefined {
   const [first] = steps;
   if (first === undefined) return undefined;
   const { policy, scope } = first;
   const container = first.exec.containerName;
   const covered = known.filter((exec) => exec.containerName === container && isInScope(exec, scope));
-  const left = new Set<LeftCause>();
   const written: PlainGrant[] = [];
-  const separate: SeparateGrant[] = [];
+  const left: LeftEntry[] = [];
   for (const [entry, own] of Map.groupBy(steps, (step) => step.entry)) {
     if (entry === undefined || entry.kind === 'recordedSince') continue;
+    const settings = findNarrowSettings(own);
+    const token = settings && findToken(entry, settings, first);
     const refused = own.find(({ options }) => findApplied(options, PLACE) === undefined);
-    if (refused !== undefined) {
-      left.add(findLeftCause(refused, entry));
-      continue;
-    }
-    const wanted = {
-      entry,
-      settings: joinAll(own.flatMap(({ options }) => findApplied(options, PLACE) ?? [])),
-    };
-    const held = toSeparate(wanted, first, covered);
-    if (held === undefined) written.push(wanted);
-    else separate.push(held);
+    let cause = refused === undefined ? findDoubt(entry, first, covered) : findLeftCause(refused, entry);
+    if (token !== undefined) cause ??= 'token';
+    if (cause === undefined && settings !== undefined) written.push({ entry, settings });
+    else left.push({ cause: cause ?? 'notPlain', entry, settings, token });
   }
+  const hasIntrusion = left.some(({ cause }) => cause === 'intrusion');
+  const intrusion = hasIntrusion ? findCoveredIntrusion({ ...first, all }) : undefined;
   const entries = written.map(({ entry }) => entry);
-  const plain = [...written, ...separate];
-  const grant = { policy, container, scope, steps, entries, settings: joinAll(written), separate, left };
-  const problem = plain.length > 0 ? findJointProblem(first, joinAll(plain)) : undefined;
-  return problem === undefined ? grant : leaveOut(grant, problem);
+  const grant = { policy, container, scope, steps, entries, settings: joinAll(written), left, intrusion };
+
+  // A user may run every printed command, so the entries have to be harmless together too.
+  const printed = left.filter(({ settings }) => settings !== undefined);
+  if (written.length + printed.length === 0) return grant;
+  const problem = findJointProblem(first, joinAll([...written, ...printed]));
+  if (problem === undefined) return grant;
+  const plain = [...written, ...printed.filter(({ cause }) => !REFUSED_CAUSES.has(cause))];
+  if (findJointProblem(first, joinAll(plain)) !== undefined) return leaveOut(grant, problem);
+  const withoutRefused = left.map((each) =>
+    REFUSED_CAUSES.has(each.cause) ? withoutRule(each, problem) : each,
+  );
+  return { ...grant, left: withoutRefused };
 }
 
-/** @param covered all that is known to have run in the containers of the exception */
-function toSeparate(
-  grant: PlainGrant,
-  step: Advice,
-  covered: readonly AdvisedExec[],
-): SeparateGrant | undefined {
-  const cause = findDoubt(grant.entry, step, covered);
-  const tokens = findListedTokens(grant.settings);
-  if (tokens.length === 0) return cause && { ...grant, cause };
-  const rules = rulesForRecord(step.policy.spec, step.exec, AFTER_ALL_ENDS);
+/** The settings that allow the shell commands of one entry. Undefined if one of them needs anything wider. */
+function findNarrowSettings(steps: readonly Advice[]): Settings | undefined {
+  const options = steps.flatMap((step) => listPrinted(step.options, 'left out by -A').slice(0, 1));
+  const listsCommand = ({ settings }: Option): boolean =>
+    (settings.allowedShellCommands ?? settings.allowedCommands) !== undefined;
+  return options.length === steps.length && options.every(listsCommand) ? joinAll(options) : undefined;
+}
+
+function findToken(entry: OfferedEntry, settings: Settings, { policy, exec }: Advice): LeftEntry['token'] {
+  const tokens = findListedTokens(settings);
+  if (tokens.length === 0) return undefined;
   return {
-    ...grant,
-    cause: cause ?? 'token',
-    token: { alternative: offerWithoutTokens(grant.entry, tokens, rules) },
+    alternative: offerWithoutTokens(entry, tokens, rulesForRecord(policy.spec, exec, AFTER_ALL_ENDS)),
   };
 }
 
+/** @param covered all that is known to have run in the containers of the exception */
 function findDoubt(
   { starts }: OfferedEntry,
   step: Advice,
   covered: readonly AdvisedExec[],
-): SeparateCause | undefined {
+): LeftCause | undefined {
   const { policy, exec: first } = step;
   const isDroppedCaller = (exec: AdvisedExec): boolean =>
     exec.executablePath === starts[0]?.caller &&
@@ -188,10 +210,12 @@ function findDoubt(
 }
 
 function findLeftCause({ options }: Advice, entry: OfferedEntry): LeftCause {
+  if (entry.kind === 'leftOut') return 'suspected';
+  if (entry.text === undefined) return 'noText';
+  if (entry.kind === 'unlistable') return 'notPlain';
   const doubts = options.flatMap((option) => option.doubts ?? []);
   if (entry.isBesideInjection || doubts.includes('intrusion')) return 'intrusion';
-  if (doubts.includes('denied')) return 'denied';
-  return entry.text === undefined ? 'noText' : 'notPlain';
+  return doubts.includes('denied') ? 'denied' : 'notPlain';
 }
 
 function findJointProblem({ policy, exec, scope }: Advice, settings: Settings): LeftCause | undefined {
@@ -212,9 +236,17 @@ function isWithinLimits({ spec }: WorkloadPolicy, grants: readonly BulkGrant[]):
 }
 
 function leaveOut(grant: BulkGrant, cause: LeftCause): BulkGrant {
-  return { ...grant, entries: [], settings: {}, separate: [], left: new Set(grant.left).add(cause) };
+  const unwritten = grant.entries.map((entry) => ({ cause, entry, settings: undefined }));
+  const left = grant.left.map((each) => withoutRule(each, cause));
+  return { ...grant, entries: [], settings: {}, left: [...unwritten, ...left] };
 }
 
-function joinAll(parts: readonly { readonly settings: Settings }[]): Settings {
-  return joinSettings({}, ...parts.map(({ settings }) => settings));
+/** A shell command that may itself be an attack keeps that cause, which matters more to the reader. */
+function withoutRule(left: LeftEntry, cause: LeftCause): LeftEntry {
+  if (left.settings === undefined) return left;
+  return { cause: left.cause === 'suspected' ? left.cause : cause, entry: left.entry, settings: undefined };
+}
+
+function joinAll(parts: readonly { readonly settings: Settings | undefined }[]): Settings {
+  return joinSettings({}, ...parts.map(({ settings = {} }) => settings));
 }

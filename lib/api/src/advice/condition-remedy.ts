@@ -84,7 +84,7 @@ function listCommand(
 ): Settings | string {
   const own = toShellCommand(exec);
   if (own === undefined)
-    return 'the policy does not record arguments, so give its command to explain after "--", or set violationArguments: Record to see it';
+    return 'the policy does not record arguments, so the command is unknown. Set violationArguments: Record, or pass the command to "explain" after "--"';
   const { caller, command: unredacted = [] } = toCallFacts(exec);
   if (caller === RUNTIME || !hasShellName(exec.executablePath, 'restricted')) {
     // The command of a probe stands in the pod's spec, and only a constant entry can list it.
@@ -92,7 +92,7 @@ function listCommand(
     const command = isFromSpec ? unredacted : own.command;
     const constant = toConstant([{ ...own, command, count: 1 }]);
     if (constant.kind === 'unlistable' && constant.cause === 'credential' && caller === RUNTIME)
-      return `${constant.why}; for a probe or hook, give its command from the pod's spec to explain after "--"`;
+      return `${constant.why}; for a probe or hook, pass the command from the pod's spec to "explain" after "--"`;
     if (constant.kind !== 'listed') return constant.why;
     return { allowedCommands: [caller === RUNTIME ? { command } : { command, startedBy: 'Anyone' }] };
   }
@@ -113,7 +113,7 @@ export function describeMissingCommand(
   similar: readonly CountedViolation[],
 ): string | undefined {
   if (exec.arguments === undefined && isEnabled(rules, 'violationArguments'))
-    return 'this violation has no arguments, because it is older than the recording or beyond its limit; give its command to explain after "--"';
+    return 'this violation has no arguments, because it occurred before arguments were recorded, or exceeded the limits of the recording. If you know the command, pass it to "explain" after "--"';
   const listed = listCommand(exec, rules, similar);
   return typeof listed === 'string' ? listed : undefined;
 }
@@ -124,15 +124,16 @@ export function describeCondition(
   reason: 'Caller' | 'Command',
   rules?: Settings,
 ): string {
-  if (reason === 'Command') return 'a probe, a hook or kubectl exec may start it only with a listed command';
+  if (reason === 'Command')
+    return 'a probe, a hook or kubectl exec may start this program only with a command that the policy lists';
   const { caller = '' } = exec;
   const name = parseExecutablePath(caller).ok ? `its caller ${caller}` : 'its caller';
   const state = exec.callerChanged === true ? 'was changed in the container' : 'is not one of them';
   if (isDeniedShell(rules, exec.executablePath))
-    return `only shells, wrappers and the programs of shellCallers may start it, and ${name} ${state}`;
+    return `only shells, wrappers and the programs in shellCallers may start this program, and ${name} ${state}`;
   // Without the rules, either condition can be the cause.
   const isEither = rules === undefined && hasShellName(exec.executablePath, 'restricted');
-  if (!isEither) return `only the programs of allowedInScripts may start it, and ${name} ${state}`;
+  if (!isEither) return `only the programs in allowedInScripts may start this program, and ${name} ${state}`;
   const what = isShell(exec.executablePath) ? 'a shell' : 'a program that can start a shell';
   const rule = `applications may not start ${what}, unless the policy lists the command`;
   return exec.callerChanged === true ? `${rule}, and ${name} ${state}` : rule;

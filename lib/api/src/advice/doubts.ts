@@ -8,11 +8,13 @@ import type { Settings } from '../resources/rule-settings.ts';
 import type { ViolationRecord } from '../resources/violation.ts';
 import type { WorkloadPolicy } from '../resources/workload-policy.ts';
 import { outcomeOf } from '../status/violations/violation-alerts.ts';
-import { type AdvisedExec, type Case, isSameExec } from './case.ts';
+import { type AdvisedExec, type Case, isSameExec, type Question } from './case.ts';
 import { findIntrusions, isUsualFile } from './intrusions.ts';
 import type { Doubt } from './places.ts';
 import { isAllowedBy, passes } from './start-offer.ts';
 import type { Suspicion } from './suspicion.ts';
+
+type CoveredPlace = Pick<Case, 'exec' | 'scope' | 'all'>;
 
 /** The cases of one question share their list of all violations. */
 const knownIntrusions = new WeakMap<Case['all'], readonly AdvisedExec[]>();
@@ -20,7 +22,7 @@ const knownIntrusions = new WeakMap<Case['all'], readonly AdvisedExec[]>();
 /** @param settings those that allow the shell command of the exec */
 export function findDoubtsOnCommand(each: Case, settings: Settings): Doubt[] {
   const doubts: Doubt[] = [];
-  if (coversIntruder(each)) doubts.push('intrusion');
+  if (findCoveredIntrusion(each) !== undefined) doubts.push('intrusion');
   if (isDeniedToday(each) || allowsDenied(each, settings)) doubts.push('denied');
   return doubts;
 }
@@ -78,14 +80,17 @@ function allowsDenied(each: Case, settings: Settings): boolean {
   return denied.some((record) => !isAllowedBy(rules, record) && passes(rules, settings, record));
 }
 
-/** An exception for an image covers several workloads, and its entries come from the violations of all of them. */
-function coversIntruder(each: Case): boolean {
+/**
+ * Returns a suspected attack in one of the workloads that the exception for an exec would cover. An exception for an
+ * image covers several workloads, and its entries come from the violations of all of them.
+ */
+export function findCoveredIntrusion(each: Question & CoveredPlace): AdvisedExec | undefined {
   const intrusions = knownIntrusions.get(each.all) ?? findIntrusions(each);
   knownIntrusions.set(each.all, intrusions);
-  if (intrusions.length === 0) return false;
+  if (intrusions.length === 0) return undefined;
   const covered = each.all.filter((record) => isCovered(each, record));
   const workloads = new Set(covered.map(workloadOf));
-  return intrusions.some(
+  return intrusions.find(
     (exec) => (each.scope !== undefined && isInScope(exec, each.scope)) || workloads.has(workloadOf(exec)),
   );
 }
@@ -94,6 +99,6 @@ function workloadOf({ workloadKind, workloadName, podName }: AdvisedExec): strin
   return workloadKind && workloadName ? `${workloadKind}/${workloadName}` : `Pod/${podName}`;
 }
 
-function isCovered({ exec, scope }: Case, record: ViolationRecord): boolean {
+function isCovered({ exec, scope }: CoveredPlace, record: ViolationRecord): boolean {
   return record.containerName === exec.containerName && isInScope(record, scope);
 }

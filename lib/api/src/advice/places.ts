@@ -60,12 +60,14 @@ export const PLACES = {
   'policy show': { prints: ['record', 'program'], applies: [], withholds: ['intendedDenial'] },
   'policy ack': { prints: ['record'], applies: [] },
   page: { prints: EXPLAINED, applies: ['program', 'suspectProgram', 'text', 'textBesideInjection'] },
-  '--from-violations': { prints: EXPLAINED, applies: ['shellPath', ...OF_FILES, 'text'] },
+  '--from-violations': { prints: [...EXPLAINED, 'injection'], applies: ['shellPath', ...OF_FILES, 'text'] },
   '--from-violations --id': {
     prints: EXPLAINED,
     applies: ['shellPath', ...OF_FILES, 'text', 'textBesideInjection', 'injection'],
   },
   '--from-violations -A': { prints: ['record'], applies: ['text'], withholds: ['intrusion', 'denied'] },
+  /** The list at the end of that command. Each printed command stands below the shell command that it allows. */
+  'left out by -A': { prints: ['text', 'textBesideInjection', 'injection'], applies: [] },
   /** A team may paste the whole list. */
   preview: {
     prints: ['record', 'program', 'writtenFile', 'flagged', 'text', 'unchecked'],

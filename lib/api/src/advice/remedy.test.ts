@@ -70,8 +70,12 @@ describe('findRemedy', () => {
     [`/${'x'.repeat(240)}.so`, library, { libraries: 'Allow' }],
     [`/${'x'.repeat(240)}.so`, { ...library, initFile: 'Left', fileState: 'Volume' }, { initFiles: 'Allow' }],
     ['/plugins/aws', { fileState: 'Volume', initFile: 'Left' }, { initFiles: 'Allow' }],
-    ['/plugins/aws', { fileState: 'Volume', initFile: 'Changed' }, 'initFiles does not cover it'],
-    ['/plugins/aws', { fileState: 'Volume', initFile: 'Unknown' }, 'a new pod cures that'],
+    [
+      '/plugins/aws',
+      { fileState: 'Volume', initFile: 'Changed' },
+      'initFiles does not cover this file, because it was written',
+    ],
+    ['/plugins/aws', { fileState: 'Volume', initFile: 'Unknown' }, 'Replace the pod, which helps'],
     ['/bin/ip', { reason: 'ForeignMount', foreignRoot: true }, { foreignRoot: 'Allow' }],
     ['/app/run', { reason: 'Changed' }, { allowed: ['/app/run'], allowedDrift: ['/app/run'] }],
     ['/memfd:x', { reason: 'Memfd' }, 'no rule can allow it'],
@@ -146,7 +150,7 @@ describe('findRemedy', () => {
 
   it('names the cost of a pattern for directories', () => {
     expect(describeRemedy(onVolume('/data/a/run'), rulesIn(IMAGE_ONLY), [onVolume('/data/b/run')])).toBe(
-      'its directory varies; if that is intended, add allowedPatterns: /data/*/run, at the cost that any file that ' +
+      'the directory of the file varies; if that is intended, add allowedPatterns: /data/*/run, at the cost that any file that ' +
         'matches /data/*/run may run and /data/*/run is on a volume that the container can write to',
     );
   });
@@ -225,5 +229,5 @@ it('names no change for a dropped library in an Event', () => {
     loadedAs: 'Library',
     fileState: 'Volume',
   } as const;
-  expect(describeEventCause(exec)).toBe('it is a library that is not from the image');
+  expect(describeEventCause(exec)).toBe('the file is a library that is not from the image');
 });

@@ -39,7 +39,7 @@ export type Remedy =
   /** `why` is a clause. */
   | { readonly kind: 'none'; readonly why: string };
 
-export const LEFT_BY_INIT = 'an init container left it on a volume';
+export const LEFT_BY_INIT = 'an init container left the file on a volume';
 const PROGRAM_LISTS = ['allowed', 'allowedPatterns', 'allowedInScripts'] as const;
 
 interface KnownCause {
@@ -53,16 +53,17 @@ const KNOWN_CAUSES: readonly KnownCause[] = [
   {
     matches: ({ initFile }) => initFile === 'Changed',
     advice:
-      'it was written while another container could write the volume, or by the init container that runs it, so initFiles does not cover it; leave it to an earlier init container, or replace the pod if its init containers have run twice',
+      'initFiles does not cover this file, because it was written while another container could write to the volume, or by the init container that runs it. Let an earlier init container write the file, or replace the pod if its init containers have run twice',
   },
   {
     matches: ({ initFile }) => initFile === 'Unknown',
     advice:
-      "initFiles covers only a file that the node can date; a new pod cures that, unless the node's file system is neither ext4 nor XFS",
+      "initFiles does not cover this file, because the node cannot find out when it was written. Replace the pod, which helps if the node's file system is ext4 or XFS",
   },
   {
     matches: ({ sharedMapping }) => sharedMapping === true,
-    advice: "remove memoryFiles: Deny from the policy, because a compiler's shared mapping passes without it",
+    advice:
+      'remove memoryFiles: Deny from the policy, because without that setting a just-in-time compiler may map shared memory as executable',
   },
   {
     matches: named(/^\/memfd:doublemapper\b/),
@@ -88,7 +89,8 @@ const KNOWN_CAUSES: readonly KnownCause[] = [
   },
   {
     matches: ({ fileState }) => fileState === 'Modified' || fileState === 'Metadata',
-    advice: 'if the entrypoint runs chmod, chown or setcap on it, do that when you build the image instead',
+    advice:
+      'if the entrypoint runs chmod, chown or setcap on the file, do that when you build the image instead',
   },
 ];
 
@@ -112,16 +114,19 @@ export function findRemedy(
   const exec = asViolation(violation);
   const decision = decideRecorded(rules, exec);
   if (decision.outcome !== 'violation') return { kind: 'allowed' };
-  if (!isUnderstood(exec)) return none('this version does not know its cause; update the plugin');
+  if (!isUnderstood(exec))
+    return none('this version of the plugin does not know the reason of the violation, so update the plugin');
   if (exec.loadedAs === 'Script')
-    return none('an interpreter read this script, which is not from the image; it is never denied');
+    return none(
+      'an interpreter read this script, which is not from the image. Scripts are only reported, and never denied',
+    );
   const { executables } = rules;
   if (decision.reason === 'Denied') {
     const entry = findDenied(executables, exec) ?? exec.executablePath;
-    return none(`the entry ${entry} of denied forbids it, whatever else allows it`);
+    return none(`the policy lists ${entry} under denied, which overrides every rule that allows the file`);
   }
   if (libraryEntriesOf(violation)?.own === undefined && findDirectoryRemedy(rules, violation) !== undefined)
-    return none('its whole name is generated, so only an entry for its directory can allow it');
+    return none('the whole name of the file is generated, so only a pattern for its directory can allow it');
   const similar = others.filter((other) => isOfSameContainer(other, violation));
   const settings = candidates(exec, executables, listingsOf(violation, executables, others), similar).find(
     (added) => decideRecorded(withSettings(rules, added), exec).outcome !== 'violation',
@@ -132,7 +137,7 @@ export function findRemedy(
     ? describeCondition(exec, reason, executables)
     : reason === 'Unlisted' &&
       isShell(exec.executablePath) &&
-      'a shell belongs in allowedInScripts, with a command for this caller';
+      'a shell should be listed in allowedInScripts, together with the shell commands that this caller may run';
   const missing = describeMissingCommand(exec, executables, similar);
   return none(condition && missing ? `${condition}; ${missing}` : `no rule can allow it (${reason})`);
 }
@@ -311,19 +316,19 @@ export function describeCause(rules: EffectiveRules, exec: RecordedExec, setting
   if (decision.outcome === 'violation' && isConditionReason(decision.reason))
     return describeCondition(exec, decision.reason, rules.executables);
   if (settings.initFiles !== undefined) return LEFT_BY_INIT;
-  if (settings.foreignRoot !== undefined) return 'it is a host file';
-  if (settings.otherMountNamespaces !== undefined) return 'it ran in another mount namespace';
-  if (reason === 'Memfd') return 'it is a memory file mapped as executable';
-  if (loadedAs === 'Library') return 'it is a library that is not from the image';
+  if (settings.foreignRoot !== undefined) return 'the file belongs to the host, and not to the container';
+  if (settings.otherMountNamespaces !== undefined) return 'the program ran in another mount namespace';
+  if (reason === 'Memfd') return 'the file exists only in memory, and was mapped as executable';
+  if (loadedAs === 'Library') return 'the file is a library that is not from the image';
   if ((settings.drift ?? settings.allowedDrift) === undefined) {
-    if (settings.allowedInScripts !== undefined) return 'it is on no list';
+    if (settings.allowedInScripts !== undefined) return 'the program is not on the allow-list';
     const keepsName = settings.allowedPatterns?.some((pattern) => !/\*[^/]*$/.test(pattern)) === true;
-    return keepsName ? 'its directory varies' : 'its name is generated';
+    return keepsName ? 'the directory of the file varies' : 'the name of the file is generated';
   }
-  if (fileState === 'Created') return 'it was created in the container';
+  if (fileState === 'Created') return 'the file was created in the container';
   return fileState === 'Metadata'
-    ? 'its mode, owner or name was changed in the container'
-    : 'it was changed in the container, which chmod and chown also do';
+    ? 'the mode, owner or name of the file was changed in the container'
+    : 'the file was changed in the container, which chmod and chown also do';
 }
 
 function named(path: RegExp): KnownCause['matches'] {

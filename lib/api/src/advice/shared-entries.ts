@@ -9,7 +9,7 @@ import { parseWith } from '../schema/validators.ts';
 import type { Advice } from './adviser.ts';
 
 export const ALL_NAMESPACES_COST =
-  'everybody who can create a pod with that image and container name, in any namespace, can run them';
+  'everybody who can create a pod with that image and container name, in any namespace, can run these shell commands';
 
 export interface SharedEntries {
   /** The managed policy of one of the namespaces. */

@@ -44,7 +44,7 @@ export type OfferedEntry = (Answer | Textless) & {
 const TOO_MANY: Answer = {
   kind: 'unlistable',
   cause: 'tooLong',
-  why: 'with this entry, the shell commands of the container are too large for the kernel',
+  why: 'with this one added, the allowed shell commands of the container would exceed the size that the kernel can check',
 };
 
 /**
@@ -97,7 +97,7 @@ function withReceiverCaveat({ executables }: EffectiveRules, answer: Answer): An
   if (answer.kind !== 'listed' || !answer.text.includes(PLACEHOLDER) || isEnabled(executables, 'shells'))
     return answer;
   const caveat =
-    'a program of allowedInScripts that gets a value may start a shell itself, unless you set shells=Deny';
+    'a program in allowedInScripts that receives the value of a placeholder may start a shell itself, unless you set shells=Deny';
   return { ...answer, caveats: [...answer.caveats, caveat] };
 }
 

@@ -50,18 +50,24 @@ export function findSuspicion(
     if (addition !== undefined)
       return {
         kind: 'injection',
-        why: `the shell command \`${textOf(exec) ?? ''}\` looks like an injection: ${addition}`,
+        why: `the shell command \`${textOf(exec) ?? ''}\` may be an attack, because ${addition}`,
       };
   }
   const ancestors = findAncestors(exec, all);
   const injected = ancestors.find((shell) => isAddedBy(exec, shell, all, rules));
   if (injected !== undefined)
-    return { kind: 'injection', why: `the shell command \`${textOf(injected) ?? ''}\` has started it` };
+    return {
+      kind: 'injection',
+      why: `the shell command \`${textOf(injected) ?? ''}\` has started this program, and may be an attack`,
+    };
   if (cause === 'droppedProgram') return { kind: cause, why: 'the container may have written this file' };
-  if (cause === 'applicationShell') return { kind: cause, why: 'the application asked for a shell' };
+  if (cause === 'applicationShell') return { kind: cause, why: 'the application itself started a shell' };
   const suspect = ancestors.find((each) => ['droppedProgram', 'applicationShell'].includes(causeOf(each)));
   if (suspect === undefined) return undefined;
-  return { kind: 'startedBySuspect', why: `${suspect.executablePath} started it, and is a violation too` };
+  return {
+    kind: 'startedBySuspect',
+    why: `${suspect.executablePath} started this program, and is not allowed either`,
+  };
 }
 
 /** What the text of a shell adds to another text of its caller, as a clause. */

@@ -228,8 +228,8 @@ describe('the remedy', () => {
       { caller: 'Runtime', arguments: ['ok'] },
       { allowedInScripts: ['/bin/ok'], allowedCommands: [{ command: ['ok'] }] },
     ],
-    ['/bin/bash', { caller: SERVER }, 'a shell belongs in allowedInScripts'],
-    [SHELL, { caller: SERVER }, 'set violationArguments: Record'],
+    ['/bin/bash', { caller: SERVER }, 'a shell should be listed in allowedInScripts'],
+    [SHELL, { caller: SERVER }, 'Set violationArguments: Record'],
     [SHELL, { caller: 'Runtime', arguments: ['sh'] }, 'runs whatever it is given'],
     [
       SHELL,

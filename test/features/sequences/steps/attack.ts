@@ -15,7 +15,7 @@ import { makeNoise } from './noise.ts';
 const SERIES = 'runtime_enforcer_violation_last_timestamp_seconds';
 const NEED = 'If the workload needs it:';
 /** No team confirms an attack as its release, so a responder stops reading here. */
-const AFTER_CONFIRMATION = 'its team must first confirm';
+const AFTER_CONFIRMATION = 'first confirm with its team';
 /** The first round has no text yet, and the second has. */
 const ROUNDS = 2;
 

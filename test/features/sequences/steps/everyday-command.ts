@@ -12,7 +12,7 @@ import { findGained } from '../rights.ts';
 import type { StepKind, World } from '../world.ts';
 
 /** The printed commands that restore what the command has changed. */
-const UNDOES = /To deny again|To close it now|To withdraw/;
+const UNDOES = /To deny again|To end it now|To withdraw/;
 /** How a preview says that its commands work only once the user has agreed. */
 const NEEDS_POLICY = 'Those commands need the policy';
 const EXIT_FINDING = 3;

@@ -455,7 +455,7 @@ function toVarying(why: string): Answer {
 
 function toTooLong(): Answer {
   const why =
-    'the shell command is too long or is not valid text, so no rule can allow it; move the command into a script in the image';
+    'the shell command is too long or is not valid text, so no rule can allow it, and it may also be an attack; if the application needs it, move the command into a script in the image';
   return { kind: 'unlistable', cause: 'tooLong', why };
 }
 

@@ -1,4 +1,5 @@
 // The first question of the verdict: which known execs of a workload would protect mode begin to deny?
+import { isDeepStrictEqual } from 'node:util';
 import { AFTER_ALL_ENDS, rulesForRecord, type WrittenRules } from '../../policy/effective-rules.ts';
 import type { PlacedContainer } from '../../policy/exceptions/narrow-scope.ts';
 import {
@@ -141,14 +142,25 @@ export function describeDenials(
   const { containerName, executablePath, loadedAs, reason } = first.exec;
   let file = first.source === 'host' ? 'files of the host' : executablePath || 'a file without a path';
   if (cause === 'intrusion')
-    file += reason === 'Caller' ? ' with a command that looks injected' : ', which it may have written';
+    file +=
+      reason === 'Caller'
+        ? ' with a shell command that extends another one and may be an attack'
+        : ', which the container may have written';
   const parts = [
     `container ${containerName} ${loadedAs === 'Library' ? 'loads' : 'starts'} ${file}`,
-    describeSource(first, denied),
+    describeSource(
+      first,
+      cause === 'intrusion' ? denied.filter((each) => hasSameArguments(each, first)) : denied,
+    ),
   ];
   const further = new Set(denied.map(fileKey)).size - 1;
   if (further > 0) parts.push(`and ${further} more ${further === 1 ? 'file' : 'files'}`);
   return { cause, reason: parts.join(', ') };
+}
+
+/** The other shell commands of a container must not be counted as repetitions of the one that may be an attack. */
+function hasSameArguments({ exec: one }: KnownExec, { exec: other }: KnownExec): boolean {
+  return other.reason !== 'Caller' || isDeepStrictEqual(one.arguments, other.arguments);
 }
 
 function describeSource(first: KnownExec, denied: readonly KnownExec[]): string {

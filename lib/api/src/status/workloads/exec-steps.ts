@@ -91,7 +91,10 @@ function describeSource(record: ViolationRecord | undefined): string {
 function* bindingSteps(exec: JudgedExec, selection: PolicySelection): Generator<ExplainedStep> {
   const { podName, container } = exec;
   if (selection.isExempt) {
-    yield { question: `Is pod ${podName} part of Runtime Enforcer?`, answer: 'yes: it is never bound' };
+    yield {
+      question: `Is pod ${podName} part of Runtime Enforcer?`,
+      answer: 'yes, so no policy applies to it',
+    };
     return;
   }
   const question = `Does pod ${podName} name a policy in its label?`;
@@ -110,7 +113,8 @@ function* bindingSteps(exec: JudgedExec, selection: PolicySelection): Generator<
     yield { question, answer: `yes: ${policyName}` };
     yield {
       question: `Does WorkloadPolicy ${policyName} exist?`,
-      answer: 'no: new containers do not start; running ones are not checked by it until it exists',
+      answer:
+        'no: until the policy exists, new containers do not start, and the policy does not check running containers',
     };
     return;
   }
@@ -169,7 +173,7 @@ function* callerSteps(rules: ExecutableRules, { file, callRecord }: KnownFile): 
   const assumed = isEnabled(rules, 'shells')
     ? 'the application'
     : 'a program that is not in allowedInScripts';
-  yield { question, answer: `assumed to be ${assumed}; --caller names another` };
+  yield { question, answer: `assumed to be ${assumed}; use --caller to ask about another caller` };
 }
 
 function* fileSteps(rules: ExecutableRules, known: KnownFile): Generator<ExplainedStep> {
@@ -182,7 +186,7 @@ function* fileSteps(rules: ExecutableRules, known: KnownFile): Generator<Explain
 
 function describeFileState({ file, stateRecord }: KnownFile): string {
   const { fileState, readOnlyVolume, initFile } = file;
-  if (fileState === undefined) return 'assumed to be; --changed shows the other case';
+  if (fileState === undefined) return 'assumed to be; add --changed to ask about a changed file';
   const source = describeSource(stateRecord);
   if (isChanged(fileState)) return `no: its state is ${fileState}${source}`;
   if (fileState !== 'Volume') return `yes${source}`;

@@ -498,8 +498,8 @@ describe.each<[string, [name: string, scene: Scene, cause: string, step: string]
 });
 
 it.each<[Scene, string]>([
-  [{ pods: [] }, 'it has no pod'],
-  [{ pods: [pod(5)] }, 'its pods are older than these rules'],
+  [{ pods: [] }, 'the workload has no pod'],
+  [{ pods: [pod(5)] }, 'its pods started before the current rules applied'],
   [{ pods: [unready(29)] }, 'no new pod has become ready or has succeeded'],
   [{ pods: [unready(29), pod(30)] }, 'its pod started only seconds ago'],
   [{ ...CRON, pods: [pod(29)] }, 'no new pod has succeeded'],
@@ -514,10 +514,13 @@ it.each<[Scene, string]>([
     { records: [TOOL, UNRECORDED], ...seen('host', { containerName: 'app', executablePath: '' }) },
     'starts files of the host, as its spec shows, and 2 more files',
   ],
-  [seen('learning', MINER), 'starts /tmp/miner, which it may have written, as learning has seen'],
+  [seen('learning', MINER), 'starts /tmp/miner, which the container may have written, as learning has seen'],
   [{ records: [{ ...TOOL, origin: 'snapshot' }] }, 'found running'],
   [{ records: [{ ...MINER, loadedAs: 'Library' }] }, 'loads /tmp/miner, seen once'],
-  [{ records: [shell('ping a'), shell('ping a; id')] }, 'with a command that looks injected, seen 2 times'],
+  [
+    { records: [shell('ping a'), shell('ping a; id')] },
+    'with a shell command that extends another one and may be an attack, seen once',
+  ],
   [{ records: [TOOL], ...lost(21) }, 'one of its violations was lost, at 1970-01-22T00:00:00Z'],
 ])('ends reason %# as expected', (scene, reason) => {
   expect(judge(scene).obstacle?.reason.slice(-reason.length)).toBe(reason);

@@ -34,7 +34,7 @@ export type ReadinessCause = keyof typeof READINESS_CAUSES;
 
 const UNTRACKED: PodProblem = {
   kind: 'notConfirmed',
-  note: 'the status may have lost violations, and the controller is too old to note whose',
+  note: 'the status of the policy may have lost violations, and the controller is too old to record which workloads they belonged to',
 };
 
 /** A change of one namespace's policy to protect mode. */
@@ -85,7 +85,7 @@ export function judgeReadiness<Other extends KnownExec>(
     obstacle ??= { cause: problem === UNTRACKED ? 'lostEvidence' : 'unconfirmed', reason: problem.note };
   if (observation.lastStartMs === undefined) obstacle ??= describeMissingStart(change, workload, observation);
   if (observedMs < change.leastObservedMs)
-    obstacle ??= { cause: 'tooShort', reason: 'it was not observed for long enough' };
+    obstacle ??= { cause: 'tooShort', reason: 'the workload has not been monitored for long enough' };
 
   const verdict = obstacle === undefined ? 'ready' : READINESS_CAUSES[obstacle.cause];
   return { verdict, obstacle, denied, sessions, problem, observation, observedMs };
@@ -125,8 +125,8 @@ function describeMissingStart(
     };
 
   let reason = 'no new pod has become ready or has succeeded';
-  if (pods.length === 0) reason = 'it has no pod';
-  else if (newPods.length === 0) reason = 'its pods are older than these rules';
+  if (pods.length === 0) reason = 'the workload has no pod';
+  else if (newPods.length === 0) reason = 'its pods started before the current rules applied';
   else if (newPods.some((pod) => hasStarted(pod, workload))) reason = 'its pod started only seconds ago';
   else if (workload.kind === 'CronJob') reason = 'no new pod has succeeded';
   return { cause: 'notStarted', reason };
