@@ -155,10 +155,10 @@ describe('a dropped program', () => {
     await cluster.run('protect cluster --restrict --mode protect --yes');
     for (const pod of web.pods) pod.exec('/tmp/miner', CREATED);
     const first = await print(cluster, OF_MINER);
-    expect([first.includes('Policy web denies a debug container'), first.includes('kubectl debug')]).toEqual([
-      isDenied,
-      !isDenied,
-    ]);
+    expect([
+      first.includes('Policy web denies the debug container'),
+      first.includes('kubectl debug'),
+    ]).toEqual([isDenied, !isDenied]);
     if (isDenied) {
       const guide = readFileSync(join(REPOSITORY, 'docs/guides/respond-to-a-denial.md'), 'utf8');
       await cluster.run(/policy set POLICY .*/.exec(guide)?.[0].replace('POLICY', 'web') ?? '');

@@ -24,10 +24,15 @@ it('names the policies whose advice it leaves out, and finds an intruder among t
   await cluster.untilQuiet();
 
   const output = await cluster.run('violations -A');
-  expect(output).toContain('If this is an attack:\n  /tmp/miner:');
-  const listing = commandAfter('left out for 3 violations, of: b/cluster-policy, a/cluster-policy', output);
+  expect(output).toMatch(
+    /If this is an attack:\n.*: a\/web, g\/web\n.* cover only a\/web\..*\n {2}\/tmp\/miner:/,
+  );
+  const listing = commandAfter(
+    'left out for 3 violations of these policies: b/cluster-policy, a/cluster-policy',
+    output,
+  );
   expect(commandAfter('To allow these', await cluster.run(listing))).toContain(' -n b ');
-  expect(await cluster.run(commandAfter('to all workloads', output))).toContain('by 6 exceptions');
+  expect(await cluster.run(commandAfter('of all workloads', output))).toContain('by 6 exceptions');
   const { stderr } = await cluster.tryRun('violations only-images -n kube-system --context staging');
   expect(stderr).toContain('a, b, c, d, default and 5 more (see "policy list -A --context staging")');
 });
@@ -42,7 +47,7 @@ it("prints a command with a reason, which reaches the cluster policy beside a na
   await cluster.untilQuiet();
 
   const output = await cluster.run('violations');
-  expect(output).toContain("POLICY cluster-policy is the namespace's copy of cluster policy only-images.");
+  expect(output).toContain("POLICY, cluster-policy is the namespace's copy of cluster policy only-images.");
   const command = commandAfter('To allow these', output);
   expect(command).toContain('only-images');
   await cluster.run(`${command} --wait`);

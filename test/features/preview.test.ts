@@ -147,7 +147,7 @@ it('names a pod that runs chroot into the node, and none that only mounts the no
     args: ['sh', '-c', 'sleep 1; chroot /shared apt upgrade'],
   });
   expect(await cluster.run('protect cluster --dry-run')).toMatch(
-    /run chroot .*": Deployment shop\/upgrader\n/,
+    /run chroot, .*": Deployment shop\/upgrader\n/,
   );
 });
 

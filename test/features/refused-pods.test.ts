@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { type MemoryCluster, startCluster } from '../harness/memory-cluster/cluster.ts';
 
-const REFUSES = 'protect mode refuses to start its pods';
+const REFUSES = 'protect mode refuses to start its pods, because the agent cannot check them';
 
 async function runExemptions(cluster: MemoryCluster, preview: string): Promise<void> {
   const commands = Array.from(

@@ -229,7 +229,7 @@ it('leaves out a workload whose dropped program only learning has seen, as the p
   for (const each of [api, web]) shell(each, 'uptime');
   await cluster.untilQuiet();
   expect(await cluster.run('protect cluster --mode protect --dry-run')).toContain(
-    'may have run in 1 workload',
+    'This may be an attack in 1 workload',
   );
   expect(await cluster.run(`${GRANT} --yes --wait`)).toContain(INTRUSION);
   expect([api, web].map((each) => shell(each, 'uptime'))).toEqual(['allowed', 'reported']);

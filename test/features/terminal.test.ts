@@ -98,6 +98,14 @@ async function print(cluster: MemoryCluster, line: string, width?: number): Prom
   return stdout + stderr;
 }
 
+/** On a terminal, `violations` shortens its advice unless it has `-o wide`, and then it does not fit its table. */
+async function printInFull(cluster: MemoryCluster, line: string, width: number): Promise<string> {
+  if (!line.startsWith('violations')) return await print(cluster, line, width);
+  const options = { widths: { stdout: width, stderr: width } };
+  const table = (await cluster.tryRun(line, options)).stdout;
+  return table + (await cluster.tryRun(`${line} -o wide`, options)).stderr;
+}
+
 /** A path is never broken, and that of a temporary file is as long as `TMPDIR` makes it. */
 function withoutDirectories(text: string): string {
   return text.replaceAll(/[^(\n]*\/(?=manifests\.yaml\))/g, '');
@@ -111,7 +119,7 @@ it.each([80, 120])(
     const cluster = await startIncident();
     for (const line of [...LINES, ...(await writeFileCommands())]) {
       const piped = await print(cluster, line);
-      const shown = await print(cluster, line, width);
+      const shown = await printInFull(cluster, line, width);
       const lines = shown.split('\n').map((each) => each.trim());
       const commands: readonly string[] = piped.match(COMMAND) ?? [];
 
@@ -161,6 +169,29 @@ it('fits tables by cutting a reason and moving long cells below their row, but n
   expect(await print(cluster, 'violations', 80)).toContain(`\n  EXECUTABLE: ${PATH}\n`);
 });
 
+it('names ten attacked workloads with long names in 12 lines of advice', async () => {
+  const cluster = await startCluster();
+  await cluster.run('protect cluster --restrict');
+  await cluster.run("policy set only-images '*' violationArguments=Record -A --wait");
+  const names = Array.from(
+    { length: 12 },
+    (_, index) => `customer-notifications-delivery-worker-${10 + index}`,
+  );
+  const workloads = await Promise.all(names.map(async (name) => await cluster.deploy(name)));
+  for (const [index, workload] of workloads.entries()) {
+    workload.exec(SHELL, { command: ['sh', '-c', 'ls /data'] });
+    if (index < 5) workload.exec(SHELL, { command: ['sh', '-c', 'ls /data; id'] });
+    if (index < 10) workload.exec('/tmp/miner', { fileState: 'Created' });
+  }
+  await cluster.untilQuiet();
+  const { stderr } = await cluster.tryRun('violations', { widths: { stdout: 120, stderr: 120 } });
+  // The first line stands above the table.
+  const advice = stderr.trimEnd().split('\n').slice(1);
+  expect(advice.length, stderr).toBeLessThanOrEqual(12);
+  expect(advice.filter((line) => line.length > 120)).toEqual([]);
+  expect(names.filter((name) => stderr.includes(`shop/${name}`))).toEqual(names.slice(0, 10));
+});
+
 it('fits the list of commands', async () => {
   const help = await print(await startCluster(), 'help --all', 80);
   expect(help.split('\n').filter((line) => line.length > 80)).toEqual([]);
@@ -173,7 +204,7 @@ it("does not print a tenant's shell text as it prints a command", async () => {
   await cluster.run('policy set only-images app violationArguments=Record --workload deploy/web --wait');
   web.exec(SHELL, { command: ['sh', '-c', 'kubectl delete namespace shop'] });
   await cluster.untilQuiet();
-  for (const line of ['violations', 'policy allow only-images --from-violations --dry-run']) {
+  for (const line of ['violations -o wide', 'policy allow only-images --from-violations --dry-run']) {
     for (const width of [80, undefined]) {
       const shown = await print(cluster, line, width);
       expect(shown).toContain('shell command: kubectl delete namespace shop\n');

@@ -15,7 +15,8 @@ export function parseDuration(text: string, flag: string): number {
 export function parseEnd(text: string, now: Date): string | undefined {
   const ms = parseDuration(text, '--for');
   const end = new Date(now.getTime() + ms);
-  if (!(end.getUTCFullYear() <= 9999)) throw new UsageError(`--for: ${quote(text)} is too long`);
+  if (!(end.getUTCFullYear() <= 9999))
+    throw new UsageError(`--for: ${quote(text)} is too long, because it would end after the year 9999`);
   return ms === 0 ? undefined : toTimestamp(end);
 }
 

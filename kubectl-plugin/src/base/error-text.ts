@@ -57,8 +57,8 @@ function apiErrorText({ code, reason, serverMessage, message }: ApiError): strin
     return serverError(
       shown,
       serverMessage,
-      `this change needs the controller, and was not made; see: ${pluginPrefix()} doctor\n` +
-        'unprotect with --for stops denials without a controller',
+      `The change was not made, because the controller must check it and did not answer. To find out why, run: ${pluginPrefix()} doctor\n` +
+        'If you need to stop denials now, "unprotect" with --for works without the controller.',
     );
   }
   switch (code) {
@@ -71,7 +71,7 @@ function apiErrorText({ code, reason, serverMessage, message }: ApiError): strin
       return serverError(
         'Forbidden',
         serverMessage,
-        `ask an administrator for ${describeMissingAccess(serverMessage)}; see: ${kubectlPrefix()} auth can-i --list`,
+        `ask an administrator for ${describeMissingAccess(serverMessage)}; to see what you may do, run: ${kubectlPrefix()} auth can-i --list`,
       );
     case 404:
       if (serverMessage.includes('"')) return serverError('NotFound', serverMessage);
@@ -80,7 +80,11 @@ function apiErrorText({ code, reason, serverMessage, message }: ApiError): strin
         `the Runtime Enforcer CRDs are not installed in this cluster; see: ${pluginPrefix()} doctor`,
       );
     case 409:
-      return serverError('Conflict', serverMessage, 'run the command again');
+      return serverError(
+        'Conflict',
+        serverMessage,
+        'Somebody else changed the object at the same time, so run the command again.',
+      );
     case 429:
     case 503:
       return serverError(shown, serverMessage, 'the server is busy: try again later');

@@ -101,7 +101,7 @@ function withinSizeLimit(document: Part, file: string): readonly Part[] {
 
 function sizeError(text: string): YamlError | undefined {
   if (Buffer.byteLength(text) <= MAX_YAML_BYTES) return hasTooManyValues(text) ? TOO_MANY_VALUES : undefined;
-  const remedy = 'only a List in the form that kubectl prints may be larger';
+  const remedy = 'split the document; only a List in the form that kubectl prints may be larger';
   return {
     ...START,
     message: 'the document is too large',

@@ -73,6 +73,12 @@ export class Screen {
     return command === undefined ? lines : [...lines, `${marginOf(label + indentOf(text))}  ${command}`];
   }
 
+  /** How many rows of a terminal the lines take, including those into which the terminal itself folds a long command. */
+  countLines(lines: readonly Line[], width: number): number {
+    const laidOut = lines.flatMap((line) => this.layOut(line, width));
+    return laidOut.reduce((sum, text) => sum + Math.max(1, Math.ceil(widthOf(text) / width)), 0);
+  }
+
   /** A command after a colon gets a line of its own. It ends with the text, or at a semicolon. Any other stays whole. */
   #layOutProse(label: string, indented: string, width: number): string[] {
     const text = indented.slice(indentOf(indented).length);

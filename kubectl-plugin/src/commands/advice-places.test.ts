@@ -152,7 +152,9 @@ async function cross(situation: Situation, places: readonly string[]): Promise<s
       !situation.records.some((each) => each.arguments?.[2]?.includes(';id')) &&
       situation.others === undefined
     )
-      expect(printed.replace('If this is an attack', '')).not.toMatch(/attack|payload|injection/i);
+      expect(printed.replace('If this is an attack', '').replace('This may be an attack in', '')).not.toMatch(
+        /attack|payload|injection/i,
+      );
     for (const line of printed.match(/(?<=kubectl runtime-enforcer )policy (?:allow|set) .*/g) ?? []) {
       if (line.includes('violationArguments=Omit')) continue;
       const words = execFileSync('sh', ['-c', String.raw`printf '%s\0' ${line}`], { encoding: 'utf8' });
@@ -306,7 +308,8 @@ it('explain offers the directory of a written library that has no violation yet'
 it('violations leads to the ID of an honest shell command that adds to another', async () => {
   const withSender = start('sendmail -t -i -f shop');
   const cluster = createScene({ rules: NO_SHELLS, records: [start('sendmail -t -i'), withSender] });
-  const [, id, command] = /injection: ID (\d+)\. .* "(.*)"/.exec(await print(cluster, 'violations')) ?? [];
+  const [, id, command] =
+    /may be an attack: ID (\d+)\. .* "(.*)"/.exec(await print(cluster, 'violations')) ?? [];
   await print(cluster, `${command} ${id}`);
   expect(effectOn(cluster, withSender)).toBe('narrow');
 });

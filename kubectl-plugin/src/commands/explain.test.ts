@@ -264,7 +264,7 @@ it("names the pods that still exist, and answers the alert's command after the w
   cluster.remove(parseWorkload('sts/web').resource, 'web');
   const { code, stdout, stderr } = await cluster.run(alert);
   expect([code, stdout]).toEqual([3, expect.stringContaining('denied 3 times')]);
-  expect(stderr).toMatch(/Its pods have ended.*\n.* > violations\.json/);
+  expect(stderr).toMatch(/The pods in which it was started have ended.*\n.* > violations\.json/);
   expect((await cluster.run('explain statefulset/other /tmp/miner')).code).toBe(1);
 });
 

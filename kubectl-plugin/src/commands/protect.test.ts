@@ -65,7 +65,9 @@ describe('protect namespace', () => {
     );
     expect(declined.code).toBe(1);
     expect(specOf(cluster)).toMatchObject({ mode: 'monitor' });
-    expect((await cluster.run(command)).stderr).toContain('warning: a dropped program');
+    expect((await cluster.run(command)).stderr).toContain(
+      'warning: a file that the container may have written',
+    );
     expect(specOf(cluster)).toMatchObject({ mode: 'protect' });
   });
 
@@ -217,7 +219,7 @@ describe('the preview', () => {
     ];
     putPod(cluster, 'blog', {}, { containers, volumes: [{ name: 'site', ...source }] });
     const { stderr } = await cluster.run('protect namespace shop --dry-run');
-    expect(stderr.includes('read-only volume, in: Pod shop/blog (volume site)')).toBe(isNamed);
+    expect(stderr.includes('writes there can be run in: Pod shop/blog (volume site)')).toBe(isNamed);
   });
 
   it("says that the product's own pods are exempt", async () => {
@@ -247,7 +249,7 @@ describe('the preview', () => {
     };
     const { code, stderr } = await cluster.run('protect cluster --dry-run');
     expect([code, refused]).toEqual([0, 1]);
-    expect(stderr).toContain('so the preview lacks what was learned');
+    expect(stderr).toContain('so the preview does not include the programs that were learned');
   });
 
   it('is cautious about kube-system', async () => {

@@ -118,9 +118,9 @@ describe('selecting violations', () => {
   });
 
   it('says that a new one takes time, and what a row without an executable is', async () => {
-    expect((await createShop({ web: {} }).run('violations')).stderr).toContain('A new one can take');
+    expect((await createShop({ web: {} }).run('violations')).stderr).toContain('A new violation can take');
     const { stderr } = await createShop({ web: { violations: [violation(0, '', {})] } }).run('violations');
-    expect(stderr).toContain('A row without an executable only counts');
+    expect(stderr).toContain('A row without an executable is only a count');
   });
 });
 

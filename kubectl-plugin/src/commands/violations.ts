@@ -5,10 +5,11 @@ import { createObjectStore } from '@runtime-enforcer/kube/object-store';
 import { createReflector } from '@runtime-enforcer/kube/reflector';
 import { CLUSTER_POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { readStoredStatus } from '@runtime-enforcer/api/status/stored-status';
-import { escapeLine } from '../base/line.ts';
+import { escapeLine, type Line } from '../base/line.ts';
 import { reportError } from '../base/error-text.ts';
 import { EXIT_ERROR, EXIT_OK } from '../base/exit-code.ts';
 import { UsageError } from '../base/plugin-error.ts';
+import type { Terminal } from '../base/terminal.ts';
 import type { CommandContext, CommandOptions, RunCommand } from '../cluster/command-context.ts';
 import type { Connection } from '../cluster/connection.ts';
 import { ignoreForbidden, isMissingKind, listObjects, POLICIES, policyStatusOf } from '../cluster/objects.ts';
@@ -88,7 +89,10 @@ export const listViolations: RunCommand = async (context, [operand], options) =>
   if (!wanted.acknowledged) {
     const policies = [...parsePolicies([...objects, ...(neighbours ?? [])]).values()];
     const listing = { policies, rows, others, isOfWorkload: options.text('workload') !== undefined };
-    for (const line of await describeNextSteps(connection.client, listing)) terminal.note(escapeLine(line));
+    const isWide = format.kind === 'table' && format.wide;
+    const countLines = isWide ? undefined : createLineCounter(terminal);
+    for (const line of await describeNextSteps(connection.client, listing, countLines))
+      terminal.note(escapeLine(line));
   }
   if (watching) await watchViolations(context, connection, { ...wanted, printed: rows }, options);
   return exitCode;
@@ -113,6 +117,13 @@ function readRows(
   return { rows, others, isComplete: !byPolicy.includes(undefined) };
 }
 
+/** Returns a function that counts the lines that notes take on the screen. Undefined if they go to a pipe. */
+function createLineCounter({ screen }: Terminal): ((lines: readonly Line[]) => number) | undefined {
+  const width = screen?.widths.stderr;
+  if (screen === undefined || width === undefined) return undefined;
+  return (lines) => screen.countLines(lines.map(escapeLine), width);
+}
+
 function describeActions(rows: readonly ViolationRow[]): string {
   const denied = rows.filter(({ record, deniedBy }) => record.action === 'protect' || deniedBy).length;
   const reported = rows.length - denied;
@@ -120,7 +131,7 @@ function describeActions(rows: readonly ViolationRow[]): string {
 }
 
 function describeNone({ namespace, acknowledged }: Wanted): string {
-  const latest = acknowledged ? 'An acknowledgement' : 'A new one';
+  const latest = acknowledged ? 'An acknowledgement' : 'A new violation';
   return `No violations found${inNamespace(namespace)}. ${latest} can take some seconds to appear.`;
 }
 

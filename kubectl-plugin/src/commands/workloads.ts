@@ -5,9 +5,8 @@ import { UsageError } from '../base/plugin-error.ts';
 import type { RunCommand } from '../cluster/command-context.ts';
 import { selectorOf } from '../cluster/resource-names.ts';
 import { formatCsv } from '../output/csv.ts';
-import { inNamespace } from '../output/named.ts';
+import { inNamespace, shortList } from '../output/named.ts';
 import { parseOutputFormat, printRows } from '../output/print.ts';
-import { formatTable } from '../output/table.ts';
 import {
   ADVICE_COLUMN,
   createOpeningColumn,
@@ -18,6 +17,7 @@ import {
   WORKLOAD_COLUMNS,
   type WorkloadState,
 } from '../output/workload-row.ts';
+import { fitWorkloadTable } from '../output/workload-table.ts';
 import { listWorkloadSteps } from '../plans/next-commands.ts';
 import { withSteps } from '../plans/protect/waiting-steps.ts';
 import { describeAbsentWaiting, fetchClusterPolicies, listReadiness } from '../views/listed-readiness.ts';
@@ -25,9 +25,6 @@ import { fetchWorkloadFacts } from '../views/protection-facts.ts';
 import { UNCHECKED_NOTE } from '../views/workload-rows.ts';
 import { UNLISTABLE_NOTE, withUnlistableNotes } from '../views/unlistable-workloads.ts';
 import { describeRecentlyDisplaced } from '../views/displaced-violations.ts';
-
-/** No policy applies to an exempt workload. */
-const EXEMPT_TITLES = ['NAMESPACE', 'KIND', 'NAME', 'STATE'];
 
 /** `workloads`: lists every workload, the least protected first. */
 export const workloads: RunCommand = async ({ terminal, connect, now }, _operands, options) => {
@@ -98,14 +95,11 @@ export const workloads: RunCommand = async ({ terminal, connect, now }, _operand
     if (rows.some(({ readiness }) => readiness !== undefined)) columns.push(...READINESS_COLUMNS);
     if (rows.some(({ readiness }) => readiness?.step !== undefined)) columns.push(ADVICE_COLUMN);
     const width = terminal.screen?.widths.stdout;
-    const isFitted = format.kind === 'table' && !format.wide && width !== undefined;
-    const exempt = rows.filter(({ state }) => state === 'exempt');
-    const others = rows.filter(({ state }) => state !== 'exempt');
-    if (isFitted && exempt.length > 0 && others.length > 0) {
-      // The long names of the product's own workloads would push the state of all others out of their rows.
-      const ofExempt = columns.filter(({ title }) => EXEMPT_TITLES.includes(title));
-      const options = { headers, width };
-      terminal.write(`${formatTable(others, columns, options)}\n${formatTable(exempt, ofExempt, options)}`);
+    if (format.kind === 'table' && !format.wide && width !== undefined && rows.length > 0) {
+      const { text, hiddenTitles } = fitWorkloadTable(rows, columns, { headers, width });
+      terminal.write(text);
+      if (headers)
+        for (const note of describeFittedTable(rows, hiddenTitles)) terminal.note(escapeUnprintable(note));
       return;
     }
     printRows(terminal, format, {
@@ -116,6 +110,21 @@ export const workloads: RunCommand = async ({ terminal, connect, now }, _operand
     });
   }
 };
+
+/** The notes below the table on a terminal, which explain what the rows cannot show. */
+function describeFittedTable(rows: readonly ListedWorkload[], hiddenTitles: readonly string[]): string[] {
+  const notes: string[] = [];
+  const partlyMonitored = rows
+    .filter(({ state, readiness }) => state === 'protected' && readiness !== undefined)
+    .map(({ namespace, name }) => `${namespace}/${name}`);
+  if (partlyMonitored.length > 0)
+    notes.push(
+      `One policy protects ${shortList(partlyMonitored, 'workloads -o wide')}, while a policy of the namespace or the cluster is still in monitor mode there. READINESS refers to the policy in monitor mode.`,
+    );
+  if (hiddenTitles.length > 0)
+    notes.push(`Add -o wide to see the columns that do not fit this terminal: ${hiddenTitles.join(', ')}.`);
+  return notes;
+}
 
 /** Accepts `without-policy` and `withoutPolicy`, and `not-confirmed` for `unknown`. */
 function parseState(text: string): WorkloadState {

@@ -24,12 +24,14 @@ export interface Column<Row> {
   readonly paint?: (text: string, row: Row) => string;
 }
 
-export interface TableOptions {
+export interface TableOptions<Row> {
   /** Shows every column, and every cell whole. */
   readonly wide?: boolean;
   readonly headers?: boolean;
   /** Of the terminal. Undefined for a pipe. */
   readonly width?: number | undefined;
+  /** A line to print below a row, already escaped. An empty text adds no line. */
+  readonly below?: (row: Row) => string;
 }
 
 /** A column with its escaped cells. */
@@ -42,15 +44,11 @@ interface FilledColumn<Row> extends Column<Row> {
 export function formatTable<Row>(
   rows: readonly Row[],
   columns: readonly Column<Row>[],
-  { wide = false, headers = true, width = Infinity }: TableOptions = {},
+  { wide = false, headers = true, width = Infinity, below: lineBelow }: TableOptions<Row> = {},
 ): string {
   const filled = columns
     .filter((column) => wide || column.wide !== true)
-    .map((column): FilledColumn<Row> => {
-      const texts = rows.map((row) => escapeUnprintable(column.cell(row)) || NONE);
-      const widest = texts.reduce((most, text) => Math.max(most, widthOf(text)), 0);
-      return { ...column, texts, width: Math.max(widest, headers ? column.title.length : 0) };
-    });
+    .map((column) => fillColumn(column, rows, headers ? column.title.length : 0));
   const below = wide ? [] : chooseBelow(filled, width);
   const kept = filled.filter((column) => !below.includes(column));
   const shown = wide ? kept : shorten(kept, width);
@@ -61,8 +59,20 @@ export function formatTable<Row>(
   for (const [at, row] of rows.entries()) {
     const cells = shown.map((column) => paint(column, pad(column.texts[at] ?? '', column), row));
     lines.push(cells.join(GAP), ...formatBelow(below, row, at, width));
+    const added = lineBelow?.(row) ?? '';
+    if (added !== '') lines.push(added);
   }
   return lines.map((line) => `${line}\n`).join('');
+}
+
+/** The width that a table with headers needs in order to show all of these columns whole. */
+export function widthOfTable<Row>(rows: readonly Row[], columns: readonly Column<Row>[]): number {
+  return totalOf(columns.map((column) => fillColumn(column, rows, column.title.length).width));
+}
+
+function fillColumn<Row>(column: Column<Row>, rows: readonly Row[], leastWidth: number): FilledColumn<Row> {
+  const texts = rows.map((row) => escapeUnprintable(column.cell(row)) || NONE);
+  return { ...column, texts, width: texts.reduce((most, text) => Math.max(most, widthOf(text)), leastWidth) };
 }
 
 /**

@@ -15,7 +15,8 @@ export type NamespacePods = ReadonlyMap<string, Pod> | undefined;
 
 /** A memory file and a deleted file have no path, and no shell would decode an escaped one. */
 const WITHOUT_PATH = /^\/memfd:| \(deleted\)$|\\|^$/;
-const COPY_PAGE = 'to copy the file, see the manual: docs/guides/respond-to-a-denial.md#copying-the-file';
+const COPY_PAGE =
+  'To copy the file in another way, see the manual: docs/guides/respond-to-a-denial.md#copying-the-file';
 const COPY_STARTED = `{.status.ephemeralContainerStatuses[?(@.name=="${EVIDENCE_CONTAINER}")].state.running}`;
 
 /** @param records of one program in one container of a workload, the latest first */
@@ -32,7 +33,7 @@ export function adviseOnAttack(
   const existing = records.filter(({ podName }) => pods?.has(podName) ?? true);
   if (existing.length === 0) {
     const text =
-      'Allow nothing. Its pods have ended. Rotate the secrets that they could read, and save the evidence:';
+      'Do not allow the program. The pods in which it was started have ended. Rotate the secrets that those pods could read, and save the violations as evidence:';
     return [...sign, { text, commands: [save] }];
   }
   const logs = existing.map(
@@ -43,12 +44,12 @@ export function adviseOnAttack(
   return [
     ...sign,
     {
-      text: 'Allow nothing. The caller may still be running. Save the evidence while the pods exist:',
+      text: 'Do not allow the program. The process that started it may still be running. Save the violations and the logs while the pods exist:',
       commands: [save, ...new Set(logs)],
     },
     ...copies.flatMap((record) => adviseOnCopy(step, record, pods?.get(record.podName))).take(1),
     {
-      text: 'Then delete the pods, with their files and logs, and rotate the secrets that they could read:',
+      text: 'Then delete the pods, which also deletes their files and logs, and rotate the secrets that the pods could read:',
       commands: [kubectl('delete', 'pod', ...new Set(existing.map(({ podName }) => podName)))],
     },
   ];
@@ -60,10 +61,14 @@ function adviseOnCopy({ policy, policies, nowMs }: Advice, record: ViolationReco
   if (pod === undefined || isFinished(pod)) return [];
   const { hostPID, shareProcessNamespace, securityContext, containers = [] } = pod.spec ?? {};
   if (hostPID || shareProcessNamespace || WITHOUT_PATH.test(executablePath))
-    return [{ text: `A debug container cannot read this file by its path; ${COPY_PAGE}` }];
+    return [{ text: `A debug container cannot read this file by its path. ${COPY_PAGE}` }];
   const obstacle = findCopyObstacle({ ...subjectOf(record, nowMs), labels: labelsOf(pod) }, policies);
   if (obstacle !== undefined)
-    return [{ text: `Policy ${obstacle.metadata.name} denies a debug container; ${COPY_PAGE}` }];
+    return [
+      {
+        text: `Policy ${obstacle.metadata.name} denies the debug container that would copy the file. ${COPY_PAGE}`,
+      },
+    ];
 
   // With the user of the pod, it needs no capability, and Pod Security admits it.
   const ownUser = containers.find(({ name }) => name === containerName)?.securityContext?.runAsUser;

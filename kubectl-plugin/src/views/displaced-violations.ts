@@ -26,7 +26,7 @@ export function describeDisplaced(policies: readonly ReportingPolicy[], nowMs = 
         ? 'is full, so violations may be missing'
         : `had no room for ${counted(total, 'recent violation')} (${critical} critical)`;
     warnings.push(
-      `the status of policy ${metadata.namespace ?? ''}/${metadata.name} ${missing}. To make room, allow or acknowledge the expected ones.`,
+      `the status of policy ${metadata.namespace ?? ''}/${metadata.name} ${missing}. To make room, allow or acknowledge the violations that you expect.`,
     );
   }
   return warnings;

@@ -22,7 +22,7 @@ import { fromViolationsCommand, adviseNow, optionCommand, policyOperand } from '
 
 /** `violations` prints a command for this many programs of a policy. */
 const MAX_OFFERED_PROGRAMS = 5;
-const NO_COMMAND = 'No command is known that allows it.';
+const NO_COMMAND = 'The plugin cannot suggest a command that allows this program.';
 
 const GRAVEST_FIRST = ['injection', 'droppedProgram', 'applicationShell', 'startedBySuspect'] as const;
 
@@ -97,7 +97,7 @@ export function adviseOnDirectories(steps: readonly Advice[], place: Place): Par
     listPrinted(step.options, place)
       .filter(({ kind }) => kind === 'directory')
       .map((option) => ({
-        text: `Java and compilers load further libraries later, under other names. For those, allow the directory, at the cost that ${option.costs.join(' and ')}:`,
+        text: `Java and compilers load further libraries later, under other names. To cover those libraries too, you can allow the whole directory. The risk is that ${option.costs.join(' and ')}:`,
         commands: [optionCommand(step, option)],
       })),
   );
@@ -120,7 +120,7 @@ export function adviseOnRecording(steps: readonly Advice[], place: Place): Parag
   return [...Map.groupBy(recordings, ({ command }) => command)].map(([command, some]) => ({
     text:
       some[0]?.option.extent === 'cluster'
-        ? `To record the arguments of all violations in the whole cluster (${RECORDING_COST}), run this, and end it after a week:`
+        ? `To record the arguments of all violations in the whole cluster (${RECORDING_COST}), run this command, and turn the recording off after a week:`
         : `To record the arguments of ${listPaths(some)} (${RECORDING_COST}):`,
     commands: [command],
   }));
@@ -147,10 +147,12 @@ export function adviseOnViolations(
   );
   if (writtenFile.length > 0)
     advice.push({
-      text: `The container may have written ${listPaths(writtenFile)}. If you recognise such a file, "explain" shows how to allow it.`,
+      text: `The container may have written ${listPaths(writtenFile)}. If you recognise such a file, the command "explain" shows how to allow it.`,
     });
   if (suspectProgram.length > 0)
-    advice.push({ text: `If you recognise ${listPaths(suspectProgram)}, "explain" shows how to allow it.` });
+    advice.push({
+      text: `A program that is itself a violation started ${listPaths(suspectProgram)}. If you expect that, the command "explain" shows how to allow it.`,
+    });
 
   advice.push(...adviseOnAdditions(steps));
 
@@ -163,7 +165,7 @@ export function adviseOnViolations(
   ];
   if (ofInit.length > 0)
     advice.push({
-      text: `Init containers left ${listPaths(ofInit)}. To allow what they leave, until another container changes it:`,
+      text: `Init containers left ${listPaths(ofInit)}. To allow the files that init containers leave, as long as no other container changes them:`,
       commands: commandsFor(ofInit),
     });
   // An injection can start any program, so no command allows two.
@@ -178,7 +180,10 @@ export function adviseOnViolations(
     advice.push({ text: `To allow ${path}, if intended:`, commands });
   }
   const further = programs.slice(MAX_OFFERED_PROGRAMS).flatMap(([, some]) => some);
-  if (further.length > 0) advice.push({ text: `Add their own --id likewise for ${listPaths(further)}.` });
+  if (further.length > 0)
+    advice.push({
+      text: `To allow ${listPaths(further)}, run the same command with the ID of each violation after --id.`,
+    });
   return advice;
 }
 
@@ -191,7 +196,7 @@ function adviseOnAdditions(steps: readonly StoredAdvice[]): Paragraph[] {
   const where = `${namePolicy(policy)} in namespace ${policy.metadata.namespace}`;
   return [
     {
-      text: `These violations of ${where} look like an injection: ID ${ids}. If one is the application's own, give its ID to "policy allow ${policyOperand(policy)} --from-violations --id".`,
+      text: `Under ${where}, a usual shell command was started with something added to it, which may be an attack: ID ${ids}. If the application itself runs such a command, allow it by adding its ID to "policy allow ${policyOperand(policy)} --from-violations --id".`,
     },
   ];
 }

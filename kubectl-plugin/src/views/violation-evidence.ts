@@ -96,7 +96,7 @@ function describeTexts(records: ViolationEvidence['records']): string[] {
 function limit(lines: readonly string[]): string[] {
   const more = lines.length - SHOWN_LINES;
   return more > 0
-    ? [...lines.slice(0, SHOWN_LINES), `and ${more} more, which "violations" lists`]
+    ? [...lines.slice(0, SHOWN_LINES), `and ${more} more, which the command "violations" lists`]
     : [...lines];
 }
 

@@ -26,6 +26,14 @@ import { adviseOnAttack } from './attack-response.ts';
 import { withImageReasons } from './lasting-scope.ts';
 import { adviseOnGrantedElsewhere } from './shared-entries.ts';
 import { listPodsByName } from './protection-facts.ts';
+import {
+  adviseOnRecordedShells,
+  describeOtherWorkloads,
+  describePossibleAttacks,
+  type Finding,
+  mayBeAttack,
+  nameWorkload,
+} from './violation-summary.ts';
 import { workloadOfViolation } from './workload-rows.ts';
 import type { ViolationRow } from './violation-table.ts';
 import { adviseOnViolations, findGravest, type StoredAdvice, withoutBlocked } from './next-steps.ts';
@@ -36,6 +44,8 @@ import { adviseOnReleases, withoutRecording } from './release-steps.ts';
 
 /** Advice is printed for this many policies, those with the newest violations. */
 const MAX_ADVISED_POLICIES = 5;
+/** Longer advice would push the table off the screen. */
+const MAX_TERMINAL_LINES = 12;
 
 export interface Listing {
   /** Those of the rows, and their neighbours. */
@@ -62,10 +72,73 @@ interface Group {
   readonly records: readonly ViolationRecord[];
 }
 
-/** If a listed violation has a suspicion, the response to the gravest one comes first. The lines are not escaped. */
-export async function describeNextSteps(client: ApiClient, listing: Listing): Promise<Line[]> {
-  const { rows } = listing;
+/**
+ * Returns the advice below the table. The lines are not escaped.
+ * @param countLines counts the lines that some advice takes on the terminal. If the full advice takes too many, a summary
+ * replaces it. Without this function, the advice is always full.
+ */
+export async function describeNextSteps(
+  client: ApiClient,
+  listing: Listing,
+  countLines?: (lines: readonly Line[]) => number,
+): Promise<Line[]> {
   const groups = groupByPolicy(listing);
+  const nowMs = clusterNowMs();
+  const findings = groups.flatMap((group) => findSuspicions({ ...group, nowMs }, group.records));
+  const full = await describeInFull(client, listing, groups, findings);
+  const fits = (lines: readonly Line[]): boolean =>
+    countLines === undefined || countLines(lines) <= MAX_TERMINAL_LINES;
+  if (fits(full)) return full;
+
+  const summaries = listSummaries(listing, findings, [...remarksOn(listing.rows), ...explainCopies(groups)]);
+  return summaries.find(fits) ?? summaries.at(-1) ?? [];
+}
+
+/**
+ * Returns ever shorter summaries. Each of them begins with the possible attacks, and has the command that shows how to
+ * respond to an attack.
+ */
+function listSummaries(
+  { rows }: Listing,
+  findings: readonly Finding[],
+  remarks: readonly string[],
+): Line[][] {
+  const attacks = describePossibleAttacks(findings);
+  const counts = describeOtherWorkloads(findings);
+  const allowing = adviseOnRecordedShells(findings);
+  const commands = listExplainCommands(findGravest(findings), rows);
+  const text = 'To see the details of a violation, and how to respond if it is an attack, run for example:';
+  const explaining = commands.length === 0 ? [] : [{ text, commands }];
+  const summarize = (others: readonly Paragraph[], closing: readonly string[] = []): Line[] => [
+    ...formatParagraphs(
+      attacks.length > 0 ? [...attacks, ...explaining, ...others] : [...others, ...explaining],
+    ),
+    ...closing,
+    'To see the full advice for these violations, run this command again with -o wide.',
+  ];
+  return [
+    summarize([...counts, ...allowing], remarks),
+    summarize([...counts, ...allowing]),
+    summarize(counts),
+    summarize([]),
+  ];
+}
+
+/** The command that explains the gravest violation, or else the newest one. Empty if no violation has a path. */
+function listExplainCommands(gravest: Finding | undefined, rows: readonly ViolationRow[]): string[] {
+  const suspect = gravest && { namespace: gravest.policy.metadata.namespace, record: gravest.exec };
+  const explained = [suspect ?? [], rows].flat().find(({ record }) => record.executablePath.startsWith('/'));
+  return explained === undefined ? [] : [explainCommand(explained.namespace, explained.record)];
+}
+
+/** If a listed violation has a suspicion, the response to the gravest one comes first. */
+async function describeInFull(
+  client: ApiClient,
+  listing: Listing,
+  groups: readonly Group[],
+  findings: readonly Finding[],
+): Promise<Line[]> {
+  const { rows } = listing;
   const advised = groups.slice(0, MAX_ADVISED_POLICIES);
   const ofPolicies: Needs[] = [];
   for (const group of advised) ofPolicies.push(await findNeeds(client, group, listing));
@@ -82,15 +155,10 @@ export async function describeNextSteps(client: ApiClient, listing: Listing): Pr
   const acknowledging = listing.isOfWorkload
     ? advised.filter(({ policy }) => isReadable(policy)).map(ackCommand)
     : [];
-  const gravest = guideGravest(groups);
-  const suspect = gravest && { namespace: gravest.policy.metadata.namespace, record: gravest.exec };
-  const explained = [suspect ?? [], rows].flat().find(({ record }) => record.executablePath.startsWith('/'));
+  const gravest = guideGravest(groups, findings);
   const closing = [
-    { text: 'To acknowledge them without allowing them:', commands: acknowledging },
-    {
-      text: 'To see why:',
-      commands: explained === undefined ? [] : [explainCommand(explained.namespace, explained.record)],
-    },
+    { text: 'To acknowledge these violations without allowing the programs:', commands: acknowledging },
+    { text: 'To see why a program is not allowed:', commands: listExplainCommands(gravest, rows) },
   ].filter(({ commands }) => commands.length > 0);
   const lines = formatParagraphs([...remarksOn(rows), ...explainCopies(groups)].map((text) => ({ text })));
   if (gravest === undefined) return [...lines, ...needs, ...formatParagraphs(closing)];
@@ -102,8 +170,14 @@ export async function describeNextSteps(client: ApiClient, listing: Listing): Pr
   const alike = inNamespace
     .flatMap(({ records }) => records)
     .filter((exec) => keyOf(exec) === keyOf(gravest.exec));
-  const attack = adviseOnAttack(gravest, alike, await listPodsByName(client, namespace));
-  if (needs.length === 0) needs.push('"explain" shows what would allow it, and at what cost.');
+  const attack = [
+    ...describeFurtherAttacks(gravest, findings),
+    ...adviseOnAttack(gravest, alike, await listPodsByName(client, namespace)),
+  ];
+  if (needs.length === 0)
+    needs.push(
+      'The "explain" command below shows which rule would allow the program, and what else that rule allows.',
+    );
   return [
     ...lines,
     ...formatBranches([
@@ -113,6 +187,19 @@ export async function describeNextSteps(client: ApiClient, listing: Listing): Pr
     ...needs.map(indentLine),
     '',
     ...formatParagraphs(closing),
+  ];
+}
+
+/** The response covers one workload. If others are affected too, this names them all and says how to get their response. */
+function describeFurtherAttacks(gravest: Finding, findings: readonly Finding[]): Paragraph[] {
+  const covered = nameWorkload(gravest);
+  const further = findings.filter((each) => mayBeAttack(each) && nameWorkload(each) !== covered);
+  if (further.length === 0) return [];
+  return [
+    ...describePossibleAttacks(findings),
+    {
+      text: `The following steps cover only ${covered}. To get the steps for another workload, run "violations" with --workload NAME, -n NAMESPACE and -o wide.`,
+    },
   ];
 }
 
@@ -128,9 +215,8 @@ function groupByPolicy({ policies: all, rows }: Listing): Group[] {
 }
 
 /** It can be under any policy, also one whose advice is left out. */
-function guideGravest(groups: readonly Group[]): StoredAdvice | undefined {
-  const nowMs = clusterNowMs();
-  const gravest = findGravest(groups.flatMap((group) => findSuspicions({ ...group, nowMs }, group.records)));
+function guideGravest(groups: readonly Group[], findings: readonly Finding[]): StoredAdvice | undefined {
+  const gravest = findGravest(findings);
   if (gravest === undefined) return undefined;
   const neighbours = groups.find(({ policy }) => policy === gravest.policy)?.policies ?? [];
   return adviseNow(gravest.policy, neighbours, [gravest.exec])[0];
@@ -150,7 +236,7 @@ function describeUnadvised(groups: readonly Group[]): Line[] {
   );
   const names = groups.map(({ policy: { metadata } }) => `${metadata.namespace}/${metadata.name}`);
   const { name, namespace } = first.policy.metadata;
-  const text = `Advice is left out for ${violations}, of: ${names.join(', ')}. To see it, list one policy at a time:`;
+  const text = `Advice is left out for ${violations} of these policies: ${names.join(', ')}. To see that advice, list one policy at a time:`;
   return formatParagraphs([
     { text, commands: [`${pluginPrefix()} violations --policy ${name} -n ${namespace}`] },
   ]);
@@ -161,7 +247,7 @@ function explainCopies(groups: readonly Group[]): string[] {
   const copies = groups.map(({ policy }) => policy).filter((policy) => managerOf(policy) !== undefined);
   return groupsOf(copies, ({ metadata }) => metadata.name).map((own) => {
     const managers = [...new Set(own.map(managerOf))].join(' or ');
-    return `POLICY ${own[0].metadata.name} is the namespace's copy of ${isTrial(own[0]) ? 'the trial of ' : ''}cluster policy ${managers}.`;
+    return `In the column POLICY, ${own[0].metadata.name} is the namespace's copy of ${isTrial(own[0]) ? 'the trial of ' : ''}cluster policy ${managers}.`;
   });
 }
 
@@ -169,11 +255,13 @@ function remarksOn(rows: readonly ViolationRow[]): string[] {
   const remarks: string[] = [];
   if (rows.some(({ record }) => record.executablePath === '' && record.reason === undefined))
     remarks.push(
-      'A row without an executable only counts: its container had too many different violations, or the agent could not identify the one that was repeated.',
+      'A row without an executable is only a count of violations. Either its container had too many different violations, or the agent could not determine which violation was repeated.',
     );
   const deniers = new Set(rows.flatMap(({ deniedBy }) => deniedBy ?? []));
   if (deniers.size > 0)
-    remarks.push(`This policy only reported some of them; policy ${[...deniers].join(', ')} denied them.`);
+    remarks.push(
+      `The listed policy only reported some of these violations, but policy ${[...deniers].join(', ')} denied them, so their ACTION is protect.`,
+    );
   return remarks;
 }
 
@@ -200,14 +288,24 @@ function adviseOnAllWorkloads(offers: readonly ShellOffer[]): Paragraph[] {
       commands.push(`${pluginPrefix()} policy allow ${manager} --from-violations -A --dry-run`);
   return commands.length === 0
     ? []
-    : [{ text: 'To see what one command would grant to all workloads:', commands }];
+    : [
+        {
+          text: 'One command can allow the recorded shell commands of all workloads. To preview it:',
+          commands,
+        },
+      ];
 }
 
 /** A denied shell gets an offer too, if its text is known. */
 async function findNeeds(client: ApiClient, group: Group, listing: Listing): Promise<Needs> {
   const { policy, policies } = group;
   if (!isReadable(policy))
-    return { advice: [{ text: `No remedy is known: ${policy.unreadable?.cause ?? ''}` }], offers: [] };
+    return {
+      advice: [
+        { text: `The plugin cannot suggest a rule for these violations: ${policy.unreadable?.cause ?? ''}` },
+      ],
+      offers: [],
+    };
   // The commands that allow a shell name a workload or an image, so the scope has to be known here.
   const hasShells = group.records.some(({ reason }) => reason === 'Caller');
   const listed = hasShells

@@ -10,7 +10,7 @@ import { textOf, unchecked, type Unchecked } from '../base/kube-types.ts';
 import { PluginError } from '../base/plugin-error.ts';
 
 const SOURCES =
-  'set --recorded to a violation file of the agent, the output of "violations -o json", "violations" or "proposal"';
+  'Set --recorded to the word "violations" or "proposal", or to a file that holds the violation log of an agent or the output of "violations -o json".';
 
 interface Entry {
   /** `FILE:LINE`, or `FILE[INDEX]` in an array. */

@@ -294,6 +294,6 @@ export function describeDebugAccess(
       toCommandLine(`${remedyCommand(policy, DEBUG_CONTAINER, DEBUG_SETTINGS)} --wait`),
     ),
     toCommandLine(`${debug} --container=${DEBUG_CONTAINER}`),
-    `Each pod can use the name ${DEBUG_CONTAINER} once. A container of that name may run anything.`,
+    `The policy then lets every container named ${DEBUG_CONTAINER} run any program. You can add a container with that name to a pod only once.`,
   ];
 }

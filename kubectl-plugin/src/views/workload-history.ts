@@ -22,7 +22,7 @@ import type { WorkloadFacts } from './workload-rows.ts';
 
 const UNKNOWN_NODE: PodProblem = {
   kind: 'notConfirmed',
-  note: 'the node of its last run is not known, and not every node has confirmed the rules',
+  note: 'it is not known on which node its last pod ran, and not every node has confirmed the rules',
 };
 const UNREACHABLE_NODE: PodProblem = {
   kind: 'notConfirmed',

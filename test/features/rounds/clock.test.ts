@@ -85,7 +85,7 @@ it('runs on after a grant, the end of a recording, an opening and a new leader',
   await cluster.run('unprotect cluster --mode monitor');
   await cluster.controller.restart();
   await pass(cluster, '1h');
-  expect(await cluster.run(ROUND)).toContain('ready workloads were observed for 30d');
+  expect(await cluster.run(ROUND)).toContain('ready workloads were monitored for 30d');
   expect(listWaiting(cluster)).toEqual([]);
 });
 
@@ -98,7 +98,7 @@ it('begins at the end of a temporary grant, which has hidden violations', async 
   await pass(cluster, '3d');
   await web.rollOut();
   await cluster.untilQuiet();
-  expect(await cluster.run(ROUND)).toContain('shop/web: observed for 1d');
+  expect(await cluster.run(ROUND)).toContain('shop/web: monitored for 1d');
 });
 
 it('resets the namespace for an edit that no controller has seen', async () => {
@@ -134,7 +134,9 @@ describe.each([
       if (method !== 'GET' && path.endsWith(held)) throw new Error('the API server is busy');
     };
     await commit(cluster, { ...SHELLS, denied: ['/usr/bin/apt'] });
-    expect(await cluster.run(`${ROUND} --dry-run`)).toContain('the rules are not confirmed for 2 workloads');
+    expect(await cluster.run(`${ROUND} --dry-run`)).toContain(
+      'not confirmed that they apply the current rules to 2 workloads',
+    );
     expect(await cluster.run('workloads')).not.toContain('ready,');
   });
 

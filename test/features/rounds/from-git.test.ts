@@ -10,7 +10,7 @@ import { type MemoryCluster, startCluster } from '../../harness/memory-cluster/c
 import { ALLOW, listWaiting, monitor, shell, startRecording } from './scene.ts';
 
 const TASK = shell('uname -p');
-const WARNING = /after an apply, protect mode denies .*\n +Deployment web: \/usr\/bin\/dash/;
+const WARNING = /after you apply these files, protect mode denies .*\n +Deployment web: \/usr\/bin\/dash/;
 
 function roundOf(scope: string): string {
   return `protect ${scope} --mode protect --ready-after 0`;
@@ -56,7 +56,7 @@ describe.each(['cluster', 'namespace shop'])('after "protect %s"', (scope) => {
     const ofStaging = edited(file, { exceptions: undefined });
     for (const words of ['-A', 'only-images']) {
       expect((await diff(cluster, ofStaging, words)).stderr).toMatch(WARNING);
-      expect((await diff(cluster, file, words)).stderr).not.toContain('after an apply');
+      expect((await diff(cluster, file, words)).stderr).not.toContain('after you apply these files');
     }
     expect((await diff(cluster, ofStaging)).code).toBe(3);
     await cluster.apply(file);
@@ -91,7 +91,7 @@ it('policy diff follows the selection, and keeps its exit code if it cannot read
   const { cluster, file } = await startScene();
   const strict = edited(file, { exceptions: undefined });
   const elsewhere = edited(strict, { namespaceSelector: { matchLabels: { stage: 'live' } } });
-  expect((await diff(cluster, elsewhere)).stderr).not.toContain('after an apply');
+  expect((await diff(cluster, elsewhere)).stderr).not.toContain('after you apply these files');
   const overriding = { ...edited(strict, { priority: 5 }), metadata: { name: 'strict' } };
   expect((await diff(cluster, overriding)).stderr).toMatch(WARNING);
   cluster.api.intercept = (_, { path }, username) => {

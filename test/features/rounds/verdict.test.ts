@@ -20,7 +20,7 @@ describe('a start', () => {
     await monitor(cluster);
     const text = await preview(cluster);
     expect(text).toMatch(
-      /^Of 8 workloads, 0 are ready for protect mode, 0 need a change, and 8 cannot be judged/,
+      /^Of 8 workloads, 0 are ready for protect mode, 0 need a change, and 8 cannot be checked yet/,
     );
     for (const name of names) expect(text).toContain(`Deployment shop/${name}: its pods are older`);
   });
@@ -53,7 +53,7 @@ describe('a start', () => {
   it('does not count in a sandbox', async () => {
     const cluster = await startRecording();
     await cluster.deploy('web', { runtimeClassName: 'other' });
-    expect(await preview(cluster)).toContain('the rules are not confirmed for 1 workload');
+    expect(await preview(cluster)).toContain('not confirmed that they apply the current rules to 1 workload');
   });
 
   it("is not enough while another replica's node cannot report", async () => {
@@ -73,7 +73,7 @@ describe('a start', () => {
     await node.agent.start();
     await cluster.advance('90s');
     expect(web.pod.isRunning).toBe(true);
-    expect(await preview(cluster)).toContain('1 cannot be judged');
+    expect(await preview(cluster)).toContain('1 cannot be checked yet');
     await web.rollOut();
     expect(await preview(cluster)).toMatch(READY);
   });
@@ -85,7 +85,7 @@ describe('a start', () => {
     await cluster.deploy('young');
     await pass(cluster, '2d');
     await web.rollOut();
-    expect(await preview(cluster)).toContain('observed for between 2d (Deployment shop/young) and 7d.');
+    expect(await preview(cluster)).toContain('monitored for between 2d (Deployment shop/young) and 7d.');
   });
 });
 
@@ -134,7 +134,7 @@ describe('what would be denied', () => {
     (await cluster.deploy('web')).exec('/tmp/tool', { fileState: 'Created', ...OUTSIDE });
     const text = await preview(cluster);
     expect(text).toMatch(READY);
-    expect(text).toMatch(/sessions of kubectl exec.*\n {2}Deployment shop\/web: \/tmp\/tool\n/);
+    expect(text).toMatch(/through kubectl exec.*\n {2}Deployment shop\/web: \/tmp\/tool\n/);
   });
 
   it('names a Job that has ended and whose violation the status has lost', async () => {
@@ -182,16 +182,16 @@ it('calls no shell without its command denied beside an entry, and waits for a s
   await cluster.run('policy set only-images app allowedShellCommands+=date --workload deploy/web --wait');
   await cluster.run('policy ack only-images --all --reason early');
   const text = await preview(cluster);
-  expect(text).toContain('a shell command is not known in 1 workload');
+  expect(text).toContain('its command was not recorded, in 1 workload');
   expect(text).not.toContain('would deny');
 
   await web.rollOut();
   web.exec(...shell('uptime'));
-  expect(await preview(cluster)).toContain('a shell command is not known in 1 workload');
+  expect(await preview(cluster)).toContain('its command was not recorded, in 1 workload');
   await web.rollOut();
   expect(await preview(cluster)).toMatch(READY);
   expect(await preview(cluster)).toMatch(
-    /have started again.*\n {2}Deployment shop\/web: .*not recorded in full at /,
+    /only the time since then counts as monitored.*\n {2}Deployment shop\/web: .*not recorded in full at /,
   );
 });
 
@@ -210,5 +210,5 @@ it('names each workload of a crowded namespace whose violations were lost, also 
   const named = Array.from(text.matchAll(/shop\/(\S+): .*(?:was|were) lost/g), ([, name = '']) => name);
   expect(denied).not.toEqual([]);
   expect(named.sort()).toEqual(denied.map(({ name }) => name).sort());
-  expect(text).toContain(`0 need a change, and ${denied.length} cannot be judged`);
+  expect(text).toContain(`0 need a change, and ${denied.length} cannot be checked yet`);
 });

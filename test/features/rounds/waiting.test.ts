@@ -52,13 +52,13 @@ describe.each(['cluster', 'namespace shop'])('"protect %s"', (scope) => {
     const { cluster, old, web } = await startScene(scope);
     const pods = cluster.pods().map(({ name }) => name);
     const output = await round(cluster, line);
-    expect(output).toMatch(/created later is protected at once.*do not page/s);
+    expect(output).toMatch(/created later is protected at once.*does not page for/s);
     expect(output).toContain(`repeat: kubectl runtime-enforcer ${line}\n`);
     expect(cluster.pods().map(({ name }) => name)).toEqual(pods);
     expect([old, web, await cluster.deploy('later')].map(isProtected)).toEqual([false, true, true]);
 
     await old.rollOut();
-    expect(await round(cluster, line)).toContain('Of 1 waiting workload, 1 is ready');
+    expect(await round(cluster, line)).toContain('Of 1 workload still in monitor mode, 1 is ready');
     expect([isProtected(old), exceptionsIn(cluster)]).toEqual([true, []]);
   });
 
@@ -104,7 +104,7 @@ it('lets a workload wait until it was observed for the given time', async () => 
   await pass(cluster, '7d');
   await cluster.deploy('young');
   await pass(cluster, '1d');
-  expect(await round(cluster, line)).toContain('Deployment shop/young: observed for 1d');
+  expect(await round(cluster, line)).toContain('Deployment shop/young: monitored for 1d');
   expect(listWaiting(cluster)).toEqual(['old', 'young']);
   await pass(cluster, '6d');
   await round(cluster, line);
@@ -197,7 +197,7 @@ describe.each(['Job', 'Pod'] as const)('a %s that has ended', (kind) => {
         reason: WAITING_REASON,
       },
     ]);
-    expect(output).toContain('also covers the ready Deployment shop/web');
+    expect(output).toContain('also applies to Deployment shop/web, although ready');
     expect(output).toContain('Switched 0 workloads');
 
     await cluster.run(ALLOW);
@@ -292,8 +292,8 @@ describe('nothing is written', () => {
     ['protect cluster --mode protect --ready-after soon', 'invalid duration'],
     ['protect cluster --mode protect --ready-after 1w', 'such as 90s, 1h30m or 7d'],
     [`${ROUND} -l stage=live`, 'in an earlier command'],
-    [`${ROUND} --deny /usr/bin/apt`, 'has not reported under these rules'],
-    [`${ROUND} --name other`, 'has not reported under these rules'],
+    [`${ROUND} --deny /usr/bin/apt`, 'has not yet monitored the workloads under these rules'],
+    [`${ROUND} --name other`, 'has not yet monitored the workloads under these rules'],
   ])('by "%s"', async (line, message) => {
     await expectRefusal((await startScene()).cluster, line, message);
   });

@@ -23,7 +23,10 @@ export function previewFileDenials(changes: readonly FileChange[]): Warning[] {
     const modes = listModes(next);
     return modes.flat().includes('protect') && !isDeepStrictEqual(listModes(spec), modes);
   });
-  return previewDenials(switched).map((each) => ({ ...each, warning: `after an apply, ${each.warning}` }));
+  return previewDenials(switched).map((each) => ({
+    ...each,
+    warning: `after you apply these files, ${each.warning}`,
+  }));
 }
 
 /** {@link previewFileDenials} for the managed policies. Reads them only if a mode, a selection or a trial changes. */

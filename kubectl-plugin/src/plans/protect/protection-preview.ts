@@ -64,8 +64,7 @@ export function* previewReach(
     if (namespace === 'kube-system') {
       yield {
         warning:
-          'kube-system runs the network and storage of the cluster, and many of its pods use files of the ' +
-          'host; monitor it through a restart of every node before you protect it',
+          'kube-system runs the network and storage of the cluster, and many of its pods run files of the host, which protect mode denies. Keep this namespace in monitor mode until every node has restarted once.',
       };
     }
     if (productNamespaces?.has(namespace) === true && managerOf(target.policy) === undefined)
@@ -83,12 +82,12 @@ export function* previewReach(
   if (inHost.size > 0)
     yield {
       warning:
-        'these workloads run chroot with the root of the node mounted, as node upgraders do. The programs of the node are ' +
-        `not from an image, so leave their namespaces out, or exempt them with "policy monitor": ${[...inHost].join(', ')}`,
+        'some workloads mount the root directory of the node and run chroot, as node upgraders do. Protect mode denies the programs of the node, because they are ' +
+        `not from an image. Leave the namespaces of these workloads out, or keep the workloads in monitor mode with "policy monitor": ${[...inHost].join(', ')}`,
     };
   if (shared.size > 0)
     yield {
-      warning: `a container may run what another one writes to its read-only volume, in: ${[...shared].join(', ')}`,
+      warning: `the policy allows the files on read-only volumes, but another container of the same pod can write to such a volume. Whatever that container writes there can be run in: ${[...shared].join(', ')}`,
     };
 }
 
@@ -159,7 +158,7 @@ export function previewNodeErrors(titles: readonly string[]): Warning[] {
   return [
     {
       warning:
-        'Node.js throws the EPERM of a denied shell, so one denied injection can end a server. To deny with EACCES, ' +
+        'when a shell is denied with the default error EPERM, Node.js throws an exception, which can end the server. With EACCES, Node.js passes the error to the callback instead. To deny with EACCES, ' +
         'set the chart value agent.denialError=EACCES. These workloads run Node.js:',
       details: titles.map((title) => `  ${title}`),
     },
@@ -187,7 +186,8 @@ export function previewDenials(
   const denied = denials.flatMap((each) => each.denied);
   if (unknown.length > 0)
     warnings.push({
-      warning: 'the commands of these shells are not known, and may or may not fit an entry:',
+      warning:
+        'the commands of these shells were not recorded, so it is not known whether protect mode will deny them:',
       details: unknown,
     });
   if (denied.length > 0)

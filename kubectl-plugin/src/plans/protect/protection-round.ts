@@ -114,13 +114,15 @@ export function describeImageExceptions(waiting: Waiting): Note[] {
   }
   if (readyByScope.size === 0) return [];
   const details = Array.from(readyByScope, ([scope, ready]) =>
-    ready.length === 0 ? `  ${scope}` : `  ${scope}; that also covers the ready ${ready.join(', ')}`,
+    ready.length === 0
+      ? `  ${scope}`
+      : `  ${scope}; this also applies to ${ready.join(', ')}, although ready for protect mode`,
   );
   const warning =
-    'runs and revisions change their names, so these containers wait, also in workloads that are created later:';
+    'Jobs and generated Deployments get a new name each time, so their exceptions name an image instead. These containers stay in monitor mode, also in workloads that are created later:';
   if (readyByScope.values().some((ready) => ready.length > 0))
     details.push(
-      '  In a ready workload, such a container is protected when the others with its image stop waiting.',
+      '  In a ready workload, such a container is protected once all other workloads with the same image are ready too.',
     );
   return [{ warning, details }];
 }
@@ -140,15 +142,17 @@ export function reportRound(judged: readonly JudgedWorkload[], waiting: Waiting)
   const ready = counted(switched, 'workload');
   const facts = ['No pod is restarted. A workload that is created later is protected at once.'];
   if (waiting.size > 0)
-    facts.push('The policy denies nothing in a waiting workload, and its violations do not page.');
+    facts.push(
+      'In a workload that stays in monitor mode, the policy denies nothing. Alerts about its violations have the label mode=monitor, which the alert routing in the manual does not page for.',
+    );
   if (withSidecars > 0)
     facts.push(
-      `In ${counted(withSidecars, 'other workload')}, the main container denies, and a sidecar stays in monitor mode.`,
+      `In ${counted(withSidecars, 'other workload')}, the main container is protected, and a sidecar stays in monitor mode.`,
     );
   const rest = waiting.size === 0 ? 'none' : String(waiting.size - withSidecars);
   return {
-    done: [`Switched ${ready} to protect mode, and left ${rest} waiting in monitor mode.`, ...facts],
-    would: [`Would switch ${ready} to protect mode, and leave ${rest} waiting in monitor mode.`, ...facts],
+    done: [`Switched ${ready} to protect mode, and left ${rest} in monitor mode.`, ...facts],
+    would: [`Would switch ${ready} to protect mode, and leave ${rest} in monitor mode.`, ...facts],
   };
 }
 

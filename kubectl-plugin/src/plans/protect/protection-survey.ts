@@ -113,7 +113,9 @@ async function readFacts(client: ApiClient, writes: readonly PolicyWrite[]) {
     .filter(({ forbidden }) => forbidden.length > 0)
     .map(({ forbidden }) => `you may not list ${forbidden.join(', ')}, so the preview is incomplete`);
   if (!proposals.isComplete)
-    gaps.push(`you may not list ${PROPOSALS.plural}, so the preview lacks what was learned`);
+    gaps.push(
+      `you may not list ${PROPOSALS.plural}, so the preview does not include the programs that were learned`,
+    );
   const written = targets.flatMap((target) => [findWitness(target, 'policy'), findWitness(target, 'trial')]);
   const errors = [...errorsOf(written.filter((each) => each !== undefined)), ...proposals.errors];
   return {
@@ -132,14 +134,14 @@ function refuseRound(writes: readonly PolicyWrite[], { gaps }: SurveyFacts): voi
     if (unreadable !== undefined) throw toRoundRefusal(unreadable.cause, 'upgrade the plugin');
     if (verb !== 'update' || restartsEvidence)
       throw toRoundRefusal(
-        `${handle.title} has not reported under these rules yet`,
-        'first run this command without --mode and --ready-after, and let the workloads run',
+        `${handle.title} has not yet monitored the workloads under these rules`,
+        'First run this command without --mode and --ready-after, and let the workloads run in monitor mode.',
       );
   }
   if (gaps[0] !== undefined)
     throw toRoundRefusal(
       gaps[0],
-      'run it as a user who may list pods, workloads and proposals, with a plugin as new as the controller',
+      'Run the command as a user who may list pods, workloads and proposals, with a plugin that is at least as new as the controller.',
     );
 }
 
@@ -193,13 +195,19 @@ export async function previewSurvey(
     ...describeImageExceptions(waiting),
     ...previewReach(targets, productNamespaces),
     ...tasks,
-    ...(isEarly ? ['Those commands need the policy, so run them after this command.'] : []),
+    ...(isEarly
+      ? ['The commands above change the policy that this command creates, so run them afterwards.']
+      : []),
     ...previewInitFiles(writes, initFilesObstacle),
     ...(await previewRefusals(client, targets, productNamespaces)),
     ...writes.flatMap((each) => each.notes),
     ...toWarnings([...losses, ...applies]),
     ...toWarnings(
-      untried ? ['without a time in monitor mode, it is not known which programs protect mode denies'] : [],
+      untried
+        ? [
+            'these rules have not run in monitor mode, so it is not known which programs protect mode will deny',
+          ]
+        : [],
     ),
     ...(await previewFirstStarts(client, switched)),
     ...previewRecordings(survey),
@@ -219,7 +227,9 @@ function previewRecordings({ writes, waiting }: Survey): Note[] {
   const switched = writes.filter(({ evidence }) => evidence !== undefined || waiting !== undefined);
   const warnings = warnOfRecordings(switched.map(({ change, current }) => anyPolicyOf(change(current))));
   if (warnings.length === 0 || waiting === undefined || waiting.size === 0) return warnings;
-  return ['The arguments of violations are still being recorded. Keep that until no workload waits.'];
+  return [
+    'The arguments of violations are still being recorded. Keep recording them until no workload is left in monitor mode.',
+  ];
 }
 
 function offerRound({ writes, judged, waiting }: Survey): string[] {
@@ -227,11 +237,11 @@ function offerRound({ writes, judged, waiting }: Survey): string[] {
   const protecting = writes.filter(({ mode }) => mode === 'protect');
   if (targetsOf(protecting).some(({ policy }) => policy.spec.exceptions?.some(isWaiting)))
     return [
-      'Some workloads keep waiting in monitor mode. Only --mode protect --ready-after 7d judges them again.',
+      'Some workloads stay in monitor mode, because they were not ready earlier. To check them again and protect those that are ready now, add --ready-after 7d.',
     ];
   const isPlainSwitch = protecting.every(({ evidence, verb }) => evidence === 'policy' && verb === 'update');
   if (!isPlainSwitch || judged.every(({ verdict }) => verdict === 'ready')) return [];
   return [
-    'This also denies in the workloads that are not ready. To let those wait in monitor mode, add --ready-after 7d.',
+    'This command also starts denying in the workloads that are not ready. To keep those workloads in monitor mode, add --ready-after 7d.',
   ];
 }

@@ -67,7 +67,9 @@ describe.each([
     putPod('filled', AFTER, BEFORE);
     putPod('empty', AFTER, AFTER);
     const { stderr } = await cluster.run(ADOPT);
-    expect(stderr).toMatch(/start under these rules is missing for 1 workload:\n {2}Pod shop\/old: /);
+    expect(stderr).toMatch(
+      /no pod has started under the current rules, .* in 1 workload:\n {2}Pod shop\/old: /,
+    );
     expect(stderr).toMatch(/no first start on an empty persistent volume.*: Pod shop\/filled\n/);
   });
 

@@ -7,10 +7,10 @@ import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-po
 import { describeGap } from '@runtime-enforcer/api/status/violations/evidence-gaps';
 import { READINESS_CAUSES, type ReadinessCause } from '@runtime-enforcer/api/status/workloads/readiness';
 import { formatAge } from '../../base/duration.ts';
-import { indentLine, type Line } from '../../base/line.ts';
+import { indentLine, type Line, toCommandLine } from '../../base/line.ts';
 import { pluginPrefix } from '../../base/programs.ts';
 import type { Note } from '../../base/terminal.ts';
-import { type Paragraph, formatParagraphs, joinEqualParagraphs } from '../../output/paragraphs.ts';
+import { type Paragraph, joinEqualParagraphs } from '../../output/paragraphs.ts';
 import { counted } from '../../output/named.ts';
 import type { ListedStep } from '../../output/readiness.ts';
 import { shellWord } from '../../output/shell-word.ts';
@@ -18,23 +18,25 @@ import { workloadOperand } from '../../rules/policy-exceptions.ts';
 import { findUnlistable, findUnlistableCredential } from '../../views/shell-offer.ts';
 import { clusterRecordingCommand, rulesFor } from '../../views/violation-remedies.ts';
 import type { JudgedWorkload } from '../../views/workload-readiness.ts';
+import { groupsOf } from '../../base/groups.ts';
 import { clusterScope } from './namespace-policy.ts';
 import type { PreviewTarget } from './protection-preview.ts';
 import type { ReadyAfter, Waiting } from './protection-round.ts';
 import { adviseOnBulkGrant, WaitingGrants } from './waiting-grants.ts';
 import { describeStep, type StepContext } from './waiting-steps.ts';
-import { findFirstCommand, type TaskContext } from './workload-tasks.ts';
+import { findFirstCommand, findGrantCommand, type TaskContext } from './workload-tasks.ts';
 
 /** Each is followed by the number of its workloads. */
 const HEADINGS: Readonly<Record<ReadinessCause, string>> = {
-  intrusion: 'a dropped program or an injected shell command may have run in',
+  intrusion:
+    'a file that the container may have written, or a usual shell command with something added to it, was started. This may be an attack in',
   file: 'protect mode would deny a file in',
   shell: 'protect mode would deny a shell command in',
-  unconfirmed: 'the rules are not confirmed for',
-  lostEvidence: 'rules have narrowed, or evidence was lost, for',
-  unknownCommand: 'a shell command is not known in',
-  notStarted: 'a start under these rules is missing for',
-  tooShort: 'the time of --ready-after has not passed for',
+  unconfirmed: 'the nodes have not confirmed that they apply the current rules to',
+  lostEvidence: 'violations may be missing, because some were lost or the rules have become stricter, for',
+  unknownCommand: 'a shell was started, but its command was not recorded, in',
+  notStarted: 'no pod has started under the current rules, so it is not known what runs at start-up, in',
+  tooShort: '--ready-after asks for a longer time in monitor mode than has passed for',
 };
 
 /** A workload with the policy that its namespace will have. */
@@ -55,9 +57,9 @@ export function describeCounts(judged: readonly JudgedWorkload[]): string {
   } = Object.groupBy(judged, ({ verdict }) => verdict);
   const isRepeat = judged.length > 0 && judged.every(({ waiting }) => waiting.length > 0);
   return (
-    `Of ${counted(judged.length, isRepeat ? 'waiting workload' : 'workload')}, ` +
+    `Of ${counted(judged.length, 'workload')}${isRepeat ? ' still in monitor mode' : ''}, ` +
     `${ready.length} ${ready.length === 1 ? 'is' : 'are'} ready for protect mode, ` +
-    `${needsChange.length} ${needsChange.length === 1 ? 'needs' : 'need'} a change, and ${cannotBeJudged.length} cannot be judged.`
+    `${needsChange.length} ${needsChange.length === 1 ? 'needs' : 'need'} a change, and ${cannotBeJudged.length} cannot be checked yet.`
   );
 }
 
@@ -74,10 +76,11 @@ export function previewReadiness(
   );
   const byCause = Map.groupBy(judged, ({ obstacle }) => obstacle?.cause);
   const notes: Note[] = [];
+  const printed = new PrintedCommands();
   for (const cause of Object.keys(READINESS_CAUSES) as ReadinessCause[]) {
     const group = byCause.get(cause);
     if (group === undefined) continue;
-    const lines = group.flatMap((each) => describeWorkload(each, steps.get(each)?.advice, context));
+    const lines = describeGroup(group, steps, context, printed);
     // The advice on these two causes shows evidence, which no step does.
     const advised =
       cause === 'intrusion' || cause === 'file' ? group : group.filter((each) => !steps.has(each));
@@ -88,11 +91,13 @@ export function previewReadiness(
     );
     notes.push({
       warning: `${HEADINGS[cause]} ${counted(group.length, 'workload')}:`,
-      details: [...lines, ...formatParagraphs(advice)].map(indentLine),
+      details: [...lines, ...printed.format(advice, group)].map(indentLine),
     });
   }
   if ([...steps].some(([{ waiting }, { kind }]) => kind === 'protect' && waiting.length === 0))
-    notes.push('Run a "policy protect" command from above only after this switch.');
+    notes.push(
+      'If you want to use a "policy protect" command from above, run it after this command has switched the policy.',
+    );
   const ready = byCause.get(undefined) ?? [];
   return [...notes, ...describeObservation(ready), ...describePastGaps(ready), ...describeSessions(judged)];
 }
@@ -123,34 +128,79 @@ function createGrants(target: PreviewTarget, context: TaskContext): Pick<StepCon
   return { policy, grants: new WaitingGrants(facts, policy, context) };
 }
 
-function describeWorkload(
-  workload: PreviewedWorkload,
-  step: readonly Paragraph[] | undefined,
+/** Lists the workloads of one cause. Workloads whose steps read the same are listed together, above that step. */
+function describeGroup(
+  group: readonly PreviewedWorkload[],
+  steps: ReadonlyMap<PreviewedWorkload, ListedStep>,
   context: TaskContext,
+  printed: PrintedCommands,
 ): Line[] {
-  const { title, obstacle, observedMs, scopes } = workload;
-  const reason = obstacle?.cause === 'tooShort' ? `observed for ${formatAge(observedMs)}` : obstacle?.reason;
-  const summary = `${title}${scopes.length === 0 ? ' (not found)' : ''}: ${reason}`;
-  const remedy = step === undefined ? describeRemedy(workload, context) : formatParagraphs(step);
-  if (obstacle?.cause === 'shell' && !context.offersShells) {
-    const change = findUnlistableCredential(workload.denied.map(({ exec }) => exec));
-    if (change !== undefined) remedy.unshift(change);
+  const advised = group.map((workload) => ({
+    workload,
+    advice: [
+      ...adviseOnCredential(workload, context),
+      ...(steps.get(workload)?.advice ?? adviseOnRemedy(workload, context)),
+    ],
+  }));
+  const lines: Line[] = [];
+  for (const alike of groupsOf(advised, ({ advice }) => JSON.stringify(advice.map(({ text }) => text)))) {
+    const workloads = alike.map(({ workload }) => workload);
+    const advice = joinEqualParagraphs(alike.flatMap((each) => each.advice));
+    lines.push(...workloads.map(describeObstacle));
+    if (workloads.length > 1 && advice.length > 0)
+      lines.push(`For each of the ${workloads.length} workloads above:`);
+    lines.push(...printed.format(advice, workloads).map(indentLine));
   }
-  return [summary, ...remedy.map(indentLine)];
+  return lines;
+}
+
+/** Remembers the commands of a preview, so that later advice refers to a command instead of repeating it. */
+class PrintedCommands {
+  /** For each command, the first workload for which it was printed. */
+  readonly #titles = new Map<string, string>();
+
+  format(advice: readonly Paragraph[], workloads: readonly PreviewedWorkload[]): Line[] {
+    const lines: Line[] = [];
+    for (const { text, commands = [] } of advice) {
+      lines.push(text);
+      const earlier = new Set(commands.flatMap((command) => this.#titles.get(command) ?? []));
+      for (const title of earlier) lines.push(`  Use the command that is shown above for ${title}.`);
+      for (const command of commands.filter((each) => !this.#titles.has(each))) {
+        this.#titles.set(command, workloads[0]?.title ?? '');
+        lines.push(toCommandLine(command));
+      }
+    }
+    return lines;
+  }
+}
+
+function describeObstacle({ title, obstacle, observedMs, scopes }: PreviewedWorkload): string {
+  const reason = obstacle?.cause === 'tooShort' ? `monitored for ${formatAge(observedMs)}` : obstacle?.reason;
+  return `${title}${scopes.length === 0 ? ' (not found)' : ''}: ${reason}`;
+}
+
+function adviseOnCredential({ obstacle, denied }: PreviewedWorkload, context: TaskContext): Paragraph[] {
+  if (obstacle?.cause !== 'shell' || context.offersShells) return [];
+  const text = findUnlistableCredential(denied.map(({ exec }) => exec));
+  return text === undefined ? [] : [{ text }];
 }
 
 /** Only for a workload that the advice of its group does not serve, because advice takes time to compute. */
-function describeRemedy(workload: PreviewedWorkload, context: TaskContext): Line[] {
+function adviseOnRemedy(workload: PreviewedWorkload, context: TaskContext): Paragraph[] {
   const { obstacle, denied, target, records, scopes } = workload;
   let [finding] = denied;
   if (obstacle?.cause === 'shell') {
     if (hasActiveCommand(workload) && !context.offersShells) return [];
     const unlistable = findUnlistable(target.policy, records);
-    if (unlistable !== undefined) return [unlistable];
+    if (unlistable !== undefined) return [{ text: unlistable }];
     finding = context.offersShells ? undefined : denied.find(({ exec }) => exec.arguments !== undefined);
   }
   if (finding === undefined || scopes.length === 0) return [];
-  return findFirstCommand(finding, target, context).map((verbatim) => ({ verbatim }));
+  const allowing = findGrantCommand(finding, target, context);
+  if (allowing !== undefined)
+    return [{ text: allowing.text, commands: allowing.commands?.slice(0, 1) ?? [] }];
+  const commands = findFirstCommand(finding, target, context);
+  return commands.length === 0 ? [] : [{ text: 'To see the details, and how to respond:', commands }];
 }
 
 /** `violations` and `policy allow --from-violations` offer entries only for the active violations. */
@@ -171,34 +221,36 @@ function adviseOnCause(cause: Exclude<ReadinessCause, 'shell'>, workload: Previe
           ? `proposal review ${first.proposal}`
           : `violations --workload ${operand}`;
       const commands = [`${pluginPrefix()} ${words} -n ${workload.namespace}`];
-      return [{ text: 'To see the evidence:', commands }];
+      return [{ text: 'To see what was recorded for each workload:', commands }];
     }
     case 'file': {
       const text =
-        'Check each file before you allow it. To see all files, with their causes and the cost of each command:';
+        'Check each file before you allow it. This command lists all such files, with the rule that would allow each file and the risk of that rule:';
       return [{ text, commands: [`${pluginPrefix()} protect ${scopeOf(policy)} --dry-run`] }];
     }
     case 'unconfirmed':
       return [
         {
-          text: 'An edit takes a few seconds, and a pod that ran unchecked needs a new start. To check the nodes:',
+          text: 'After an edit of the policy, the nodes need a few seconds to confirm it. A pod that ran unchecked for a time must be restarted. If neither explains the problem, check the nodes:',
           commands: [`${pluginPrefix()} doctor`],
         },
       ];
     case 'lostEvidence':
       return [
         {
-          text: 'The observation of each begins again, and needs a new start. A status has room for 100 violations, so allow the expected ones first.',
+          text: 'The time in monitor mode begins again for these workloads, and each workload must start a new pod. The status of a policy holds at most 100 violations, so first allow the programs that you expect.',
         },
       ];
     case 'unknownCommand':
       return [
         {
-          text: 'That command may fit an entry. Each workload can be judged once it has started again without repeating it.',
+          text: 'It is not known whether the policy allows that shell command. A workload can be checked again after it has started a new pod in which this does not happen.',
         },
       ];
     case 'notStarted':
-      return [{ text: 'Each can be judged after its next rollout or run.' }];
+      return [
+        { text: 'Each workload can be checked after its next rollout, or after its next Job has run.' },
+      ];
     case 'tooShort':
       return [];
   }
@@ -224,18 +276,20 @@ function adviseOnShell(
   const manager = managerOf(policy);
   if (manager === undefined || (hasActiveCommand(workload) && !hasBulkGrant))
     return {
-      text: 'To see how to allow their commands:',
+      text: 'To see how to allow the shell commands of these workloads:',
       commands: [`${pluginPrefix()} violations -n ${namespace}`],
     };
   if (hasActiveCommand(workload))
     return {
       ...adviseOnBulkGrant(manager),
-      text: 'To allow the plain commands, and to see which others are left out:',
+      text: 'To review the recorded shell commands and allow them, run this command. It also lists the shell commands that it leaves out:',
     };
   if (denied.some(({ exec }) => exec.arguments !== undefined))
     return { text: 'Read a shell command before you allow it.' };
   if (denied.every(({ exec }) => isEnabled(rulesFor(policy, exec).executables, 'violationArguments')))
-    return { text: 'A command from before the recording can be allowed once it has run again.' };
+    return {
+      text: 'These shells started before arguments were recorded, so their commands are not known. You can allow a shell command after it has run again.',
+    };
   const text = `To record the arguments of all violations (${RECORDING_COST}):`;
   return { text, commands: [clusterRecordingCommand(manager, 'Record')] };
 }
@@ -252,7 +306,7 @@ function describeObservation(ready: readonly JudgedWorkload[]): string[] {
   const [least, most] = [formatAge(youngest.observedMs), formatAge(oldest.observedMs)];
   const time = least === most ? least : `between ${least} (${youngest.title}) and ${most}`;
   return [
-    `The ready workloads were observed for ${time}. A task that did not run in that time may still be denied.`,
+    `The ready workloads were monitored for ${time}. Protect mode may still deny a task that did not run in that time.`,
   ];
 }
 
@@ -261,7 +315,10 @@ function describePastGaps(ready: readonly JudgedWorkload[]): string[] {
     gap === undefined ? [] : `  ${title}: ${describeGap(gap)}`,
   );
   if (lines.length === 0) return [];
-  return ['These have started again, and the time before does not count as observed:', ...lines];
+  return [
+    'Violations of these ready workloads may be missing for an earlier period, so only the time since then counts as monitored:',
+    ...lines,
+  ];
 }
 
 function describeSessions(judged: readonly JudgedWorkload[]): string[] {
@@ -273,7 +330,7 @@ function describeSessions(judged: readonly JudgedWorkload[]): string[] {
     );
   if (lines.length === 0) return [];
   return [
-    'Protect mode also denies what these sessions of kubectl exec ran. That holds no workload back:',
+    'Somebody ran these programs through kubectl exec. Protect mode will deny them too, but they do not affect whether a workload is ready:',
     ...lines,
   ];
 }

@@ -54,7 +54,7 @@ export async function previewRefusals(
       }
       if (cause === undefined) continue;
       warnings.push({
-        warning: `${title}: protect mode refuses to start its pods (${cause}). To let them start unchecked, run:`,
+        warning: `${title}: protect mode refuses to start its pods, because the agent cannot check them (${cause}). To let them start unchecked, run:`,
         details: Array.from(scopes, (scope) =>
           toCommandLine(`${pluginPrefix()} policy monitor ${name} ${scope} -n ${namespace}`),
         ),

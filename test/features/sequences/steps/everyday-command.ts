@@ -14,7 +14,7 @@ import type { StepKind, World } from '../world.ts';
 /** The printed commands that restore what the command has changed. */
 const UNDOES = /To deny again|To end it now|To withdraw/;
 /** How a preview says that its commands work only once the user has agreed. */
-const NEEDS_POLICY = 'Those commands need the policy';
+const NEEDS_POLICY = 'The commands above change the policy that this command creates';
 const EXIT_FINDING = 3;
 
 /** `protect`, `unprotect`, `policy allow` or `policy deny`. A command that it prints, or one that takes it back, may follow. */

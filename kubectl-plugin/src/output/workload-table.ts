@@ -1,0 +1,97 @@
+// Lays the table of `workloads` out for a terminal, where a workload takes at most two lines. The first line has as many
+// columns as fit. The second line has the next step, and further columns if there is room for them.
+import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
+import { widthOf } from '../base/screen.ts';
+import { type Column, formatTable, widthOfTable } from './table.ts';
+import type { ListedWorkload } from './workload-row.ts';
+
+type WorkloadColumn = Column<ListedWorkload>;
+
+/** These columns are always shown. An exempt workload has no policy, so it needs no others. */
+const ESSENTIAL_TITLES = ['NAMESPACE', 'KIND', 'NAME', 'STATE'];
+/** The columns that are added while there is room, the most important first. */
+const OPTIONAL_TITLES = [
+  'VIOLATIONS',
+  'READINESS',
+  'OPENING',
+  'SHELL',
+  'PODS',
+  'POLICIES',
+  'OWN ALLOW-LIST',
+  'NEXT STEP',
+  'ADVICE',
+];
+/** If these columns do not fit into the row, their cells go to the second line, in this order. */
+const SECOND_LINE_TITLES = ['NEXT STEP', 'OPENING', 'READINESS'];
+const LONG_STEP = '(too long for this terminal; -o wide shows the command)';
+
+interface Layout {
+  readonly headers: boolean;
+  /** The width of the terminal. */
+  readonly width: number;
+}
+
+interface FittedTable {
+  readonly text: string;
+  /** The titles of the columns of which at least one cell is missing. */
+  readonly hiddenTitles: readonly string[];
+}
+
+export function fitWorkloadTable(
+  rows: readonly ListedWorkload[],
+  columns: readonly WorkloadColumn[],
+  layout: Layout,
+): FittedTable {
+  const exempt = rows.filter(({ state }) => state === 'exempt');
+  const others = rows.filter(({ state }) => state !== 'exempt');
+  if (exempt.length === 0 || others.length === 0) return fitRows(rows, columns, layout);
+
+  // In one table, the long names of the product's own workloads would take the room of the other columns.
+  const { text, hiddenTitles } = fitRows(others, columns, layout);
+  const essential = columns.filter(({ title }) => ESSENTIAL_TITLES.includes(title));
+  return { text: `${text}\n${formatTable(exempt, essential, layout)}`, hiddenTitles };
+}
+
+function fitRows(
+  rows: readonly ListedWorkload[],
+  columns: readonly WorkloadColumn[],
+  { headers, width }: Layout,
+): FittedTable {
+  const withTitles = (titles: readonly string[]) => columns.filter(({ title }) => titles.includes(title));
+  const shownTitles = [...ESSENTIAL_TITLES];
+  for (const title of OPTIONAL_TITLES) {
+    if (widthOfTable(rows, withTitles([...shownTitles, title])) <= width) shownTitles.push(title);
+  }
+  const leftOut = withTitles(OPTIONAL_TITLES.filter((title) => !shownTitles.includes(title)));
+  const hidden = new Set<WorkloadColumn>();
+  const secondLines = new Map<ListedWorkload, string>();
+  for (const row of rows) {
+    const filled = leftOut.filter(({ cell }) => cell(row) !== '');
+    const { line, placed } = fillSecondLine(row, filled, width);
+    secondLines.set(row, line);
+    for (const column of filled) if (!placed.includes(column)) hidden.add(column);
+  }
+  return {
+    text: formatTable(rows, withTitles(shownTitles), { headers, below: (row) => secondLines.get(row) ?? '' }),
+    hiddenTitles: leftOut.filter((column) => hidden.has(column)).map(({ title }) => title),
+  };
+}
+
+/** A command is shown whole or not at all, because a part of it could do something else when it is pasted. */
+function fillSecondLine(row: ListedWorkload, columns: readonly WorkloadColumn[], width: number) {
+  const placed: WorkloadColumn[] = [];
+  let line = '';
+  for (const title of SECOND_LINE_TITLES) {
+    const column = columns.find((each) => each.title === title);
+    if (column === undefined) continue;
+    // The next step ends the line, so that the user can copy it up to the end.
+    const longer = `  ${title}: ${escapeUnprintable(column.cell(row))}${line && ` ${line}`}`;
+    if (widthOf(longer) <= width) {
+      line = longer;
+      placed.push(column);
+    } else if (title === 'NEXT STEP') {
+      line = `  ${title}: ${LONG_STEP}`;
+    }
+  }
+  return { line, placed };
+}
