@@ -319,9 +319,14 @@ describe('a violation of a condition', () => {
         arguments: ['sh', '-c', text],
       });
     await expect.poll(async () => new Set(await recorded())).toEqual(new Set(['locale', 'echo secret']));
-    for (const path of ['/api/v1/namespaces/shop/events', '/apis/openreports.io/v1alpha1/reports']) {
+    const { name } = (await read(POD)).metadata;
+    const messages = {
+      '/api/v1/namespaces/shop/events': `denied ${SHELL} in container app of pod ${name}. The caller was /app.`,
+      '/apis/openreports.io/v1alpha1/reports': `${SHELL} was denied in container app, started by /app`,
+    };
+    for (const [path, message] of Object.entries(messages)) {
       const text = async () => JSON.stringify(await read(path));
-      await expect.poll(text).toContain(`${SHELL} was denied in container app, started by /app`);
+      await expect.poll(text).toContain(message);
       expect(await text()).not.toContain('secret');
     }
   });
