@@ -1,6 +1,7 @@
 import { mkdtemp, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { ContainerRefusedError, type NriHandlers } from '@runtime-enforcer/agent/nri/handlers';
+import { HandoverConnection } from '@runtime-enforcer/agent/cluster/handover-connection';
 import { shortTmpdir } from '@runtime-enforcer/agent/testing/short-tmpdir';
 import type { NriContainer, NriPodSandbox } from '@runtime-enforcer/agent/nri/messages';
 import { createNriPlugin, type NriPlugin } from '@runtime-enforcer/agent/nri/plugin';
@@ -296,6 +297,55 @@ describe.each(Object.keys(NRI_MODULES) as NriVersion[])(
       expect(plugin.connected).toBe(true);
       expect([counts['connects'], counts['disconnects']]).toEqual([2, 1]);
       expect((await runtime.startContainer(0)).error).toContain('refused');
+    });
+
+    it('let a successor of the same name hold containers while its predecessor disconnects', async () => {
+      const previous = await connectPlugin({}, { containers: 2 });
+      const { runtime } = previous;
+      const ignore = (): void => undefined;
+      const requests: string[] = [];
+      const successor = new HandoverConnection({
+        plugin: {
+          socketPath: socketPath(),
+          pluginName: 'runtime-enforcer-agent',
+          pluginIndex: '00',
+          failOpen: false,
+          log: { debug: ignore, info: ignore, warn: ignore, error: ignore },
+          counters: { increment: (_, method = 'other') => void requests.push(method) },
+        },
+        policies: {
+          prepare: () => Promise.resolve(),
+          isProtected: () => true,
+          stop: () => Promise.resolve(),
+        },
+      });
+      stops.push(() => successor.close());
+      await successor.holdWhenQuiet(new AbortController().signal);
+      await waitUntilActive(runtime, 2);
+      const created = runtime.createContainer(1);
+      await eventually('the creation is held', () => requests.includes('CreateContainer') || undefined);
+      await previous.plugin.stop();
+
+      const handled: string[] = [];
+      await successor
+        .toPlugin({
+          synchronize: (_, containers) =>
+            Promise.resolve(void handled.push(`${containers.length} containers`)),
+          createContainer: (_, { id }) => void handled.push(`create ${id}`),
+          startContainer: (_, { id }) => Promise.resolve(void handled.push(`start ${id}`)),
+          stopContainer: ignore,
+          removeContainer: () => Promise.resolve(),
+        })
+        .start();
+      expect(await created).not.toHaveProperty('error');
+      expect(await runtime.startContainer(1)).not.toHaveProperty('error');
+      expect(handled).toEqual(['2 containers', 'create container-1', 'start container-1']);
+    });
+
+    it('start a container right after a plugin has disconnected', async () => {
+      const { runtime, plugin } = await connectPlugin();
+      await plugin.stop();
+      expect(await runtime.startContainer(0)).not.toHaveProperty('error');
     });
 
     it('stay connected through a Synchronize that exceeds the request timeout', async () => {
