@@ -272,7 +272,7 @@ it("keeps denying while the node's disk is full, also without an agent", async (
 });
 
 // Follows the other faults, which assert that the namespace has no Event ContainerBoundLate.
-it('known gap: a container that was created before the agent stopped starts unchecked, and is bound late', async () => {
+it('known gap: a container that was created before the agent crashed starts unchecked, and is bound late', async () => {
   const pod = 'created-before';
   await killAgentDuringStart(cluster, pod, async () => await startMeanwhile(pod));
   await tenant.kubectl(`wait --for=condition=Ready pod/${pod} ${STARTS}`);

@@ -37,7 +37,7 @@ beforeAll(async () => {
 
 it.each(NODE_FAULTS)(
   'enforces every pod after recovery and reports those that ran unchecked: $fault',
-  async ({ fault, newPod, endsPods, happen }) => {
+  async ({ fault, newPod, endsPods, keepsAgent, happen }) => {
     await happen({ cluster, operator, tenant, pod: LOOP }, async () => {
       await tenant.kubectl('apply -f -', createForbiddenLoopPod(newPod, POLICY));
     });
@@ -49,6 +49,7 @@ it.each(NODE_FAULTS)(
     ]);
     await note(`| ${[fault, old.attempts, old.passed, other.attempts, other.passed].join(' | ')} |`);
     if (endsPods !== true) expect(old.passed, 'forbidden execs that ran in an already bound pod').toBe(0);
+    if (keepsAgent === true) expect(other.passed, 'forbidden execs that ran in a new pod').toBe(0);
     if (other.passed > 0) {
       expect(await boundLateCount(operator)).toBeGreaterThan(0);
       expect(await tenant.kubectl(`get events --field-selector involvedObject.name=${newPod}`)).toContain(

@@ -27,6 +27,8 @@ export interface NodeFault {
   readonly newPod: string;
   /** Whether the fault restarts existing pods, which resets their counts. */
   readonly endsPods?: true;
+  /** Whether an agent stays connected to the runtime, so that new pods are checked even without the validator. */
+  readonly keepsAgent?: true;
   /** Resolves after recovery. @param meanwhile called immediately after the fault is injected */
   readonly happen: (place: FaultPlace, meanwhile: () => Promise<void>) => Promise<void>;
 }
@@ -40,6 +42,7 @@ export const NODE_FAULTS: readonly NodeFault[] = [
   {
     fault: 'rollout of the agents',
     newPod: 'during-rollout',
+    keepsAgent: true,
     async happen({ operator }, meanwhile) {
       await operator.kubectl(`rollout restart daemonset/${AGENTS}`);
       await meanwhile();

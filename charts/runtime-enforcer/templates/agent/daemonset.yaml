@@ -43,7 +43,7 @@ spec:
   selector:
     matchLabels:
       {{- include "runtime-enforcer.selector" (list . "agent") | nindent 6 }}
-  # The previous agent hands the node over to the new one, so every node always has an agent.
+  # With a surge, the new agent connects to the container runtime before the previous agent hands the node over.
   updateStrategy:
     type: RollingUpdate
     rollingUpdate:
