@@ -36,7 +36,7 @@ async function readRow(cluster: MemoryCluster): Promise<unknown> {
 
 async function readUnusedFinding(cluster: MemoryCluster): Promise<string> {
   const { stdout } = await cluster.tryRun('doctor');
-  return stdout.slice(stdout.indexOf('no pod or workload uses the policy'));
+  return stdout.slice(stdout.indexOf('No pod or workload uses the policy'));
 }
 
 it.each(['monitor', 'protect'])('leads from the review to bind, in %s mode', async (mode) => {
