@@ -10,7 +10,7 @@ import { findWorkloadOf } from '../cluster/pod-owners.ts';
 import { templatePolicy } from '../cluster/workloads.ts';
 import { counted } from '../output/named.ts';
 import { formatClusterCommand } from '../output/shell-word.ts';
-import { findReplacement } from '../views/binding-step.ts';
+import { findReplacement, OPERATOR_LABEL_DANGER } from '../views/binding-step.ts';
 import { toWorkloadObject } from '../views/workload-pods.ts';
 import { type Cause, type ClusterFacts, type Finding, itemsOf, type KnownWorkload } from './facts.ts';
 import { pluginPrefix } from '../base/programs.ts';
@@ -81,14 +81,24 @@ export function checkAutoBinding(facts: ClusterFacts): readonly Finding[] {
     if (pods === undefined) return [];
     const base = { check: 'auto-bind', severity: 'error', subject } as const;
     const problem = `Policy ${quote(name)} has autoBind, but does not apply to ${counted(pods.length, 'pod')} of this workload, because the policy label is missing there.`;
-    if (isUnavailable) {
-      const remedy = `The chart is installed without automatic binding, so set the label ${POLICY_LABEL}=${name} in the pod template.`;
-      return [{ ...base, message: `${problem} ${remedy}` }];
-    }
     const found = itemsOf(facts.workloads).find(
       ({ resource, object }) => `${resource.kind} ${objectKey(object)}` === subject,
     );
     const object = found && toWorkloadObject(found.object, found.resource);
+    if (isUnavailable && (object === undefined || object.keeper !== undefined)) {
+      const remedy = `The chart is installed without automatic binding. If an operator creates these pods, do not set the label through the operator while the pods run. ${OPERATOR_LABEL_DANGER} Use a policy that needs no label instead.`;
+      return [
+        {
+          ...base,
+          message: `${problem} ${remedy}`,
+          repair: `${pluginPrefix()} protect namespace ${namespace}`,
+        },
+      ];
+    }
+    if (isUnavailable) {
+      const remedy = `The chart is installed without automatic binding, so set the label ${POLICY_LABEL}=${name} in the pod template.`;
+      return [{ ...base, message: `${problem} ${remedy}` }];
+    }
     const command = findReplacement({ ...target, namespace }, object, pods);
     if (command === undefined)
       return [{ ...base, message: `${problem} The workload's next pod will get the label.` }];

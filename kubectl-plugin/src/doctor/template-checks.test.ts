@@ -1,0 +1,22 @@
+import { policyWith } from '@runtime-enforcer/api/testing/rules-example';
+import { expect, it } from 'vitest';
+import { healthy, known } from '../testing/doctor-facts.ts';
+import { checkAutoBinding } from './template-checks.ts';
+
+it('does not advise the label for the pods of an operator if automatic binding is unavailable', async () => {
+  const workload = { kind: 'Cluster.postgresql.cnpg.io', name: 'orders' };
+  const owner = { apiVersion: 'postgresql.cnpg.io/v1', kind: 'Cluster', name: 'orders', uid: 'u' };
+  const metadata = { name: 'orders-1', namespace: 'shop', ownerReferences: [{ ...owner, controller: true }] };
+  const findings = checkAutoBinding({
+    ...(await healthy()),
+    admissionPolicies: known([{ metadata: { name: 'runtime-enforcer-no-auto-bind' } }]),
+    policies: known([policyWith({ executables: {} }, { binding: { autoBind: true, workload } })]),
+    unlabelledPods: known([{ metadata }]),
+  });
+  expect(findings).toMatchObject([
+    {
+      message: expect.stringContaining('do not set the label through the operator') as string,
+      repair: 'kubectl runtime-enforcer protect namespace shop',
+    },
+  ]);
+});
