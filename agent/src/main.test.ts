@@ -160,7 +160,7 @@ describe('agent promote', () => {
     ]);
     expect(given.stdout).toMatch(/allowedInScripts:[^]*\/bin\/dash[^]*valkey-cli ping[^]*drift: Deny/);
     expect(given.stderr).toMatch(/^In protect mode, the application may not start \/bin\/dash, /);
-    expect(missing.stderr).toContain('agent promote needs --workload');
+    expect(missing.stderr).toContain('With agent promote, pass --workload');
     expect(wrong.stderr).toContain('has 0 pods or workloads with containers; expected one');
     expect([given.code, missing.code, wrong.code]).toEqual([0, 1, 1]);
   });

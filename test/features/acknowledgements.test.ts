@@ -25,7 +25,7 @@ it('silences no shell call whose text is unknown, and then only the recorded tex
   const { cluster, alertsAfter } = await startRestricted();
   await alertsAfter('date', 5);
   const unknown = await cluster.run(ACK);
-  expect(unknown).toContain('The alert on /bin/sh will return at the next occurrence');
+  expect(unknown).toContain('The alert on /bin/sh will fire again the next time this violation occurs');
   expect(unknown).not.toContain('raise no alert');
   expect(await cluster.alerts()).toEqual([]);
   expect(await alertsAfter('date; id')).toMatchObject([{ cause: 'applicationShell', severity: 'critical' }]);
@@ -33,7 +33,7 @@ it('silences no shell call whose text is unknown, and then only the recorded tex
   const [, record = ''] = /To record .*:\s+kubectl runtime-enforcer (.*)/.exec(unknown) ?? [];
   await cluster.run(record);
   await alertsAfter('date', 5);
-  expect(await cluster.run(ACK)).toContain('repeats of /bin/sh with the same arguments raise no alert until');
+  expect(await cluster.run(ACK)).toContain('repeats of /bin/sh with the same arguments will raise no alert until');
   expect(await alertsAfter('date')).toEqual([]);
   expect(await alertsAfter('date; id')).toHaveLength(1);
 });
@@ -64,7 +64,7 @@ it('says until when it silences a denial that continues', async () => {
   expect(await cluster.alerts()).toHaveLength(1);
 
   const [, until = ''] =
-    /repeats of \/tmp\/miner raise no alert until (\S+)/.exec(await cluster.run(ACK)) ?? [];
+    /repeats of \/tmp\/miner will raise no alert until (\S+)/.exec(await cluster.run(ACK)) ?? [];
   await mine(1);
   await cluster.skip(`${Math.floor((Date.parse(until) - Date.now()) / 1_000) - 600}s`);
   await cluster.advance('2m');
@@ -103,7 +103,7 @@ it('silences no interpreter whose arguments are unknown', async () => {
   await cluster.run('policy set only-images app denied+=/usr/bin/python3 --workload deploy/web --wait');
   for (let repeat = 0; repeat < 3; repeat++) web.exec('/usr/bin/python3');
   await cluster.untilQuiet();
-  expect(await cluster.run(ACK)).toContain('will return at the next occurrence');
+  expect(await cluster.run(ACK)).toContain('will fire again the next time this violation occurs');
   web.exec('/usr/bin/python3');
   await cluster.untilQuiet();
   expect(await cluster.alerts()).toHaveLength(1);

@@ -15,7 +15,7 @@ it.each(SCOPES)('"protect %s" creates a policy that allows what init containers 
   const cluster = await startCluster();
   const web = await cluster.deploy('web');
   const output = await cluster.run(`protect ${scope} --mode protect`);
-  expect(output).toContain('and those that init containers left on an emptyDir');
+  expect(output).toContain('and the files that init containers left on an emptyDir');
   expect(output).not.toMatch(OFFER);
   expect(web.exec('/shared/tool', LEFT)).toBe('allowed');
   expect(web.exec('/shared/miner', { ...LEFT, initFile: 'Changed' })).toBe('denied');
@@ -84,9 +84,9 @@ function connectToEarlier(part: 'CRDs' | 'agent' | 'controller'): ApiClient {
 }
 
 it.each([
-  ['CRDs', "the cluster's CustomResourceDefinitions do not know it"],
-  ['agent', 'pod agent-node-1 has version 0.5.0'],
-  ['controller', 'pod controller-node-1 has version 0.5.0'],
+  ['CRDs', 'the installed CustomResourceDefinitions are too old for that setting'],
+  ['agent', 'pod agent-node-1 runs version 0.5.0'],
+  ['controller', 'pod controller-node-1 runs version 0.5.0'],
 ] as const)('is left out while the %s of an earlier release would reject it', async (part, cause) => {
   const client = connectToEarlier(part);
   const run = (line: string) => runPlugin(line.split(' '), { connect: () => client, answer: undefined });

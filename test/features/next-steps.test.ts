@@ -100,7 +100,7 @@ it.each([
     code: 1,
     stdout: '',
   });
-  expect((await cluster.tryRun(`export ${choices}`)).stderr).toContain('need --proposals');
+  expect((await cluster.tryRun(`export ${choices}`)).stderr).toContain('so they require --proposals');
 });
 
 it('does not advise bind for a policy in protect mode whose workload is in git', async () => {
@@ -189,7 +189,8 @@ it('removes a debugging session before the promotion, which otherwise names all 
   await cluster.untilQuiet();
   const { stderr } = await cluster.tryRun('proposal review deploy-web');
   const [, removal = ''] =
-    /only kubectl exec ran: kubectl runtime-enforcer (.*)/.exec(stderr) ?? expect.fail(stderr);
+    /only through kubectl exec\. To remove them .*?: kubectl runtime-enforcer (.*)/.exec(stderr) ??
+    expect.fail(stderr);
   expect(removal).toBe('proposal deny deploy-web app /usr/bin/bash /usr/bin/ps -n shop');
   expect(await cluster.run(PROMOTE)).toMatch(
     /may start \/usr\/bin\/bash \(only from kubectl exec\), \/usr\/bin\/ps /,

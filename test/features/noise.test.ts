@@ -106,7 +106,7 @@ it('raises one alert for the pods of an image that run once', async () => {
   expect(await cluster.alerts()).toEqual(first);
   expect(await omitted(cluster)).toBe(0);
   expect(await cluster.run('policy ack --workload load-1 --reason known --yes')).toContain(
-    'continues for 59 other violations',
+    'keeps firing because of 59 other violations',
   );
 
   await run('report-1', 'example.org/reports:1');

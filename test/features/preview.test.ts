@@ -157,8 +157,8 @@ it('doubts the names of an exception for a CronJob between its runs only if they
   await cluster.run('protect cluster');
   const allow = (container: string) =>
     cluster.run(`policy allow only-images ${container} ${TOOL} --workload cronjob/report`);
-  expect(await allow('app')).not.toContain('Check its names');
-  expect(await allow('ap')).toContain('Check its names');
+  expect(await allow('app')).not.toContain('Check the names of the workload and the container');
+  expect(await allow('ap')).toContain('Check the names of the workload and the container');
 });
 
 describe('of shells that learning has seen without their commands', () => {

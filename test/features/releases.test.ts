@@ -239,8 +239,8 @@ describe('policy monitor --for', () => {
       [`${monitor} --workload deploy/orders --for 1h`, '--for requires --reason'],
       [`${monitor} --workload deploy/orders --reason a`, '--reason requires --for'],
       [`${monitor} --workload deploy/orders --for soon --reason a`, '--for'],
-      [`${OPEN} --container app`, 'opens a whole workload'],
-      [`${OPEN} --image shop/orders`, 'opens a whole workload'],
+      [`${OPEN} --container app`, 'switches a whole workload to monitor mode'],
+      [`${OPEN} --image shop/orders`, 'switches a whole workload to monitor mode'],
       [OPEN.replace('shop', 'absent'), 'does not apply in namespace "absent"'],
       ['unprotect deploy/orders --for 1h --reason a --yes', 'not found'],
     ] as const)

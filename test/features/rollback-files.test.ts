@@ -78,7 +78,7 @@ it.each(['', '--for 1h'])('removes only initFiles from an exception %s', async (
     'allowed',
   ]);
 
-  await runPrinted(cluster, /has no initFiles.*: (kubectl .*)/.exec(output)?.[1]);
+  await runPrinted(cluster, /does not support initFiles.*: (kubectl .*)/.exec(output)?.[1]);
   expect(web.exec(TOOL, LEFT)).toBe('reported');
 });
 

@@ -4,7 +4,7 @@ import { startCluster } from '../harness/memory-cluster/cluster.ts';
 import { applyEarlierPolicy } from '../harness/memory-cluster/earlier-policy.ts';
 import type { MemoryWorkload } from '../harness/memory-cluster/memory-workload.ts';
 
-const OFFER = /can express this instead.*: kubectl runtime-enforcer (.*)/;
+const OFFER = /To allow it with a rule that version.*: kubectl runtime-enforcer (.*)/;
 
 function runShell(workload: MemoryWorkload, text: string) {
   return workload.exec('/bin/dash', { command: ['sh', '-c', text] });
@@ -94,7 +94,9 @@ it('names an opening that 0.3.0 ends, and no container in monitor mode', async (
   const { cluster } = await startRestricted('cluster', 'echo Hello {}');
   await cluster.run('unprotect deploy/cart --for 1h --reason incident');
   const preview = () => cluster.run('policy prune --rollback-to 0.3.0 --dry-run=client');
-  expect(await preview()).toMatch(/shop\/cart, container app loses monitor mode\n.*repeat --for/);
+  expect(await preview()).toMatch(
+    /shop\/cart, container app loses monitor mode in the rollback\n.*repeat the command with --for/,
+  );
   await cluster.run('unprotect cluster --mode monitor --yes');
   expect(await preview()).not.toContain('WILL BE DENIED');
 });
@@ -106,7 +108,7 @@ it('offers 0.2.0 an exception without a workload, and says that it covers more',
   await cluster.run('protect cluster --mode protect --yes');
   await cluster.run('policy allow only-images app /data/tool --workload deploy/web --wait');
   const output = await cluster.run('policy prune --rollback-to 0.2.0 --yes');
-  expect(output).toContain('it covers each container of that name');
+  expect(output).toContain('the rule applies to every container of that name');
   await cluster.run(`${OFFER.exec(output)?.[1] ?? ''} --wait`);
   expect(web.exec('/data/tool', { fileState: 'Volume' })).toBe('allowed');
   expect(await cluster.run('doctor --rollback-to 0.2.0')).toContain('No problems found');

@@ -72,7 +72,9 @@ describe('what kubectl apply accepts', () => {
       write('export.yaml', `${clusterWide}---\n${yamlText(policy('a'))}`),
     );
     expect(names).toEqual(['a']);
-    expect(notes).toContainEqual(expect.stringContaining('ClusterWorkloadPolicy "images" is left out'));
+    expect(notes).toContainEqual(
+      expect.stringContaining('ClusterWorkloadPolicy "images" is ignored by this command'),
+    );
     await expect(readPolicies(write('export.yaml', `${SERVICE}---\n${clusterWide}`))).rejects.toThrow(
       'does not read a ClusterWorkloadPolicy',
     );

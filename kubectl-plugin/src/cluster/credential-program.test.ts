@@ -74,7 +74,7 @@ describe('createCredentialProgram', () => {
   it.each<[string, object, string, string]>([
     ['is missing', { command: 'nosuch', installHint: 'brew install nosuch' }, 'is not installed', 'brew'],
     ['is missing and has no install hint', { command: 'nosuch' }, 'is not installed', '--user'],
-    ['fails', { args: ['-c', 'exit 7'] }, 'exited with 7', ''],
+    ['fails', { args: ['-c', 'exit 7'] }, 'exited with code 7', ''],
     ['prints invalid output', { args: ['-c', 'echo hello'] }, 'returned no credential', ''],
     ['needs to prompt', { interactiveMode: 'Always' }, 'requires an interactive terminal', 'on a terminal'],
   ])('is named in the error if it %s', async (_, exec, text, remedy) => {

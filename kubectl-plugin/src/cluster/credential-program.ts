@@ -128,7 +128,12 @@ async function runCredentialProgram(options: CredentialProgramOptions): Promise<
   child.on('close', (code, signal) => {
     const credential = code === 0 ? parseCredential(answer) : undefined;
     if (credential !== undefined) resolve(credential);
-    else fail(code === 0 ? 'returned no credential' : `exited with ${code ?? signal ?? ''}`);
+    else
+      fail(
+        code === 0
+          ? 'returned no credential'
+          : `exited with ${code === null ? `signal ${signal ?? ''}` : `code ${code}`}`,
+      );
   });
   try {
     return await promise;

@@ -23,6 +23,7 @@ export async function listAllPolicies(client: ApiClient, { note }: Terminal): Pr
   const clusterWide = await listClusterPolicies(client).catch((error: unknown) =>
     isMissingKind(error) ? [] : ignoreForbidden(error),
   );
-  if (clusterWide === undefined) note('warning: you may not list cluster policies, so they are left out');
+  if (clusterWide === undefined)
+    note('warning: you may not list cluster policies, so the cluster policies are left out');
   return [...(clusterWide ?? []), ...(await listOwnPolicies(client, undefined))];
 }

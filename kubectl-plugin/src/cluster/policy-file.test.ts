@@ -17,7 +17,7 @@ it.each([
   [API_VERSION, 'WorkloadPolicyProposal', 'skipped 1 object of other kinds'],
   [API_VERSION, 'PolicyTest', 'skipped 1 object of other kinds'],
   ['v1', 'ConfigMap', 'skipped 1 object of other kinds'],
-  [API_VERSION, 'ClusterWorkloadPolicy', 'ClusterWorkloadPolicy "other" is left out'],
+  [API_VERSION, 'ClusterWorkloadPolicy', 'ClusterWorkloadPolicy "other" is ignored by this command'],
 ])('skips a %s %s beside a policy, and reports it', async (apiVersion, kind, note) => {
   expect(await readBeside({ apiVersion, kind })).toEqual({
     names: ['web'],

@@ -43,12 +43,12 @@ export async function policiesFromFile(
   if (found.length === 0 && clusterWide.length > 0) {
     throw new PluginError(
       `${quoteFile(file)} contains no ${WORKLOAD_POLICY_KIND}, and this command does not read a ${CLUSTER_WORKLOAD_POLICY_KIND}`,
-      '"check -f" reads it, "policy diff -f" without a name compares it, and "kubectl apply -f" creates it',
+      'for a cluster policy, use "check -f" to check it, "policy diff -f" without a name to compare it, or "kubectl apply -f" to create it',
     );
   }
   for (const { name } of clusterWide)
     note(
-      `warning: ${CLUSTER_WORKLOAD_POLICY_KIND} ${quote(name)} is left out; where it applies, an exec must pass it too`,
+      `warning: ${CLUSTER_WORKLOAD_POLICY_KIND} ${quote(name)} is ignored by this command. In the namespaces that it selects, a program must be allowed by that cluster policy too`,
     );
   // Without a policy, the error names the kind of the first object.
   const manifests = found.length > 0 ? found : objects.slice(0, 1);
@@ -104,7 +104,7 @@ export function namespaceOf(
   if (flag === undefined) return written;
   throw new UsageError(
     `namespace ${quote(written)} in the file does not match --namespace ${quote(flag)}`,
-    'remove one of them',
+    'remove the namespace from the file, or leave out --namespace',
   );
 }
 

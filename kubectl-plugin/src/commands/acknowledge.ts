@@ -18,7 +18,7 @@ export const acknowledge = createWriteCommand(EDITING, async (context, [operand,
   const isEverywhere = options.flag('all-namespaces');
   if ([ids.length > 0, filter !== undefined, options.flag('all')].filter(Boolean).length !== 1)
     throw new UsageError(
-      'specify exactly one of: a policy with violation ids, filters such as --workload, --all',
+      'select the violations in exactly one way: with a policy and violation ids, with filters such as --workload, or with --all',
     );
   if (isEverywhere && name !== undefined)
     throw new UsageError('a policy cannot be combined with --all-namespaces');

@@ -15,7 +15,7 @@ export const bind: RunCommand = createWriteCommand(
     const connection = await connect();
     const custom = findBuiltInWorkload(type) ? undefined : await findCustomWorkload(connection.client, type);
     if (custom && options.flag('wait'))
-      throw new PluginError(`--wait does not support ${custom.kind}`, 'leave it out');
+      throw new PluginError(`--wait does not support ${custom.kind}`, 'run the command without --wait');
     return await planBinding(
       connection,
       custom ? { resource: custom, name } : parseWorkload(operand),

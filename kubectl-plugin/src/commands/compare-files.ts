@@ -127,7 +127,7 @@ function findClusterPolicy(policies: readonly Manifest[], name: string, path: st
   const others = shortList(policies.map((each) => escapeUnprintable(`${each.kind} ${quote(each.name)}`)));
   throw new PluginError(
     `${quoteFile(path)} contains no cluster policy named ${quote(name)}, only ${others}`,
-    'to compare each policy of the file with the policy of its name, leave out the name',
+    'to compare every policy of the file with the cluster, leave out the name',
   );
 }
 

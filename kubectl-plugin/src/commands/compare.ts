@@ -38,7 +38,8 @@ export const diffPolicy: RunCommand = async (context, [operand = '', other], opt
   const isWholeCluster = options.flag('all-namespaces');
   if (operand === '' && file !== undefined)
     return await diffFiles(context, { path: file, format, isWholeCluster });
-  if (isWholeCluster) throw new UsageError('--all-namespaces needs --filename, and no policy');
+  if (isWholeCluster)
+    throw new UsageError('--all-namespaces requires --filename, and cannot be combined with a policy name');
   const name = policyName(operand);
   if (file !== undefined && other !== undefined)
     throw new UsageError('specify either a proposal or --filename');

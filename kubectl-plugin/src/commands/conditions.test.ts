@@ -99,7 +99,7 @@ describe('a violation of a condition', () => {
       'no violation was resolved',
     );
     expect((await cluster.run(`policy allow db app ${SHELL}`)).stderr).toContain(
-      'allowedInScripts overrides allowed',
+      'because allowedInScripts reserves it for scripts',
     );
     expect((await cluster.run(`policy deny db app ${SHELL}`)).stderr).toContain('scripts may still start');
     expect(cluster.get(POLICIES, 'db')?.['spec']).toEqual(before);

@@ -47,12 +47,12 @@ const allowForAllWorkloads = createWriteCommand(
     if (extras[0] !== undefined && namespace !== undefined)
       throw new UsageError(
         `${quote(extras[0])} cannot be combined with ${first}`,
-        'for a namespace, --from-violations grants only shell commands, to all of its workloads and for good',
+        'for a whole namespace, --from-violations allows only the recorded shell commands, permanently and for all workloads of the namespace',
       );
     if (extras[0] !== undefined)
       throw new UsageError(
         `with ${quote(extras[0])}, --all-namespaces requires --image or --workload`,
-        'without them, --from-violations -A grants only shell commands, to all workloads and for good',
+        'without --image or --workload, --from-violations -A allows only the recorded shell commands, permanently and for all workloads',
       );
     const name = policyName(operand);
     return await planShellGrants(await connect(), { name, namespace, reason: options.text('reason') });
@@ -63,7 +63,9 @@ const allowInScope = createRuleCommand('allow', ([container, ...paths], options,
   if (!options.flag('from-violations'))
     return requestAddition({ ...readEntries('allow', container, paths, options), scope: named });
   if (options.flag('pattern') || options.flag('library'))
-    throw new UsageError('--from-violations chooses the list itself; remove --pattern and --library');
+    throw new UsageError(
+      '--from-violations chooses the kind of rule itself, so it cannot be combined with --pattern or --library',
+    );
   const invalid = options.texts('id').find((id) => !/^\d+$/.test(id));
   if (invalid !== undefined) throw new UsageError(`invalid violation ID ${quote(invalid)}`);
   const ids = options.texts('id').map(Number);
@@ -165,7 +167,9 @@ function readPeriod(options: CommandOptions, now: Date): Pick<RuleUpdate, 'excep
   const until = parseEnd(time, now);
   if (until !== undefined) return { exception: { ...exception, until, since: toTimestamp(now) } };
   if (options.flag('from-violations'))
-    throw new UsageError('--for 0 withdraws the named executables; remove --from-violations');
+    throw new UsageError(
+      '--for 0 withdraws the exception for the executables that you name, so it cannot be combined with --from-violations',
+    );
   return { withdraws: true };
 }
 

@@ -175,7 +175,10 @@ describe('an exception of a policy', () => {
 
   it('gets no end for what the rules allow for good', async () => {
     const { code, stderr } = await withPolicy().cluster.run('policy allow web app /app --for 1h');
-    expect([code, stderr]).toEqual([1, expect.stringContaining('--for does not end allowed: /app')]);
+    expect([code, stderr]).toEqual([
+      1,
+      expect.stringContaining('allowed: /app would stay in force after the time of --for'),
+    ]);
   });
 
   it.each([
@@ -232,7 +235,7 @@ it('before a rollback, also removes an exception that a removed one has narrowed
   const kept = { namespace: 'lab', mode: 'monitor' };
   const exceptions = [{ namespace: 'shop', mode: 'monitor' }, { ...WEB, mode: 'protect' }, kept];
   cluster.put(CLUSTER_POLICIES, withSpec(stored, { exceptions }));
-  expect(await run('policy prune --rollback-to 0.3.0 --yes')).toContain('reads every exception as it is');
+  expect(await run('policy prune --rollback-to 0.3.0 --yes')).toContain('supports all existing exceptions');
   expect(await run('policy prune --rollback-to 0.2.0 --yes')).toContain(
     'Deployment web in namespace shop loses',
   );

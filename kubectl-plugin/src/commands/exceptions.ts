@@ -62,11 +62,13 @@ export const exceptions: RunCommand = async ({ terminal, connect, now }, _operan
   for (const { unreadable } of [...sources, ...policies])
     if (unreadable)
       terminal.note(
-        escapeUnprintable(`warning: ${unreadable.cause}. Only its temporary exceptions are shown`),
+        escapeUnprintable(
+          `warning: ${unreadable.cause}. Only the temporary exceptions of that policy are shown`,
+        ),
       );
   if (ofCluster === undefined)
     terminal.note(
-      'warning: you may not list cluster policies, so only their exceptions with a workload, an image or an end are shown',
+      'warning: you may not list cluster policies, so an exception of a cluster policy is shown only if it names a workload or an image, or has an end time',
     );
   const managers = new Set(policies.map(managerOf));
   const holders = [

@@ -72,7 +72,7 @@ it.each([
   expect(await cluster.run('export')).toMatchObject({
     code: 0,
     stdout: '',
-    stderr: `warning: WorkloadPolicy shop/web is left out: ${tool} manages it; name it to export it\n`,
+    stderr: `warning: WorkloadPolicy shop/web is left out, because ${tool} manages it. To export that policy anyway, pass its name\n`,
   });
   expect(await cluster.run('export web')).toEqual(await clusterWithPolicy().run('export'));
 });
@@ -89,7 +89,9 @@ it('exports proposals on request, unless a policy has their name', async () => {
   expect(await cluster.run('export deploy-cart')).toMatchObject({ code: 1 });
   const { stdout, stderr } = await cluster.run('export --proposals');
   expect(stdout.match(/(?<= name: |mode: ).*/g)).toEqual(['deploy-cart', 'monitor', 'web', 'protect']);
-  expect(stderr).toContain('"web" in namespace "shop" is left out: a policy has its name');
+  expect(stderr).toContain(
+    '"web" in namespace "shop" is left out: a policy with the same name already exists',
+  );
 });
 
 it('compares a directory with the cluster, whatever the order of its paths', async () => {

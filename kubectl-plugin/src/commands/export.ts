@@ -55,7 +55,9 @@ export const exportPolicies: RunCommand = async ({ terminal, connect }, operands
   const hasChoices = CHOICES.some((name) => options.flag(name) || options.text(name) !== undefined);
   const promotion = hasChoices ? readPromotion(terminal, options) : undefined;
   if (hasChoices && !options.flag('proposals'))
-    throw new UsageError('the options of promote need --proposals');
+    throw new UsageError(
+      'options such as --mode, --restrict and --deny-drift apply only to proposals, so they require --proposals',
+    );
   if (promotion?.policyName !== undefined && names.length !== 1)
     throw new UsageError('--name requires exactly one proposal');
   const connection = await connect();
@@ -87,14 +89,14 @@ export const exportPolicies: RunCommand = async ({ terminal, connect }, operands
   if (hasChoices && unproposed !== undefined)
     throw new PluginError(
       `proposal ${quote(unproposed)} not found`,
-      'export a policy without the options of promote',
+      'to export an existing policy, leave out the options that apply only to proposals, such as --mode, --restrict and --deny-drift',
     );
   if (namespace !== undefined) await addClusterPolicies(client, all, operands);
   const missing = names.find((name) => !all.some(({ metadata }) => metadata.name === name));
   if (missing !== undefined) {
     throw new PluginError(
       `policy ${quote(missing)} not found`,
-      'a proposal needs --proposals; managed policies are not exported',
+      'to export a proposal, add --proposals. The copy of a cluster policy in a namespace cannot be exported, so name the cluster policy instead',
     );
   }
   const exported = all.filter((object) =>
@@ -146,7 +148,9 @@ function isUnmanaged({ note }: Terminal, object: KubeObject): boolean {
   const tool = findTool(object);
   if (tool === undefined) return true;
   note(
-    escapeUnprintable(`warning: ${titleOf(object)} is left out: ${tool} manages it; name it to export it`),
+    escapeUnprintable(
+      `warning: ${titleOf(object)} is left out, because ${tool} manages it. To export that policy anyway, pass its name`,
+    ),
   );
   return false;
 }
@@ -188,7 +192,7 @@ async function toPolicy(
   }
   const promoted = workloadPolicyObject(policy) as KubeObject;
   if (existing.has(objectKey(promoted)))
-    throw new PluginError('a policy has its name', 'choose another with --name');
+    throw new PluginError('a policy with the same name already exists', 'choose another name with --name');
   return promoted;
 }
 

@@ -21,18 +21,23 @@ export const handOver = createWriteCommand(EDITING, async ({ connect }, [operand
   const policy = await get();
   if (!hasApplyRecord(policy))
     throw new PluginError(
-      `no tool has applied the rules of ${title}`,
-      'commit the policy, and sync it first',
+      `${title} cannot be handed over, because no tool has applied its rules from a file yet`,
+      'commit the policy to git and sync it, and then run this command again',
     );
   const held = findHeldFields(policy);
-  if (held === undefined) return { steps: [saying(`${title} has no second owner.`)] };
+  if (held === undefined)
+    return {
+      steps: [
+        saying(`${title} needs no handover, because the tool that applies it already owns all its rules.`),
+      ],
+    };
   const write = async () => await update(withHandedOverFields);
   const steps = [{ write, ...reporting('Handed', 'hand', `${title} over to the tool that applies it`) }];
   if (held.removed.length === 0) return { steps };
   const details = held.removed.map((field) => `  ${escapeUnprintable(field)}`);
   const warning = isAppliedByTerraform(policy)
-    ? 'Terraform keeps these fields although its file lacks them, so commit them or remove them yourself:'
-    : 'the next sync removes these fields, unless you commit them first:';
+    ? 'these fields are in the cluster but not in the Terraform file, and Terraform will not remove them. Add them to the file, or remove them from the policy yourself:'
+    : 'these fields are in the cluster but not in the applied file. The next sync removes them, unless you commit them first:';
   return { notes: [{ warning, details }], question: CONTINUE, steps };
 });
 

@@ -23,7 +23,9 @@ export function createModeCommand(mode: PolicyMode): RunCommand {
       const { workload, image } = (await readScope({ connect }, options)) ?? {};
       if (workload === undefined) throw new UsageError('--for requires --workload');
       if ((image ?? container) !== undefined)
-        throw new UsageError('--for opens a whole workload; remove --image and --container');
+        throw new UsageError(
+          '--for switches a whole workload to monitor mode, so it cannot be combined with --image or --container',
+        );
       return await planWorkloadOpening(await connect(), operand, workload, opening);
     }
     const connection = await connect();

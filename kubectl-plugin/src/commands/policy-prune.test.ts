@@ -89,7 +89,12 @@ it.each([
   { flags: '--dry-run', message: 'Would remove 1 path' },
   { flags: '--yes --ignore /removed', message: 'Nothing to remove' },
   { flags: '--yes', imageId: 'web@sha256:bb', message: 'image web@sha256:bb: not found' },
-  { flags: '--yes', imageId: 'sha256:bb', message: 'web:3 now names another one' },
+  {
+    flags: '--yes',
+    imageId: 'sha256:bb',
+    message:
+      'web:3 now refers to a different image, so the plugin cannot read the files of the running image',
+  },
 ])('changes nothing: $message', async ({ flags, answer, imageId, message }) => {
   const { prune, allowed } = await setUp(imageId);
   const { stdout, stderr } = await prune(flags, answer);

@@ -32,7 +32,8 @@ export const prunePolicy = createWriteCommand(
   async ({ terminal, connect }, [operand = ''], options) => {
     const version = options.text('rollback-to');
     if (version !== undefined) {
-      if (operand !== '') throw new UsageError('--rollback-to covers all policies; remove the name');
+      if (operand !== '')
+        throw new UsageError('--rollback-to applies to all policies, so leave out the policy name');
       return await planRollback(await connect(), version, terminal);
     }
     policyName(operand);
@@ -44,8 +45,8 @@ export const prunePolicy = createWriteCommand(
     const manager = managerOf(policy);
     if (manager !== undefined)
       throw new PluginError(
-        `ClusterWorkloadPolicy ${quote(manager)} cannot be pruned`,
-        `list its exceptions with: ${pluginPrefix()} policy exceptions -A; policy allow with --for 0 withdraws one`,
+        `ClusterWorkloadPolicy ${quote(manager)} cannot be pruned, because this command does not change cluster policies`,
+        `to withdraw one of its exceptions, use "policy allow" with --for 0. To list the exceptions: ${pluginPrefix()} policy exceptions -A`,
       );
     const history = await listRolloutHistory(connection, policy);
     let summary = '';
@@ -57,12 +58,14 @@ export const prunePolicy = createWriteCommand(
         const users = history.filter((each) => each.name === container);
         const images = [...new Set(users.map(({ image }) => image))].sort();
         print(
-          `Container ${container}: ${images.join(', ') || 'no pod or revision has it, so its paths are kept'}`,
+          `Container ${container}: ${images.join(', ') || 'no pod or earlier revision has this container, so its paths are kept'}`,
         );
         if (users.length === 0) continue;
         const inEffect = { ...rulesOf(policy.spec, container)?.executables, allowed: executables.allowed };
         for (const [path, keptBecause] of await findAbsentPaths(inEffect, users, reader)) {
-          const reason = ignored.some((each) => isAtOrBelow(path, each)) ? 'it is ignored' : keptBecause;
+          const reason = ignored.some((each) => isAtOrBelow(path, each))
+            ? 'it matches --ignore'
+            : keptBecause;
           print(reason === undefined ? `  remove ${path}` : `  keep ${path}: ${reason}`);
           if (reason === undefined) edits.push(toRemoval(container, path));
         }
@@ -73,7 +76,7 @@ export const prunePolicy = createWriteCommand(
       const known = new Set(history.map(identityOf));
       if ((await listRolloutHistory(connection, policy)).some((each) => !known.has(identityOf(each))))
         throw new PluginError(
-          `a workload of ${title} changed meanwhile, so nothing was removed`,
+          `a workload of ${title} changed while the images were being read, so nothing was removed`,
           'run the command again',
         );
       await update((object) => editPolicy(object, edits).object);
@@ -106,7 +109,7 @@ async function findAbsentPaths(
   for (const user of new Map(users.map((each) => [identityOf(each), each])).values()) {
     const images = await reader.readAll(user.image);
     if (user.imageId !== undefined && !images.some(({ id }) => id === user.imageId)) {
-      const message = `container ${user.name} runs the image ${user.imageId}, and ${user.image} now names another one`;
+      const message = `container ${user.name} runs the image ${user.imageId}, but ${user.image} now refers to a different image, so the plugin cannot read the files of the running image`;
       throw new PluginError(escapeUnprintable(message), 'finish the rollout first');
     }
     const mayCreate = drift !== 'Deny' && user.container.securityContext?.readOnlyRootFilesystem !== true;

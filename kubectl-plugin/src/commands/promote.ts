@@ -30,7 +30,9 @@ export const promote = createWriteCommand(PROMOTING, async ({ terminal, connect 
   const selector = options.text('selector');
   const promotion = readPromotion(terminal, options);
   if ([operands.length > 0, options.flag('all'), selector !== undefined].filter(Boolean).length !== 1)
-    throw new UsageError('specify exactly one of: proposal names, --all, -l SELECTOR');
+    throw new UsageError(
+      'select the proposals in exactly one way: by their names, with --all, or with -l SELECTOR',
+    );
   if (promotion.policyName !== undefined && operands.length !== 1)
     throw new UsageError('--name requires exactly one proposal');
   const wanted = operands.map(proposalName);

@@ -121,7 +121,9 @@ describe('protect namespace', () => {
     putPod(cluster, 'web', { volumeMounts: [{ name: 'probes', mountPath: '/probes' }] }, { volumes });
     await cluster.run('protect-namespace shop --mode protect --no-wait');
     await cluster.run('policy allow namespace-default * /data/tool');
-    expect((await cluster.run('protect namespace shop --dry-run')).stderr).toContain('With --convert');
+    expect((await cluster.run('protect namespace shop --dry-run')).stderr).toContain(
+      'keep its exceptions, add --convert',
+    );
     expect((await cluster.run(`protect namespace shop --no-wait${flag}`, answer)).stdout).toContain(
       'converted',
     );
@@ -300,16 +302,18 @@ describe('protect cluster', () => {
   it.each([
     [
       'name notin (lab)',
-      'label name; to match the namespace lab by its name, use the key kubernetes.io/metadata.name',
+      'label name. To match the namespace lab by its name, use the key kubernetes.io/metadata.name',
     ],
-    ['namespace!=lab', 'label namespace; to match the namespace lab by'],
-    ['stage notin (lab,test)', 'label stage=lab; to match the namespace lab by'],
+    ['namespace!=lab', 'label namespace. To match the namespace lab by'],
+    ['stage notin (lab,test)', 'label stage=lab. To match the namespace lab by'],
     ['stage!=tset', 'label stage=tset\n'],
     ['!legacy', 'label legacy\n'],
     ['kubernetes.io/metadata.name!=lap', 'label kubernetes.io/metadata.name=lap\n'],
   ])('warns that the selector %s excludes less than it seems to', async (selector, warning) => {
     const { stderr } = await clusterOfThree().run(['protect', 'cluster', '-l', selector, '--dry-run']);
-    expect(stderr).toContain(`warning: no namespace has the ${warning}`);
+    expect(stderr).toContain(
+      `warning: the selector may contain a mistake, because no namespace has the ${warning}`,
+    );
   });
 
   it('names the namespaces that a selector leaves', async () => {
@@ -357,7 +361,7 @@ describe('protect cluster', () => {
     const { code, stderr } = await cluster.run('policy set cluster-policy * denied+=/usr/bin/apt');
     expect([code, stderr]).toEqual([
       0,
-      'The exception covers every container in namespace shop: 1 container now; --workload or --image narrows it.\n',
+      'The exception covers every container in namespace shop. At present, it applies to 1 container. To limit an exception to fewer containers, use --workload or --image.\n',
     ]);
   });
 
@@ -391,7 +395,7 @@ describe('protect cluster', () => {
     };
     const { code, stderr } = await cluster.run('unprotect cluster --timeout 0s');
     expect([code, specs, clusterPolicy(cluster)]).toMatchObject([0, [{ mode: 'monitor' }], undefined]);
-    expect(stderr.includes('those may still deny')).toBe(warns);
+    expect(stderr.includes('and may still deny programs')).toBe(warns);
   });
 
   it('fails if no controller reports the policy', async () => {

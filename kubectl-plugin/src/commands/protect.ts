@@ -116,12 +116,12 @@ function readReadyAfter(
   if (modeOf(options) !== 'protect') throw new UsageError('--ready-after requires --mode protect');
   if (options.flag('convert') || options.text('selector') !== undefined)
     throw new UsageError(
-      '--ready-after judges only the pods that the policy has monitored, so give --selector or --convert in an earlier command',
+      '--ready-after cannot be combined with --selector or --convert, because it checks only the pods that the policy has already monitored. Run the command with --selector or --convert first',
     );
   const ms = parseDuration(text, '--ready-after');
   if (ms > 0 && /^\d+$/.test(text))
     terminal.note(
-      `warning: --ready-after ${text} has no unit, and so counts seconds; for days, write ${text}d`,
+      `warning: --ready-after ${text} has no unit, so it means seconds. For days, write ${text}d`,
     );
   return { text, ms };
 }

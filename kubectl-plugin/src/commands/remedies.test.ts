@@ -254,7 +254,7 @@ describe('an entry that cannot help', () => {
   it('gets a warning for a temporary file that no violation shows', async () => {
     const { cluster } = clusterWith([]);
     const { stderr } = await cluster.run('policy allow images app /tmp/plugin/date');
-    expect(stderr).toContain('/tmp/plugin/date stays denied if the container creates it');
+    expect(stderr).toContain('/tmp/plugin/date is still not allowed if the container creates it');
   });
 });
 
@@ -282,7 +282,7 @@ describe('policy allow', () => {
     });
     const { stderr } = await cluster.run('policy allow images * --from-violations');
     expect(stderr).toContain(
-      "step-0: /runner/start: the container has its own rules, which '*' does not reach",
+      "step-0: /runner/start was not allowed, because this container has its own rules, and a change of '*' does not apply to it. Name the container instead of '*",
     );
     expect(spec()).toMatchObject({
       defaultRules: { executables: { allowed: [], allowedLibraries: ['/tmp/libcodec*.so'] } },
@@ -293,7 +293,7 @@ describe('policy allow', () => {
     const { cluster } = clusterWith([record('/tmp/xmrig', { ...CHANGED, fileState: 'Created' })]);
     const { stdout, stderr } = await cluster.run('policy allow images --from-violations');
     expect(stdout).toContain('is unchanged: no violation was resolved');
-    expect(stderr).toContain('that takes --allow-drift');
+    expect(stderr).toContain('To allow it anyway, add --allow-drift');
     expect((await cluster.run('policy allow images --from-violations --allow-drift')).stderr).toContain(
       'world-writable',
     );

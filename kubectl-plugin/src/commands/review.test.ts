@@ -73,22 +73,22 @@ it.each(['proposal review deploy-web', 'promote deploy-web --mode protect --no-w
     const { code, stderr } = await cluster.run(line);
     expect(
       stderr
-        .replace(/^Without --deny-drift.*\n/m, '')
+        .replace(/^This policy checks only paths.*\n/m, '')
         .trimEnd()
         .split('\n'),
     ).toEqual([
       'container app was learned from 2 pods over 39d',
-      '  warning: no start was seen; restart the workload before promoting',
-      '  warning: the probe or hook command "missing" could not be resolved; check that its file is allowed',
-      '  warning: the probe or hook command "drain" never ran; --hook-commands adds /usr/bin/drain',
+      '  warning: learning did not see this container start, so the programs that it needs at start-up may be missing. Restart the workload before you promote the proposal',
+      '  warning: the probe or hook command "missing" could not be resolved to a file. Check that the proposal lists the program',
+      '  warning: the probe or hook command "drain" did not run during learning. To allow /usr/bin/drain anyway, add --hook-commands',
       'container setup has no observations',
-      '  warning: no start was seen; restart the workload before promoting',
+      '  warning: learning did not see this container start, so the programs that it needs at start-up may be missing. Restart the workload before you promote the proposal',
       'container app: --patterns would replace /git/3f9a1c2e/job, /git/b07d44e1/job with /git/*/job',
-      '  warning: it matches files that the container can create in the root file system',
+      '  warning: that pattern matches files that the container can create in the root file system',
       expect.stringContaining(
         line.startsWith('promote')
           ? 'Next, bind the workload'
-          : 'To make it a policy: kubectl runtime-enforcer promote deploy-web',
+          : 'To turn the proposal into a policy: kubectl runtime-enforcer promote deploy-web',
       ) as string,
     ]);
     expect([code, rules()]).toEqual([0, before]);
@@ -133,8 +133,10 @@ it.each(['proposal review deploy-web', 'promote deploy-web --no-wait'])(
     });
     const images = `--image-src file --image-archive ${await writeImage([BASE_FILES])}`;
     const { stderr } = await cluster.run(`${line} --compare-draft ${images}`);
-    expect(stderr).toContain('warning: container app keeps data in /data');
-    expect(stderr).toMatch(/only its draft has:\n[^]* \/usr\/bin\/find /);
+    expect(stderr).toContain('warning: container app keeps data on a persistent volume at /data');
+    expect(stderr).toMatch(
+      /analyzing the image found these programs, which the proposal does not list:\n[^]* \/usr\/bin\/find /,
+    );
     expect(rules()['allowed']).not.toContain('/usr/bin/find');
     expect((await cluster.run(`${line} --add-draft ${images}`)).stderr).not.toContain('keeps data');
     expect(rules()['allowed']).toEqual(expect.arrayContaining(['/app/server', '/usr/bin/find']));
@@ -182,7 +184,7 @@ it('lists the probe that admission gave the pods, or warns if there is no pod', 
   const status = { hookCommands: [{ containerName: 'app', commands }] };
   const { cluster, rules } = createRestrictableCluster('/loader', probeOf('/ping'), status);
   expect((await cluster.run('proposal review deploy-web -o wide')).stderr).toContain(
-    'its pods ran probes or hooks with /loader',
+    'the pods ran probes or hooks with /loader',
   );
   const spec = { containers: [{ name: 'app', ...probeOf('/loader', '/ping') }] };
   cluster.put(PODS, { metadata: { name: 'web-2', labels: { app: 'web' } }, spec });

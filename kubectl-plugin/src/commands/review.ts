@@ -95,20 +95,30 @@ export const review: RunCommand = async ({ terminal, connect, now }, [operand = 
     const command = `${pluginPrefix()} proposal prune ${name} -n ${namespace} --unused-for ${unusedFor ?? ''}`;
     terminal.note(`To remove ${counted(unused.length, 'unused path')}: ${command}`);
   }
-  if (warnings > 0) terminal.note(`Review ${warnings} of ${counted(paths.length, 'path')} before promoting.`);
+  if (warnings > 0)
+    terminal.note(
+      `The review has a warning for ${warnings} of ${counted(paths.length, 'path')}. Before you promote the proposal, check that the workload needs the marked programs.`,
+    );
   if (!wide && details.length > 0)
     terminal.note(
-      'For the reasons, the callers, and what --restrict and --patterns would change, add -o wide.',
+      'Add -o wide to see why a path is marked, which program starts which, and what --restrict and --patterns would change.',
     );
   for (const [container, personal] of findSessionPaths(proposal, podSpec)) {
     const command = `${pluginPrefix()} proposal deny ${[name, container, ...personal].map(shellWord).join(' ')} -n ${namespace}`;
-    terminal.note(escapeLine({ text: 'First remove what only kubectl exec ran:', command }));
+    terminal.note(
+      escapeLine({
+        text: 'Some programs were run only through kubectl exec. To remove them before you promote the proposal:',
+        command,
+      }),
+    );
   }
   if (tool === undefined)
-    terminal.note(`To make it a policy: ${pluginPrefix()} promote ${name} --deny-drift -n ${namespace}`);
+    terminal.note(
+      `To turn the proposal into a policy: ${pluginPrefix()} promote ${name} --deny-drift -n ${namespace}`,
+    );
   else
     terminal.note(
-      `To print its policy for git: ${pluginPrefix()} ${toExportCommand(name, namespace).join(' ')}`,
+      `To print the proposal as a policy that you can commit to git: ${pluginPrefix()} ${toExportCommand(name, namespace).join(' ')}`,
     );
   return exitCode;
 };

@@ -51,7 +51,8 @@ export const showPolicy: RunCommand = async ({ terminal, connect, now }, [operan
     const policy = policyOf(object);
     const { outage } = await findAgents(client);
     const problem = policy.status && findEnforcementProblem({ node: undefined, outage }, [policy]);
-    if (problem !== undefined) terminal.note(`warning: the status is not confirmed: ${problem.note}`);
+    if (problem !== undefined)
+      terminal.note(`warning: the status of this policy may be out of date: ${problem.note}`);
     describePolicy(terminal, policy, await fetchPodCounts(client, namespace), now());
     for (const note of remedyNotes(policy, await listNeighbours(client, policy))) terminal.note(note);
     withReadStatus(policy);
@@ -81,7 +82,7 @@ function describePolicy(
   for (const text of headerLines(policy, podCounts)) writeLine(terminal, text);
   describeStatus(terminal, policy);
   if (isTrial(policy))
-    writeLine(terminal, field('Trial', 'these rules only report, until the cluster policy adopts them'));
+    writeLine(terminal, field('Trial', 'these rules only report violations, until the trial is adopted'));
   describeRules(terminal, allRules(spec));
 
   const exceptions = listExceptions(policy, now.getTime()).filter(({ hasEnded }) => !hasEnded);
@@ -116,15 +117,20 @@ function* headerLines(
   if (manager !== undefined) yield field('Managed by', `ClusterWorkloadPolicy ${manager}`);
   yield field('Mode', spec.mode);
   if (podCounts !== undefined)
-    yield field('Pods', `${podCounts.get(toPolicyKey(metadata)) ?? 'none uses it'}`);
-  if (allPods === true) yield field('All pods', 'it applies in addition to their own policies');
+    yield field('Pods', `${podCounts.get(toPolicyKey(metadata)) ?? 'no pod uses this policy'}`);
+  if (allPods === true)
+    yield field(
+      'All pods',
+      'this policy applies to every pod of the namespace, in addition to any other policy',
+    );
   if (change !== undefined) yield field('Changed by', `${change.user}, at ${change.time}`);
   yield field('Others', `containers that are not named here ${describeOtherContainers(policy)}`);
-  if (namespaceDefault === true) yield field('Default', 'for the pods of the namespace that name no policy');
+  if (namespaceDefault === true)
+    yield field('Default', 'this policy applies to the pods of the namespace that have no policy label');
   if (spec.allowPodMonitorUntil !== undefined)
     yield field('Canaries', `monitored until ${spec.allowPodMonitorUntil}`);
   if (workload !== undefined) yield field('Workload', `${workload.kind}/${workload.name}`);
-  if (autoBind) yield field('Auto-bind', 'new pods of the workload get the label');
+  if (autoBind) yield field('Auto-bind', 'new pods of the workload get the policy label automatically');
 }
 
 function describeOtherContainers({ spec }: WorkloadPolicy): string {

@@ -95,9 +95,9 @@ export const simulatePolicy: RunCommand = async ({ terminal, flags, connect, now
 /** What the simulation had to assume, because it was not recorded. */
 function* findAssumptions(spec: WrittenRules, { execs }: Simulation, nowMs: number): Generator<string> {
   if (execs.some((exec) => isStateAssumed(rulesForRecord(spec, exec, nowMs), exec)))
-    yield 'files whose state was not recorded count as unchanged files of the image';
+    yield 'the records do not show whether some files were changed, so the simulation treats those files as unchanged files of the image';
   if (execs.some((exec) => isCallAssumed(rulesForRecord(spec, exec, nowMs), exec)))
-    yield 'an exec whose caller or arguments were not recorded counts as meeting no condition; test it with a PolicyTest';
+    yield 'the caller or the arguments of some execs were not recorded, so the simulation assumes that no rule on callers and arguments allows them. To check such an exec, write a PolicyTest';
 }
 
 function isStateAssumed({ executables }: EffectiveRules, { fileState }: SimulatedExec): boolean {

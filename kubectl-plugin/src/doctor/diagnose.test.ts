@@ -90,7 +90,7 @@ describe('diagnose', () => {
       {
         check: 'learning-gaps',
         severity: 'note',
-        message: expect.stringMatching(/app.*no start was seen/) as string,
+        message: expect.stringMatching(/app.*learning did not see this container start/) as string,
       },
     ]);
   });
@@ -110,7 +110,9 @@ describe('diagnose', () => {
     };
     expect(await findings({ proposals: known([proposal]), workloads: known([workload]) })).toContainEqual(
       expect.objectContaining({
-        message: expect.stringContaining('container app keeps data in /data;') as string,
+        message: expect.stringContaining(
+          'container app keeps data on a persistent volume at /data.',
+        ) as string,
         repair: 'kubectl runtime-enforcer proposal review sts-db -n shop --compare-draft',
       }),
     );

@@ -59,7 +59,7 @@ describe('generate workload --restrict', () => {
       expect.stringMatching(/command: \[bash, "-c"\]\n +moreArguments: true/),
     ]);
     expect(stderr).toContain(
-      'its readinessProbe is too long to compare, so kubectl exec may run every command',
+      'the command of its readinessProbe is too long for the policy to compare in full, so kubectl exec may run every command',
     );
   });
 
@@ -157,7 +157,7 @@ describe('generate workload --restrict', () => {
   });
 
   it.each([
-    [0, '', 'to close that, move it into a script'],
+    [0, '', 'To prevent that, move the command into a script'],
     [2, ' --all', '--restrict and --all cannot be combined'],
   ])('exits with %i for a long probe%s', async (code, flag, message) => {
     const manifest = writeManifests(deploy(probe('b', 'x'.repeat(600), 'y'.repeat(600))));
@@ -184,17 +184,23 @@ describe('check', () => {
     [0, '0 failed, 0 warnings', probe('b', '-v')],
     [
       1,
-      '/usr/bin/dash is denied by a condition (readinessProbe): add to allowedCommands: ["sh","-c","b -v"]',
+      '/usr/bin/dash is denied by a condition (readinessProbe): to allow it, add this entry to allowedCommands: ["sh","-c","b -v"]',
       probe('sh', '-c', 'b -v'),
     ],
     [
       1,
-      '(preStop): add to allowedCommands: ["b"]',
+      '(preStop): to allow it, add this entry to allowedCommands: ["b"]',
       { lifecycle: { preStop: { exec: { command: ['b'] } } } },
       DENY,
     ],
     [1, 'is started and not allowed (readinessProbe); it also is denied by a condition', probe('c'), DENY],
-    [1, 'add to allowedCommands: ["/gpu/smi"]', probe('/gpu/smi'), DENY, ' --ignore /gpu'],
+    [
+      1,
+      'to allow it, add this entry to allowedCommands: ["/gpu/smi"]',
+      probe('/gpu/smi'),
+      DENY,
+      ' --ignore /gpu',
+    ],
     [
       1,
       '/start is denied by a condition (entrypoint): its caller /usr/bin/tini is not in allowedInScripts',

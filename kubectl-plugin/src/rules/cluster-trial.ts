@@ -71,7 +71,7 @@ export function withAdoption(object: KubeObject, shown: Trial): KubeObject {
   if (policy.spec.trial === undefined && hasSettings(policy.spec.executables, executables)) return object;
   if (!isDeepStrictEqual(policy.spec.trial, shown)) {
     throw new PluginError(
-      `the trial of ClusterWorkloadPolicy ${quote(policy.metadata.name)} was changed or removed meanwhile`,
+      `the trial of ClusterWorkloadPolicy ${quote(policy.metadata.name)} was changed or removed after the preview, so it was not adopted`,
       'run the command again for a new preview',
     );
   }

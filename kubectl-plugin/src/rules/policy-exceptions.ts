@@ -34,9 +34,9 @@ import { pluginPrefix } from '../base/programs.ts';
 export function adviseOnRoom(namespace: string | undefined): string {
   const remedy =
     namespace === undefined
-      ? 'use one cluster policy for each group of namespaces; "protect cluster" takes --name and --selector'
-      : 'withdraw exceptions, or grant by --image what several workloads need';
-  return `grants and waiting share this limit, so ${remedy}`;
+      ? 'Split the namespaces among several cluster policies, with the options --name and --selector of "protect cluster"'
+      : 'Withdraw exceptions that are no longer needed, or replace the exceptions of several workloads with one exception for their image (--image)';
+  return `the limit counts both the exceptions that allow programs and those that keep a workload in monitor mode. ${remedy}`;
 }
 
 /** The value of `--workload` for the workload of an exception. */
@@ -96,7 +96,8 @@ export function editClusterExceptions(
   if (part === 'enforced') {
     edited = withExceptionsStored(object, exceptions, edit(exceptions));
   } else {
-    if (trial === undefined) throw invalid('its trial has ended');
+    if (trial === undefined)
+      throw invalid('the trial of this policy has ended, so no exception of the trial can be changed');
     const { exceptions: previous = [], ...rules } = trial;
     const next = edit(previous);
     if (!isSameList(previous, next))
@@ -118,7 +119,7 @@ function withExceptionsStored(
   const lasting = lastingExceptions(after);
   if (lasting.length > MAX_EXCEPTIONS)
     throw new PluginError(
-      `policy ${quote(object.metadata.name)} would have ${lasting.length} exceptions, and can hold ${MAX_EXCEPTIONS}`,
+      `policy ${quote(object.metadata.name)} would have ${lasting.length} exceptions, but a policy can hold at most ${MAX_EXCEPTIONS}`,
       adviseOnRoom(object.metadata.namespace),
     );
   // An unused field is removed, because earlier agents reject it.
@@ -130,7 +131,7 @@ function withExceptionsStored(
   if (temporary.length > MAX_EXCEPTIONS || Buffer.byteLength(stored?.text ?? '') > MAX_TEMPORARY_BYTES)
     throw new PluginError(
       `policy ${quote(object.metadata.name)} has no room for more temporary exceptions: the limits are ${MAX_EXCEPTIONS} entries and ${MAX_TEMPORARY_BYTES} bytes`,
-      `end some with --for 0, and open a namespace instead of its workloads; "${pluginPrefix()} policy exceptions -A" lists them. "unprotect --mode monitor" needs no room`,
+      `end some temporary exceptions with --for 0, or switch a whole namespace to monitor mode instead of its single workloads. "unprotect --mode monitor" also works, because it adds no exception. To list the exceptions: ${pluginPrefix()} policy exceptions -A`,
     );
   return { ...edited, metadata: withStoredExceptions(edited.metadata, stored) };
 }

@@ -96,15 +96,15 @@ function applyChange(rules: RulesByContainer, change: RuleChange): ChangedRules 
 }
 
 function refusalError(refusal: RulesRefusal, policy: string, container: string): PluginError {
-  const exceeds = `container ${quote(container)} would exceed`;
+  const exceeds = `container ${quote(container)} would exceed the limit of`;
   const texts: Record<RulesRefusal, readonly [message: string, remedy?: string]> = {
     noRules: [
       `policy ${quote(policy)} has no rules for containers`,
-      'add the container with: policy allow --add-container',
+      'to add the container, run "policy allow" with --add-container',
     ],
     unknownContainer: [
       `container ${quote(container)} not found in policy`,
-      'check its name, or add it with: policy allow --add-container',
+      'check the name of the container. To add a new container, run "policy allow" with --add-container',
     ],
     tooManyContainers: [
       `policy ${quote(policy)} has reached the limit of ${MAX_CONTAINERS} containers`,
@@ -112,7 +112,7 @@ function refusalError(refusal: RulesRefusal, policy: string, container: string):
     ],
     tooManyCommands: [`${exceeds} ${MAX_COMMANDS_PER_CONTAINER} commands`],
     tooManyShellCommands: [
-      `${exceeds} the limits of allowedShellCommands`,
+      `${exceeds} allowedShellCommands`,
       `a container has at most ${MAX_COMMANDS_PER_CONTAINER} entries, and fewer if they are long or overlap`,
     ],
     tooManyPaths: [`${exceeds} ${MAX_PATHS_PER_CONTAINER} paths`],
@@ -140,9 +140,10 @@ export function* changeWarnings(
   const { allowedPatterns, imageFiles } = current ?? {};
   for (const path of settings.allowed ?? []) {
     if (isRestrictedPath(current, path))
-      yield `scripts may still start ${path}; remove its entry with: policy set POLICY CONTAINER allowedInScripts-=ENTRY`;
+      yield `scripts may still start ${path}, because allowedInScripts allows it. To remove that entry, run: policy set POLICY CONTAINER allowedInScripts-=ENTRY`;
     if (imageFiles === 'All') yield `imageFiles: All still allows ${path} if it is a file of the image`;
     const pattern = findPattern(allowedPatterns, lookedUpInVolume(path).path);
-    if (pattern !== undefined) yield `the pattern ${pattern} still allows ${path}; remove it with --pattern`;
+    if (pattern !== undefined)
+      yield `the pattern ${pattern} still allows ${path}. To remove the pattern, run this command with the pattern and --pattern`;
   }
 }

@@ -18,11 +18,11 @@ import { adviseNow } from './violation-remedies.ts';
 import { pluginPrefix } from '../base/programs.ts';
 
 const UNSEEN: Readonly<Record<UnseenPart, string>> = {
-  program: 'the programs are unknown',
-  arguments: 'the arguments were cut',
-  shellText: "the shell's command is unknown",
-  code: "the interpreter's arguments are unknown",
-  command: 'the command that it starts is unknown',
+  program: 'the violation does not name the program',
+  arguments: 'the recorded arguments were cut off',
+  shellText: 'the shell command was not recorded',
+  code: 'the arguments of the interpreter were not recorded',
+  command: 'the command that the program starts was not recorded',
 };
 
 export function describeAcknowledgementEffect(
@@ -35,7 +35,7 @@ export function describeAcknowledgementEffect(
   for (const [part, own] of Map.groupBy(records, findUnseenPart)) {
     if (part === undefined) continue;
     notes.push(
-      `The alert on ${listPrograms(own)} will return at the next occurrence: ${UNSEEN[part]}, so it can be another exec.`,
+      `The alert on ${listPrograms(own)} will fire again the next time this violation occurs. Because ${UNSEEN[part]}, a repeat could be a different command than the one you acknowledged.`,
     );
     if (part === 'shellText' || part === 'command') notes.push(...describeTextRecording(policy, own));
   }
@@ -43,7 +43,7 @@ export function describeAcknowledgementEffect(
     const end = describeEnd(toTimestamp(new Date(untilMs)), nowMs);
     const which = silenced.some((each) => each.arguments !== undefined) ? ' with the same arguments' : '';
     notes.push({
-      warning: `repeats of ${listPrograms(silenced)}${which} raise no alert until ${end}, or until they pause for an hour`,
+      warning: `repeats of ${listPrograms(silenced)}${which} will raise no alert until ${end}. If the repeats stop for an hour, the next repeat raises the alert again`,
       details: ['The alert is reported as resolved, although the attempts may continue.'],
     });
   }
@@ -52,7 +52,7 @@ export function describeAcknowledgementEffect(
     const ids = remaining.map(({ id }) => id).join(' ');
     const words = ['violations', '--policy', name, '-n', namespace, '-o', 'wide'];
     notes.push(
-      `The alert on ${listPrograms(remaining)} continues for ${counted(remaining.length, 'other violation')}: ${ids}. To list them:`,
+      `The alert on ${listPrograms(remaining)} keeps firing because of ${counted(remaining.length, 'other violation')} (ID ${ids}). To list the violations:`,
       `  ${pluginPrefix()} ${words.map(shellWord).join(' ')}`,
     );
   }

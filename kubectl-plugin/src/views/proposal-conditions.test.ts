@@ -17,7 +17,9 @@ function clusterWith(chain: Chain) {
 describe('the conditions of a proposal', () => {
   it('are left to review -o wide', async () => {
     const { stderr } = await clusterWith(CHAINS.valkey).run('proposal review deploy-web');
-    expect(stderr).toContain('what --restrict and --patterns would change, add -o wide.');
+    expect(stderr).toContain(
+      'Add -o wide to see why a path is marked, which program starts which, and what --restrict',
+    );
     expect(stderr).not.toMatch(/└─|With --restrict/);
   });
 
@@ -55,7 +57,7 @@ describe('the conditions of a proposal', () => {
   it('name the program that needs a shell', async () => {
     const { stderr } = await clusterWith(CHAINS.web).run('proposal review deploy-web -o wide');
     expect(stderr).toContain(
-      '/bin/dash stays allowed, with all that it starts: /app/server runs it with commands',
+      'the application can still run /bin/dash and every program that it starts, because /app/server runs it with commands',
     );
   });
 
@@ -65,7 +67,7 @@ describe('the conditions of a proposal', () => {
     const spec = { rulesByContainer: { app: { executables } } };
     cluster.put(PROPOSALS, { ...workloadPolicyProposalObject(learnChain(CHAINS.web)), spec });
     const { code, stderr } = await cluster.run('proposal review deploy-web');
-    expect(stderr).toMatch(/warning: .* all that matches \/\*\*\nwarning: .* can hold secrets/);
+    expect(stderr).toMatch(/warning: .* every program that matches \/\*\*\nwarning: .* can hold secrets/);
     expect(code).toBe(3);
   });
 
@@ -96,7 +98,9 @@ describe('the conditions of a proposal', () => {
   it('fail the promotion if they cannot be derived, or come too late', async () => {
     const cluster = clusterWith({ ...CHAINS.valkey, execs: CHAINS.valkey.execs.slice(1) });
     const early = await cluster.run('promote deploy-web --restrict');
-    expect(early.stderr).toContain('cannot be restricted: container app: no start was seen');
+    expect(early.stderr).toContain(
+      'cannot be restricted: container app: learning did not see this container start',
+    );
     expect(cluster.get(PROPOSALS, 'deploy-web')?.metadata.labels).toBeUndefined();
     cluster.put(POLICIES, {
       apiVersion: API_VERSION,
@@ -105,7 +109,7 @@ describe('the conditions of a proposal', () => {
       metadata: { name: 'deploy-web', labels: { [PROMOTED_FROM_LABEL]: 'deploy-web' } },
     });
     const late = await cluster.run('promote deploy-web --restrict');
-    expect(late.stderr).toContain('was promoted without conditions');
+    expect(late.stderr).toContain('was already promoted without --restrict');
     expect([early.code, late.code]).toEqual([1, 1]);
   });
 });

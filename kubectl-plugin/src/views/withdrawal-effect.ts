@@ -40,7 +40,7 @@ export function describeWithdrawal(
     .filter(({ isRestricted, mode }) => isRestricted && mode === 'protect');
   const scope = describeScope(exception);
   if (denying.length === 0)
-    return `Nothing will be denied in ${scope}, because the policy only reports there.`;
+    return `Nothing will be denied in ${scope}, because the policy is in monitor mode there or does not restrict those containers.`;
   if (exception.mode === 'monitor')
     return `Every program that the policy does not allow will be denied in ${scope}.`;
   const lost = denying

@@ -140,7 +140,7 @@ describe('one controller', () => {
       },
     });
     await propose(client, NAMESPACE, 'deploy-taken', 'protect');
-    expect((await failure('deploy-taken', 'PolicyExists')).message).toContain('delete it to have');
+    expect((await failure('deploy-taken', 'PolicyExists')).message).toContain('Delete that policy to have');
     await eventually('there is an Event', async () =>
       (await reasonsOf('deploy-taken')).includes('PromotionFailed') ? true : undefined,
     );

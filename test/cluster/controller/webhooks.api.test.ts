@@ -359,7 +359,7 @@ describe('a probe or hook that a condition denies', () => {
       label,
       '81',
       { livenessProbe: { exec } },
-      '"named" denies the livenessProbe of container "app"; add to allowedCommands: ["sh","-c","ping 81"]',
+      '"named" denies the livenessProbe of container "app"; to allow it, add this entry to allowedCommands: ["sh","-c","ping 81"]',
     ],
     ['auto', {}, '80', { lifecycle: { preStop: { exec } } }, '"deploy-auto" denies the preStop'],
     ['web', {}, '81', { startupProbe: { exec } }, '"default" in protect mode would deny the startupProbe'],

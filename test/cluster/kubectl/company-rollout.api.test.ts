@@ -145,7 +145,7 @@ it(
     // From here on, each command is one that the previous one has printed.
     const printed = (text: string, label: string) =>
       new RegExp(`${label}(.*)`).exec(text)?.[1] ?? `no "${label}" in ${text}`;
-    const protect = `${printed(resumed.stderr, 'To deny them: kubectl runtime-enforcer ')} --yes`;
+    const protect = `${printed(resumed.stderr, 'To start denying what the policy does not allow: kubectl runtime-enforcer ')} --yes`;
     const first = await type(protect);
     expect(first.stdout, first.stderr).toContain(`${WORKLOADS - 1} workloads are in protect mode`);
     const listed = await type(printed(first.stdout, 'would deny /usr/bin/gzip +'));

@@ -301,7 +301,9 @@ it('renews, shortens and withdraws an exception', async () => {
     (await listed())
       .filter((each) => JSON.stringify(each).includes(TOOL))
       .map(({ until }) => Math.round((Date.parse(String(until)) - Date.now()) / 86_400_000));
-  expect(await plugin(`${grant} --reason "ticket 17"`)).toContain('in namespace shop: 1 container now.');
+  expect(await plugin(`${grant} --reason "ticket 17"`)).toContain(
+    'in namespace shop. At present, it applies to 1 container.',
+  );
   await plugin(`${grant} --for 2h`);
   await plugin(`${grant} --for 30d`);
   expect(await daysLeft()).toEqual([30]);
@@ -322,7 +324,9 @@ it('renews, shortens and withdraws an exception', async () => {
 
 it('warns of an exception that covers nothing, and marks it in the list', async () => {
   for (const scope of ['--image example.org/web', '--workload deploy/wbe'])
-    expect(await plugin(`policy allow base app ${TOOL} ${scope}`)).toContain('warning: no container fits');
+    expect(await plugin(`policy allow base app ${TOOL} ${scope}`)).toContain(
+      'warning: this exception matches no existing container',
+    );
   const list = await plugin('policy exceptions');
   expect(list).toMatch(/image example.org\/web .* none\n.*Deployment wbe .* none\n/);
 

@@ -151,7 +151,7 @@ describe.each([
       });
       expect(stderr).toContain(`${message}. To repair that: ${repair}`);
     }
-    expect(await succeed(repair)).toMatch(/the next sync removes.*"\/sh"/s);
+    expect(await succeed(repair)).toMatch(/The next sync removes.*"\/sh"/s);
     expect(await send(apply, toSpec('protect', '/server'))).toEqual({
       app: { executables: expect.objectContaining({ allowed: ['/server'] }) as unknown },
     });
@@ -175,7 +175,7 @@ describe('an exception that git lacks', () => {
     expect(await send(sync, name, IN_GIT)).toContain('"/sh"');
     expect(await succeed(`${PLUGIN} policy handover ${name}`)).toMatch(/next sync removes.*\n +exceptions\n/);
     expect(await send(sync, name, IN_GIT)).not.toContain('"/sh"');
-    expect(await succeed(`${PLUGIN} policy handover ${name}`)).toContain('has no second owner');
+    expect(await succeed(`${PLUGIN} policy handover ${name}`)).toContain('needs no handover');
   }
 
   it.each([

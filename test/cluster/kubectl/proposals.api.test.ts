@@ -90,7 +90,7 @@ describe('promote with a controller', () => {
     const { code, stdout, stderr } = await shell.plugin('proposal promote deploy-first');
     // A slow promotion prints progress.
     expect(stderr.replace(/^Waiting: .*\n/m, '')).toMatch(
-      /^container app has no observations\n.*no start was seen.*\nWithout --deny-drift.*\nNext, bind the workload: .* deployment\/first deploy-first -n learned\n$/,
+      /^container app has no observations\n.*learning did not see this container start.*\nThis policy checks only paths.*\nNext, bind the workload: .* deployment\/first deploy-first -n learned\n$/,
     );
     expect(stdout).toBe(
       'Promoted WorkloadPolicyProposal "deploy-first" in namespace "learned" to WorkloadPolicy in "monitor" mode.\n' +
@@ -193,8 +193,8 @@ describe('promote without a controller', () => {
       'workloadpolicyproposal "nothing" not found in namespace "learned"',
     ],
     ['a mode that does not exist', 'promote x --mode block', 2, 'expected "monitor" or "protect"'],
-    ['no name at all', 'promote', 2, 'specify exactly one of'],
-    ['a name with --all', 'promote x --all', 2, 'specify exactly one of'],
+    ['no name at all', 'promote', 2, 'select the proposals in exactly one way'],
+    ['a name with --all', 'promote x --all', 2, 'select the proposals in exactly one way'],
     ['another kind', 'promote deployment/x', 2, 'is not a proposal'],
     ['an invalid name', 'promote X_Y', 2, 'invalid proposal name'],
     ['an invalid --dry-run', 'promote x --dry-run=maybe', 2, 'expected "none", "client" or "server"'],
@@ -265,14 +265,18 @@ describe('viewing proposals', () => {
     expect(stdout).toMatch(/app .* dangerous, no evidence +\/bin\/sh\n/);
     expect(stdout).toMatch(/app .* only from kubectl exec +\/usr\/bin\/id\n/);
     expect(stdout).toMatch(/app .* - +\/app\/server\n/);
-    expect(stderr).toContain('Review 2 of 3 paths before promoting.');
+    expect(stderr).toContain(
+      'The review has a warning for 2 of 3 paths. Before you promote the proposal, check that the workload needs the marked programs.',
+    );
     const wide = await shell.plugin('proposal review deploy-web -o wide');
     expect(wide.stderr).toMatch(/\/bin\/sh starts any program that it is given \(https:/);
   });
 
   it('warns before it promotes', async () => {
     const { stdout } = await shell.plugin('promote deploy-web --dry-run=client');
-    expect(stdout).toContain('Review 2 of 3 paths: kubectl runtime-enforcer proposal review deploy-web');
+    expect(stdout).toContain(
+      'has a warning for 2 of 3 paths. To see the warnings: kubectl runtime-enforcer proposal review deploy-web',
+    );
   });
 
   it('compares with a policy, from both sides', async () => {

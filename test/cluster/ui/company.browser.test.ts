@@ -366,7 +366,7 @@ describe('the proposals', () => {
 
   it('show who starts what and the gap of a volume, and are promoted with conditions', async () => {
     const { page, see, dialog, inspect } = await open('view=proposal&namespace=reviews&name=sts-db');
-    await see('keeps data in /var/lib/postgresql; its first start on an empty volume');
+    await see('keeps data on a persistent volume at /var/lib/postgresql. It may need other programs');
     const part = (name: string) => page.getByRole('group', { name, exact: true });
     await see('/usr/sbin/gosu', part('start-up'));
     await see("sh -c 'pg_isready -U postgres'", part('probes and hooks'));

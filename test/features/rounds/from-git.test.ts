@@ -104,7 +104,7 @@ it('policy diff follows the selection, and keeps its exit code if it cannot read
 it('policy handover finds a cluster policy by its plain name', async () => {
   const cluster = await startRecording();
   await expect(cluster.run('policy handover only-images')).rejects.toThrow(
-    'no tool has applied the rules of ClusterWorkloadPolicy',
+    'ClusterWorkloadPolicy "only-images" cannot be handed over, because no tool has applied its rules',
   );
   await expect(cluster.run('policy handover other')).rejects.toThrow('not found');
 });
@@ -123,5 +123,5 @@ it('names the remedies for a policy that is full, and too large for a client-sid
   expect(await cluster.run(`${roundOf('cluster')} --dry-run`)).toContain('--server-side');
   (await cluster.deploy('web')).exec(...TASK);
   await cluster.untilQuiet();
-  await expect(cluster.run(ALLOW)).rejects.toThrow(/1001 exceptions.*one cluster policy for each group/s);
+  await expect(cluster.run(ALLOW)).rejects.toThrow(/1001 exceptions.*among several cluster policies/s);
 });

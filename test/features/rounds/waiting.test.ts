@@ -53,7 +53,7 @@ describe.each(['cluster', 'namespace shop'])('"protect %s"', (scope) => {
     const pods = cluster.pods().map(({ name }) => name);
     const output = await round(cluster, line);
     expect(output).toMatch(/created later is protected at once.*does not page for/s);
-    expect(output).toContain(`repeat: kubectl runtime-enforcer ${line}\n`);
+    expect(output).toContain(`run this command again later: kubectl runtime-enforcer ${line}\n`);
     expect(cluster.pods().map(({ name }) => name)).toEqual(pods);
     expect([old, web, await cluster.deploy('later')].map(isProtected)).toEqual([false, true, true]);
 
@@ -111,12 +111,12 @@ it('lets a workload wait until it was observed for the given time', async () => 
   expect(listWaiting(cluster)).toEqual(['old']);
 });
 
-it('warns that a time without a unit counts seconds', async () => {
+it('warns that a time without a unit means seconds', async () => {
   const { cluster } = await startScene();
   const preview = async (time: string) =>
     await cluster.run(`protect cluster --mode protect --dry-run --ready-after ${time}`);
-  expect(await preview('7')).toContain('counts seconds; for days, write 7d');
-  expect((await preview('7d')) + (await preview('0'))).not.toContain('counts seconds');
+  expect(await preview('7')).toContain('means seconds. For days, write 7d');
+  expect((await preview('7d')) + (await preview('0'))).not.toContain('means seconds');
 });
 
 it('names an intruder first, with the command that protects the workload at once', async () => {
@@ -291,7 +291,7 @@ describe('nothing is written', () => {
     ['protect cluster --ready-after 7d', 'requires --mode protect'],
     ['protect cluster --mode protect --ready-after soon', 'invalid duration'],
     ['protect cluster --mode protect --ready-after 1w', 'such as 90s, 1h30m or 7d'],
-    [`${ROUND} -l stage=live`, 'in an earlier command'],
+    [`${ROUND} -l stage=live`, 'with --selector or --convert first'],
     [`${ROUND} --deny /usr/bin/apt`, 'has not yet monitored the workloads under these rules'],
     [`${ROUND} --name other`, 'has not yet monitored the workloads under these rules'],
   ])('by "%s"', async (line, message) => {
@@ -335,6 +335,6 @@ describe('nothing is written', () => {
         spec: { jobTemplate: { spec: { template } } },
       });
     }
-    await expectRefusal(cluster, ROUND, /would have 1001 exceptions.*one cluster policy for each group/s);
+    await expectRefusal(cluster, ROUND, /would have 1001 exceptions.*among several cluster policies/s);
   });
 });

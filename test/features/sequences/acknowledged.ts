@@ -3,7 +3,7 @@
 import { isShell } from '@runtime-enforcer/api/shell/known-programs';
 import type { Violation, World } from './world.ts';
 
-const SILENCED_PROGRAMS = /repeats of (.*?)(?: with the same arguments)? raise no alert until \d/g;
+const SILENCED_PROGRAMS = /repeats of (.*?)(?: with the same arguments)? will raise no alert until \d/g;
 
 function createAcknowledgements() {
   return { violations: new Set<Violation>(), silenced: new Set<string>() };

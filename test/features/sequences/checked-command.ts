@@ -14,9 +14,9 @@ const STOPS_DENYING = /"monitor" mode|monitor mode|only reports|unbound|deleted|
 /** How a preview says that it cannot name what will be denied. */
 const UNTRIED = 'it is not known wh';
 /** How a deletion says that it has not waited for every node. */
-const MAY_STILL_DENY = 'those may still deny';
+const MAY_STILL_DENY = 'have not confirmed the change, and may still deny';
 /** How break glass says that it has not waited, because no controller runs. */
-const NOT_WAITED = 'The nodes load this change without it, but that is not confirmed';
+const NOT_WAITED = 'The nodes load this change without the controller, but the plugin cannot confirm';
 const PRINTED_COMMAND = /kubectl runtime-enforcer (.*?)(?=[;.] |$)/g;
 const TIMEOUT = ['--timeout', '30s'];
 

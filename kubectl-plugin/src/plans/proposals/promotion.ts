@@ -107,7 +107,9 @@ export async function planPromotion(connection: Connection, promotion: Promotion
     notes,
     question:
       hasGaps && mode === 'protect'
-        ? ['Protect mode may deny what learning missed. Promote anyway?']
+        ? [
+            'Learning may have missed programs that the workload needs, and protect mode would deny them. Promote anyway?',
+          ]
         : undefined,
     steps: [
       {
@@ -150,7 +152,9 @@ export async function preparePromotion(
       warning: `before you commit the policy label, make sure that the operator gives it only to new pods. ${OPERATOR_LABEL_DANGER}`,
     });
   if (!promotion.deniesDrift && findOverwritable(policy) !== undefined)
-    notes.push('Without --deny-drift, an allowed program still runs after it was overwritten.');
+    notes.push(
+      'This policy checks only paths, so an attacker who overwrites an allowed program can run the new file. To prevent that, promote with --deny-drift.',
+    );
   return { prepared, proposal, strengthened: strengthened.proposal, policy, notes, hasGaps, tool };
 }
 
@@ -179,13 +183,13 @@ function strengthen(object: KubeObject, promotion: PreparedPromotion) {
   if (!result.ok) {
     throw new PluginError(
       `${title} cannot be restricted: ${result.problems.join('; ')}`,
-      'without --restrict, it is promoted without conditions',
+      'to promote the proposal without rules on callers and arguments, leave out --restrict',
     );
   }
   if (result.denials.length > 0 && mode === 'protect' && promotion.insists !== true) {
     throw new PluginError(
-      `the policy of ${title} would deny what was learned: ${result.denials.join('; ')}`,
-      'promote it with --mode monitor and resolve the violations, or insist with --yes',
+      `the policy of ${title} would deny something that ran during learning: ${result.denials.join('; ')}`,
+      'promote the proposal with --mode monitor and resolve the violations first, or add --yes to accept these denials',
     );
   }
   const rulesByContainer = Object.fromEntries(result.proposal.spec.rulesByContainer);
@@ -216,7 +220,9 @@ function describeReview(proposal: WorkloadPolicyProposal): readonly string[] {
   const { warnings, paths } = reviewProposal(proposal);
   if (warnings === 0) return [];
   const command = `${pluginPrefix()} proposal review ${name} -n ${namespace}`;
-  return [`Review ${warnings} of ${counted(paths.length, 'path')}: ${command}`];
+  return [
+    `The review has a warning for ${warnings} of ${counted(paths.length, 'path')}. To see the warnings: ${command}`,
+  ];
 }
 
 /** The paths of the new policy that an attacker gains most from, and that few workloads need. */
@@ -241,7 +247,7 @@ function describeUnusualPaths(
     if (unusual.length === 0) continue;
     const command = `${pluginPrefix()} policy set ${metadata.name} ${shellWord(container)} allowed-=PATH -n ${metadata.namespace}`;
     lines.push({
-      text: `Container ${container} may start ${unusual.join(', ')}. To remove a path that it does not need:`,
+      text: `Container ${container} may start ${unusual.join(', ')}. To remove a path that the container does not need:`,
       command,
     });
   }
@@ -255,7 +261,8 @@ function describeNextStep(
   tool: string | undefined,
 ): readonly string[] {
   const workload = proposalWorkload(proposal);
-  if (spec.binding.autoBind) return ['Next, restart the workload: its new pods are bound to the policy.'];
+  if (spec.binding.autoBind)
+    return ['Next, restart the workload, because only its new pods are bound to the policy.'];
   // Their pod templates cannot be changed.
   if (workload === undefined || workload.kind === 'Job' || workload.kind === 'Pod')
     return [`Next, create the workload again with the pod label ${POLICY_LABEL}=${metadata.name}.`];
@@ -267,7 +274,7 @@ function describeNextStep(
   const handover = toHandoverCommand({ metadata: { name, namespace } });
   return [
     `${inGit}.`,
-    `After the first sync, let git remove its paths: ${handover}`,
+    `After the first sync, hand the policy over, so that a path that you remove in git is also removed in the cluster: ${handover}`,
     `Next, print the policy: ${typed}`,
   ];
 }
@@ -286,12 +293,12 @@ function awaitPromotion(connection: Connection, promotion: Promotion, before: st
       if (failure !== undefined && (failure !== before || isLast || waitedMs >= RETRY_MS)) {
         throw new PluginError(
           `policy promotion failed: ${failure}`,
-          `see the events: ${kubectlPrefix()} describe wpp ${name} -n ${namespace}`,
+          `to see the events of the proposal: ${kubectlPrefix()} describe wpp ${name} -n ${namespace}`,
         );
       }
       const timeout = new PluginError(
         'policy promotion did not complete successfully: timed out waiting for the WorkloadPolicy',
-        `the label remains set; check that the controller is running: ${pluginPrefix()} doctor`,
+        `the proposal keeps its promote label, so the controller can still promote it. Check that the controller is running: ${pluginPrefix()} doctor`,
       );
       return { pending: `the controller has not created WorkloadPolicy ${quote(name)} yet`, timeout };
     },
@@ -328,18 +335,19 @@ function verify(policy: WorkloadPolicy, { mode, restricts, deniesDrift }: Promot
   const where = `-n ${metadata.namespace}`;
   if (mode !== undefined && mode !== spec.mode)
     throw new PluginError(
-      `${title} is in "${spec.mode}" mode`,
-      `${pluginPrefix()} policy ${mode} ${metadata.name} ${where}`,
+      `the proposal was already promoted, and ${title} is in "${spec.mode}" mode`,
+      `to change the mode: ${pluginPrefix()} policy ${mode} ${metadata.name} ${where}`,
     );
   if (restricts && !spec.rulesByContainer.values().some(({ executables }) => hasConditions(executables))) {
     const workload = spec.binding.workload ?? workloadOfProposal(metadata.name);
     const operand = workload && shellWord(`${workload.kind.toLowerCase()}/${workload.name}`);
-    const remedy = operand && `to add them: ${pluginPrefix()} protect ${operand} --restrict ${where}`;
-    throw new PluginError(`${title} was promoted without conditions`, remedy);
+    const remedy =
+      operand && `to restrict the policy now: ${pluginPrefix()} protect ${operand} --restrict ${where}`;
+    throw new PluginError(`${title} was already promoted without --restrict`, remedy);
   }
   const container = deniesDrift ? findOverwritable(policy) : undefined;
   if (container !== undefined) {
-    const remedy = `${pluginPrefix()} policy set ${metadata.name} ${container} drift=Deny ${where}`;
-    throw new PluginError(`${title} was promoted without drift: Deny`, remedy);
+    const remedy = `to add the setting now: ${pluginPrefix()} policy set ${metadata.name} ${container} drift=Deny ${where}`;
+    throw new PluginError(`${title} was already promoted without drift: Deny`, remedy);
   }
 }

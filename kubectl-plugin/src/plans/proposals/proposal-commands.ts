@@ -62,7 +62,7 @@ export async function planChosenCommands(
   ) {
     throw new PluginError(
       `in ${title}, the application of container ${quote(container)} has not started ${path}`,
-      `see who starts what: ${pluginPrefix()} proposal review ${name} -n ${namespace}`,
+      `to see the caller of each program: ${pluginPrefix()} proposal review ${name} -n ${namespace} -o wide`,
     );
   }
   function change(object: KubeObject): KubeObject {

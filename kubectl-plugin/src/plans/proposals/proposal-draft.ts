@@ -24,7 +24,7 @@ export async function compareWithDraft(
   if (!isAdding && !options.flag('compare-draft')) return additions;
   if (podSpec === undefined)
     throw new PluginError(
-      `the workload of proposal ${quote(metadata.name)} is missing, or you may not read it`,
+      `the workload of proposal ${quote(metadata.name)} is missing, or you may not read it, so its images cannot be compared with the proposal`,
     );
   // Loaded only here, because the other uses of these commands read no image.
   const [{ draftPod }, { parseImageOptions }, { withImageReader }] = await Promise.all([
@@ -42,7 +42,7 @@ export async function compareWithDraft(
     const rules = spec.rulesByContainer.get(container)?.executables;
     const missing = [...paths].filter(([path]) => !isCovered(rules, path));
     note(
-      `container ${container}: ${missing.length === 0 ? 'the proposal has all that its draft has' : 'only its draft has:'}`,
+      `container ${container}: ${missing.length === 0 ? 'the proposal already lists every program that was found by analyzing the image' : 'analyzing the image found these programs, which the proposal does not list:'}`,
     );
     for (const [path, source] of missing) note(`  ${path} (${source})`);
     for (const warning of warnings) note(`  warning: ${warning}`);

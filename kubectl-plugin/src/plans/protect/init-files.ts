@@ -17,7 +17,7 @@ import { pluginPrefix } from '../../base/programs.ts';
 
 export const INIT_FILES = { initFiles: 'Allow' } as const;
 export const INIT_FILES_EFFECT =
-  'Files that init containers left on an emptyDir count as files of the image.';
+  'The policy treats files that init containers left on an emptyDir like files of the image.';
 
 /** The chart of every release gives its pods this label. */
 const VERSION_LABEL = 'app.kubernetes.io/version';
@@ -33,11 +33,11 @@ export async function findInitFilesObstacle(client: ApiClient): Promise<InitFile
     findComponents(client).catch(ignoreForbidden),
   ]);
   if (settings !== undefined && !settings.includes('initFiles'))
-    return "the cluster's CustomResourceDefinitions do not know it";
+    return 'the installed CustomResourceDefinitions are too old for that setting';
   for (const pod of [...(components?.controller ?? []), ...(components?.agent ?? [])]) {
     const version = labelsOf(pod).get(VERSION_LABEL) ?? '';
     if (EARLIER_VERSION.test(version) && !isFinished(pod))
-      return `pod ${pod.metadata.name} has version ${version}, which does not know it`;
+      return `pod ${pod.metadata.name} runs version ${version}, which is too old for that setting`;
   }
   return undefined;
 }
@@ -70,8 +70,8 @@ export function toNewSettings(obstacle: InitFilesObstacle): Settings {
 /** What a new or converted policy allows, as a sentence. */
 export function describeImageSettings(settings: Settings | undefined): string {
   return settings?.initFiles === 'Allow'
-    ? 'In every pod, it allows the unchanged files of the images, the files on read-only volumes, and those that init containers left on an emptyDir.'
-    : 'In every pod, it allows the unchanged files of the images and the files on read-only volumes.';
+    ? 'In every pod, the policy allows the unchanged files of the images, the files on read-only volumes, and the files that init containers left on an emptyDir.'
+    : 'In every pod, the policy allows the unchanged files of the images and the files on read-only volumes.';
 }
 
 /** The command that adds the setting to the default rules of a policy, or to its cluster policy. */

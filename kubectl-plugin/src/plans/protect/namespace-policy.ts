@@ -55,7 +55,7 @@ export function planVolumes({ pods = [], workloads }: NamespaceWorkloads): Volum
     if (!pattern.ok || directory.includes('*') || isBroad(pattern.value)) {
       warnings.push(
         escapeUnprintable(
-          `no safe pattern covers the volume at ${directory}; allow its scripts by their paths`,
+          `the scripts on the volume at ${directory} are not allowed, because no pattern would match only that volume. Allow each script by its path`,
         ),
       );
       return [];

@@ -87,8 +87,8 @@ export function toNamespaceWrite(
   const existing = state.objects.find(({ metadata }) => metadata.name === name);
   if (previous === undefined && existing !== undefined) {
     throw new PluginError(
-      `${handle.title} exists, and does not apply to all pods`,
-      'set spec.binding.allPods: true in it, or delete it',
+      `${handle.title} already exists, but does not apply to all pods of the namespace`,
+      'set spec.binding.allPods: true in that policy, or delete the policy',
     );
   }
   if (existing && previous?.unreadable && !converts && isOnlyProtectMode({ mode, additions }))
@@ -100,8 +100,8 @@ export function toNamespaceWrite(
   const wasDenying = previous?.spec.mode === 'protect';
   if (isUntried && wasDenying && mode === undefined) {
     throw new PluginError(
-      `${handle.title} is in "protect" mode, and only a cluster policy can have rules on trial`,
-      'add --mode protect to deny them at once, or --mode monitor to report all violations first',
+      `${handle.title} is in "protect" mode, so the new rules would deny programs at once. Only a cluster policy can test new rules in a trial first`,
+      'add --mode protect to enforce the new rules at once, or --mode monitor to switch the whole policy to monitor mode first',
     );
   }
 

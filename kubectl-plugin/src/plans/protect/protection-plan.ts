@@ -79,12 +79,16 @@ async function offerConversion(
   if (candidates.length === 0 || converts) return await makePlan(candidates);
   const names = candidates.map(({ name }) => name).join(', ');
   return {
-    notes: [`A namespace default already covers the pods that name no policy, in: ${names}.`],
+    notes: [
+      `These namespaces already have a default policy, which covers the pods that have no policy label: ${names}.`,
+    ],
     async decide(terminal, mayAsk) {
-      const question = 'Convert it to a policy for all pods, with its mode and its exceptions?';
+      const question =
+        'Convert the default policy to a policy for all pods, keeping its mode and its exceptions?';
       if (mayAsk && (await confirm(terminal, question))) return await makePlan(candidates);
       const plan = await makePlan([]);
-      const kept = 'It stays in force too. With --convert, it applies to all pods and keeps its exceptions.';
+      const kept =
+        'The default policy stays in force too. To make it apply to all pods and keep its exceptions, add --convert.';
       return { ...plan, notes: [kept, ...(plan.notes ?? [])] };
     },
   };
@@ -121,7 +125,7 @@ async function planWrites(
   const next = [...draft.describeNextSteps(writes)];
   if (readyAfter !== undefined && waiting?.size !== 0)
     next.unshift(
-      `To protect those that have become ready, repeat: ${pluginPrefix()} protect ${draft.scope} --mode protect --ready-after ${readyAfter.text}`,
+      `To protect further workloads once they are ready, run this command again later: ${pluginPrefix()} protect ${draft.scope} --mode protect --ready-after ${readyAfter.text}`,
     );
   return { ...preview, steps, next };
 }

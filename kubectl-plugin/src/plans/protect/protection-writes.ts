@@ -134,7 +134,7 @@ export function describeNext(mode: PolicyMode, scope: string, where: string): re
   return [
     `To watch for violations: ${pluginPrefix()} violations -w ${where}`,
     mode === 'monitor'
-      ? `To deny them: ${pluginPrefix()} protect ${scope} --mode protect`
+      ? `To start denying what the policy does not allow: ${pluginPrefix()} protect ${scope} --mode protect`
       : `To stop denying: ${pluginPrefix()} unprotect ${scope} --mode monitor`,
   ];
 }
@@ -142,7 +142,8 @@ export function describeNext(mode: PolicyMode, scope: string, where: string): re
 /** What new rules do, if their names do not say it. */
 export function describeAdditions(additions: Settings | undefined): string | undefined {
   return (
-    additions?.shells && 'Shells and wrappers start only from an entrypoint, a probe, a hook or kubectl exec.'
+    additions?.shells &&
+    'The policy allows shells, and wrappers such as env and xargs, only when an entrypoint, a probe, a hook or kubectl exec starts them.'
   );
 }
 

@@ -112,7 +112,7 @@ describe('an adoption', () => {
       '  Deployment shop/cart (not found): container app starts /usr/bin/dash, seen 3 times\n',
     );
     expect(stderr).toMatch(/Deployment web in namespace shop: .*\/data\/tool/);
-    expect(stderr).toContain('Adoption deletes the violations of the trial');
+    expect(stderr).toContain('Adopting the trial deletes its violations');
   });
 
   it('offers no wider exception to a workload whose texts are listed', async () => {
@@ -156,7 +156,9 @@ describe('an adoption', () => {
   it('does not adopt what was added to the trial after the preview', async () => {
     const { cluster, put, spec } = createScene({ trial: { executables: SHELLS } });
     cluster.conflict = () => put({ trial: { executables: { ...SHELLS, denied: ['/app'] } } });
-    expect((await cluster.run(ADOPT)).stderr).toContain('was changed or removed meanwhile');
+    expect((await cluster.run(ADOPT)).stderr).toContain(
+      'was changed or removed after the preview, so it was not adopted',
+    );
     expect(spec().executables.shells).toBeUndefined();
   });
 
@@ -202,7 +204,7 @@ describe('without a controller', () => {
     expect([code, stdout, stderr]).toEqual([
       0,
       expect.stringContaining('Switched'),
-      expect.stringContaining('not confirmed'),
+      expect.stringContaining('the plugin cannot confirm that they have done so'),
     ]);
   });
 });

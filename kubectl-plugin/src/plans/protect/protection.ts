@@ -134,8 +134,8 @@ async function readDraft(
   const hasTrial = recordOf(existing?.['spec'])['trial'] !== undefined;
   if (hasTrial && protection.readyAfter !== undefined)
     throw toRoundRefusal(
-      `${handle.title} has a trial, and a waiting workload would lose the enforced rules too`,
-      `adopt the trial without --ready-after, or drop it: ${pluginPrefix()} unprotect ${scope} --trial`,
+      `${handle.title} has a trial. Keeping a workload in monitor mode would also turn off the rules that already protect it`,
+      `to adopt the trial, leave out --ready-after. To delete the trial instead: ${pluginPrefix()} unprotect ${scope} --trial`,
     );
   const needsRules = hasTrial || addsInitFiles || namespaceSelector !== undefined;
   if (existing && cause !== undefined && !needsRules && isOnlyProtectMode(protection)) {
@@ -213,7 +213,7 @@ async function readDraft(
   );
   const platform = await previewPlatform(client, policy, namespaces);
   const leftovers = findLeftoverWaiting(policy, new Set(after.keys())).map(({ message, command }) => ({
-    warning: `${message}. To remove its exceptions:`,
+    warning: `${message}. To remove those exceptions:`,
     details: [{ verbatim: `  ${command}` }],
   }));
   const notes = [describeReach(covered), ...mistakes, ...leftovers, ...platform, ...describeLost(lost)];
@@ -265,7 +265,7 @@ function startTrial(additions: Settings, running: Trial | undefined): RuleEdit {
     // A new trial gets new managed policies, whose age already shows since when its rules report.
     restartsEvidence: running !== undefined && !hasSettings(running.executables, additions),
     deniesShells: additions.shells === 'Deny',
-    effect: `On trial, and only reported, as violations of ${TRIAL_POLICY_NAME}: ${rules}. The other rules still deny.`,
+    effect: `The trial tests these rules: ${rules}. They deny nothing, and report violations under the name ${TRIAL_POLICY_NAME}. The other rules of the policy stay enforced.`,
   };
 }
 
@@ -276,7 +276,9 @@ function startRecordingTrial(additions: Settings, running: Trial | undefined): R
   if (violationArguments !== 'Record') return edit;
   return {
     ...edit,
-    notes: [`Because learning.commands is set, the trial records arguments: ${RECORDING_COST}.`],
+    notes: [
+      `Because the chart value learning.commands is set, the trial records the arguments of its violations. Note that ${RECORDING_COST}.`,
+    ],
   };
 }
 
@@ -287,12 +289,12 @@ function adoptTrial(trial: Trial, untried: Settings | undefined, { additions }: 
   const notes: string[] = [];
   if ([trial, ...(trial.exceptions ?? [])].some((each) => each.executables?.violationArguments === 'Record'))
     notes.push(
-      'A shell command that only start-up uses is known only if a pod started during the recording.',
+      'If no pod of a workload has started since the trial began to record arguments, the shell commands that the workload runs only at start-up were not seen.',
     );
   if (exceptions.length > 0)
-    notes.push('These exceptions of the trial will apply to all rules:', ...exceptions);
+    notes.push('These exceptions of the trial become exceptions of the whole policy:', ...exceptions);
   notes.push(
-    `Adoption deletes the violations of the trial. To save them, first run: ${pluginPrefix()} violations -A -o yaml`,
+    `Adopting the trial deletes its violations. To save them, first run: ${pluginPrefix()} violations -A -o yaml`,
   );
   return {
     apply: (object) => withEnforcedRules(withAdoption(object, trial), untried),
@@ -300,7 +302,7 @@ function adoptTrial(trial: Trial, untried: Settings | undefined, { additions }: 
     evidence: untried === undefined ? 'trial' : 'none',
     restartsEvidence: untried !== undefined,
     deniesShells: (additions?.shells ?? trial.executables.shells) === 'Deny',
-    effect: `The trial is adopted: ${describeException({ executables: trial.executables })}.`,
+    effect: `The trial is adopted, so the policy now enforces these rules too: ${describeException({ executables: trial.executables })}.`,
     notes,
   };
 }
@@ -312,7 +314,7 @@ function refuseUntriedModes(name: string, trial: Trial): void {
   const instead =
     trial.executables.shells === 'Deny' ? ', or replace it with "executables: {shells: Allow}"' : '';
   throw new PluginError(
-    `the trial cannot be adopted: it sets a mode for ${scopes.join(', ')}, which was not tried and would apply to all rules`,
+    `the trial cannot be adopted, because an exception of the trial sets a mode for ${scopes.join(', ')}. A trial cannot test a mode, and after the adoption that mode would apply to all rules of the policy`,
     `remove "mode" from spec.trial.exceptions${instead}: ${kubectlPrefix()} edit clusterworkloadpolicy ${name}`,
   );
 }
@@ -321,7 +323,7 @@ function describeTrialSteps(scope: string): readonly string[] {
   return [
     `To watch for violations: ${pluginPrefix()} violations -w -A`,
     `To adopt the trial: ${pluginPrefix()} protect ${scope} --mode protect`,
-    `To drop it: ${pluginPrefix()} unprotect ${scope} --trial`,
+    `To delete the trial: ${pluginPrefix()} unprotect ${scope} --trial`,
   ];
 }
 
@@ -374,7 +376,9 @@ function describeLosses(before: Winners, after: Winners, name: string): readonly
   const changes = Map.groupBy(before.keys(), (namespace) => {
     const [from, to] = [before, after].map((each) => each.get(namespace)?.metadata.name);
     if (from === undefined || from === to) return '';
-    return from === name ? 'the policy no longer applies to' : `the policy replaces ${quote(from)} in`;
+    return from === name
+      ? 'the policy no longer applies to'
+      : `the policy replaces the cluster policy ${quote(from)} in`;
   });
   changes.delete('');
   return Array.from(
@@ -399,8 +403,8 @@ function* findSelectorMistakes(
     if (known.size > 0 && unknown.length === 0) continue;
     const label = known.size === 0 ? key : unknown.map((value) => `${key}=${value}`).join(' or ');
     const meant = unknown.filter((value) => namespaces.some(({ name }) => name === value));
-    const hint = `; to match the namespace ${meant.join(', ')} by its name, use the key ${NAMESPACE_NAME_LABEL}`;
-    yield `no namespace has the label ${label}${meant.length > 0 ? hint : ''}`;
+    const hint = `. To match the namespace ${meant.join(', ')} by its name, use the key ${NAMESPACE_NAME_LABEL}`;
+    yield `the selector may contain a mistake, because no namespace has the label ${label}${meant.length > 0 ? hint : ''}`;
   }
 }
 

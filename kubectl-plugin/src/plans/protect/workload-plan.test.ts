@@ -112,7 +112,7 @@ describe('protect workloads', () => {
       /promote, bind +deploy-web.*\[1\/1\] shop deployment\/web.*1 workload is monitored/s,
     );
     expect(stderr).toContain(
-      'To deny them: kubectl runtime-enforcer protect deploy/web -n shop --mode protect',
+      'To start denying what the policy does not allow: kubectl runtime-enforcer protect deploy/web -n shop --mode protect',
     );
     expect(specOf('deploy-web')).toMatchObject({
       mode: 'monitor',
@@ -421,7 +421,7 @@ describe('protect workloads', () => {
       putWorkload('web', { spec: { template: { metadata: {}, spec: podSpecOf(CHAINS.postgres) } } });
       cluster.put(PROPOSALS, workloadPolicyProposalObject(learnChain(CHAINS.postgres)));
       const { code, stderr } = await cluster.run(command + flag);
-      expect([code, stderr.includes('Without --deny-drift')]).toEqual([
+      expect([code, stderr.includes('promote with --deny-drift')]).toEqual([
         0,
         command === 'promote deploy-web' && flag === '',
       ]);

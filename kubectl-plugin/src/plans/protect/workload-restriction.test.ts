@@ -95,7 +95,11 @@ describe('protect --restrict for a workload that has its policy', () => {
       const before = rules();
       const { code, stdout } = await protect('--restrict');
       expect([code, rules()]).toEqual([3, before]);
-      await cluster.run(/does not record who starts what +(.*)/.exec(stdout)?.[1] ?? '');
+      await cluster.run(
+        /does not record the callers of the learned programs, which --restrict needs +(.*)/.exec(
+          stdout,
+        )?.[1] ?? '',
+      );
       expect(rules()).toEqual({ ...before, shells: 'Deny' });
       expect((await protect('--restrict')).code).toBe(0);
     },
@@ -163,7 +167,7 @@ describe('the plan of protect', () => {
       },
     });
     expect((await protect('--restrict')).stderr).toContain(
-      'shop deployment/web: container proxy: it is not restricted',
+      'shop deployment/web: container proxy: --restrict skips this container',
     );
   });
 
@@ -183,19 +187,19 @@ describe('the plan of protect', () => {
       1,
       '12:05',
       ['/tmp/job'],
-      'may run after the container has written it: it ran once, at a start, started by /app',
+      'the policy lets /tmp/job run even after the container has written it. During learning, it ran once, while the container was starting, started by /app',
     ],
     [
       9,
       '15:00',
       ['/tmp/job'],
-      'may run after the container has written it: it ran 9 times, first 180 minutes after',
+      'the policy lets /tmp/job run even after the container has written it. During learning, it ran 9 times, first 180 minutes after',
     ],
     [
       1,
       '15:00',
       undefined,
-      'will be a violation: the container wrote it, and it ran once, 180 minutes after a start',
+      'running /tmp/job will be a violation, because the container wrote that file. During learning, it ran once, 180 minutes after the container started',
     ],
   ])('names a written file that ran %i times from %s on', async (count, time, allowedDrift, text) => {
     const execs = parseExecs('FirstProgram /app\n/app /tmp/job');
@@ -209,7 +213,7 @@ describe('the plan of protect', () => {
       );
       const { code, stderr } = await protect(flags);
       expect([code, rules()?.allowedDrift]).toEqual([0, allowedDrift]);
-      expect(stderr).toContain(`container app: /tmp/job ${text}`);
+      expect(stderr).toContain(`container app: ${text}`);
     }
   });
 });

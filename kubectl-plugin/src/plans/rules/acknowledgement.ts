@@ -30,7 +30,7 @@ export function selectViolations(
   const findViolation = (id: number): ViolationRecord => {
     const violation = violations.find((each) => each.id === id);
     if (violation !== undefined) return violation;
-    const remedy = `list the ids: ${pluginPrefix()} violations --policy ${place.name} -n ${place.namespace}`;
+    const remedy = `to list the violations with their ids: ${pluginPrefix()} violations --policy ${place.name} -n ${place.namespace}`;
     throw new PluginError(`violation id ${id} not found in status.violations`, remedy);
   };
   const records = typeof wanted === 'function' ? violations.filter(wanted) : wanted.map(findViolation);
@@ -93,7 +93,8 @@ function annotate(
 
 function parseReason(given: string): string {
   const reason = given.trim();
-  if (reason === '') throw new UsageError('a reason is required', 'pass --reason TEXT');
+  if (reason === '')
+    throw new UsageError('a reason is required to acknowledge a violation', 'pass --reason TEXT');
   if (Array.from(reason.slice(0, 2 * MAX_MESSAGE_CHARACTERS + 1)).length > MAX_MESSAGE_CHARACTERS) {
     throw new UsageError(`the reason is longer than ${MAX_MESSAGE_CHARACTERS} characters`, 'shorten it');
   }

@@ -40,14 +40,20 @@ export async function describeCoverage(
     const { namespace, workload, image, until } = exception;
     const covered = containers && findCovered(containers, holder, exception);
     const end = until === undefined ? '' : `, until ${describeEnd(until, clusterNowMs())}`;
-    const count = covered === undefined ? '' : `: ${counted(covered.length, 'container')} now`;
-    const narrower = (workload ?? image) === undefined ? '; --workload or --image narrows it' : '';
+    const count =
+      covered === undefined ? '' : `. At present, it applies to ${counted(covered.length, 'container')}`;
+    const narrower =
+      (workload ?? image) === undefined
+        ? '. To limit an exception to fewer containers, use --workload or --image'
+        : '';
     lines.push(`The exception covers ${describeScope(exception)}${end}${count}${narrower}.`);
     if (covered?.length === 0 && !(await fitsTemplate(client, exception))) {
       const list = `${pluginPrefix()} workloads ${namespace === undefined ? '-A' : `-n ${namespace}`}`;
       const names =
-        image === undefined ? 'Check its names' : 'The image must be the one in the spec of the pod. See';
-      lines.push({ warning: `no container fits this exception now. ${names}: ${list}` });
+        image === undefined
+          ? 'Check the names of the workload and the container'
+          : 'Write the image as it appears in the pod spec. To list the workloads';
+      lines.push({ warning: `this exception matches no existing container. ${names}: ${list}` });
     }
     if (covered?.[0] !== undefined) lines.push(...(await offerImage(client, exception, covered[0])));
   }
@@ -87,7 +93,7 @@ async function offerImage(
   if (reason === 'none') return [];
   const option = `--image ${repositoryOf(example.image)}`;
   return [
-    `For container ${example.container}, ${option} lasts longer than --workload: ${IMAGE_REASONS[reason]}.`,
+    `For container ${example.container}, consider ${option} instead of --workload, because ${IMAGE_REASONS[reason]}.`,
   ];
 }
 
@@ -125,7 +131,7 @@ export function findOtherGrants(changed: ChangedPolicy, wanted: PolicyException,
     if (hasNoSettings(common) || hasEnded(other, atMs) || !mayOverlap(other, wanted)) continue;
     const grant = remedyCommand(changed.policy, other.container ?? OTHER_CONTAINERS, common, other);
     grants.push({
-      text: `the exception for ${describeScope(other)} has ${formatSettings(common)}`,
+      text: `the exception for ${describeScope(other)} contains ${formatSettings(common)}`,
       command: `${grant}${other.namespace === undefined ? ' -A' : ''} --for 0`,
     });
   }

@@ -37,7 +37,10 @@ describe('a path that is a link', () => {
     const cluster = createFakeCluster();
     cluster.put(POLICIES, policy(target));
     const { stderr } = await cluster.run(command);
-    await cluster.run(/is a link to .* To allow that: kubectl runtime-enforcer (.*)/.exec(stderr)?.[1] ?? '');
+    await cluster.run(
+      /is a link to .* To allow the target of the link: kubectl runtime-enforcer (.*)/.exec(stderr)?.[1] ??
+        '',
+    );
     expect(allowedIn(cluster)).toContain(target);
   });
 
@@ -115,7 +118,9 @@ describe('patterns, host files, images and modes', () => {
     });
     const { stdout, stderr } = await cluster.run('policy allow web --from-violations');
     expect(stdout).not.toContain('No changes required');
-    expect(stderr).toContain('/bin/ip is a host file; add --foreign-root');
+    expect(stderr).toContain(
+      '/bin/ip was not allowed, because it is a file of the host. To allow all files of the host, add --foreign-root',
+    );
     await cluster.run('policy allow web --from-violations --foreign-root');
     expect(app()).toMatchObject({ executables: { allowed: ['/app/server'], foreignRoot: 'Allow' } });
     await cluster.run('policy deny web app --foreign-root');

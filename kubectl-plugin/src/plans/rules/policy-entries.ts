@@ -213,7 +213,7 @@ function adviseOnRest(outcomes: readonly Outcome[], { ids, place }: ViolationCho
   const commands = [...new Set(opened.flatMap(({ step }) => listAllowCommands([step], place)))];
   if (commands.length > 0)
     advice.push({
-      text: 'A listed shell runs any command. To limit it to what was seen, also run:',
+      text: 'A shell that is on the allow-list can run any command, including an injected command. To limit the shell to the commands that were recorded, also run:',
       commands,
     });
   const leftOut = describeOffers(findShellOffers(remaining), place);
@@ -227,12 +227,14 @@ function describeMissingOption(step: StoredAdvice, place: Place): Sentence {
   const { exec, suspicion, cause = NO_RULE, entry } = step;
   if (entry !== undefined)
     return {
-      text: ` stays a violation for ${exec.caller ?? 'its caller'}; ${UNRESOLVED_TEXTS[entry.kind]}`,
+      text: ` is still not allowed when ${exec.caller ?? 'its caller'} starts it. ${UNRESOLVED_TEXTS[entry.kind]}`,
     };
   if (suspicion?.kind === 'injection')
-    return { text: ` may be an attack: ${suspicion.why}; to allow it, name it with --id ${exec.id}` };
+    return {
+      text: ` may be an attack: ${suspicion.why}. If the workload needs it, run this command again with --id ${exec.id}`,
+    };
   const [command] = listAllowCommands([step], place);
-  return { text: `: ${cause}${command === undefined ? '' : '; that takes'}`, command };
+  return { text: `: ${cause}${command === undefined ? '' : '. To allow it:'}`, command };
 }
 
 /** Why the command does not apply an option. The text continues the name of the violation's file. */
@@ -244,20 +246,26 @@ function findObstacle(
   const hasOwnRules =
     policy.spec.rulesByContainer.has(exec.containerName) && !followsDefault(policy, exec.containerName);
   if (container === OTHER_CONTAINERS && hasOwnRules)
-    return { text: ": the container has its own rules, which '*' does not reach" };
+    return {
+      text: " was not allowed, because this container has its own rules, and a change of '*' does not apply to it. Name the container instead of '*'",
+    };
   if (option.flag === undefined || consents(option.flag)) return undefined;
   if (option.flag === 'foreign-root')
-    return { text: ' is a host file; add --foreign-root to allow all host files' };
-  return { text: `: ${cause}; that takes --allow-drift` };
+    return {
+      text: ' was not allowed, because it is a file of the host. To allow all files of the host, add --foreign-root',
+    };
+  return { text: `: ${cause}. To allow it anyway, add --allow-drift` };
 }
 
 const UNRESOLVED_TEXTS: Readonly<Record<NonNullable<Advice['entry']>['kind'], string>> = {
-  listed: 'one of its shell commands adds to another, so each entry takes a command of its own',
-  leftOut: 'to allow what was left out, name it with --id',
-  unlistable: 'no entry that this command writes can list its shell command',
-  recordedSince: 'acknowledge the starts that were counted without a shell command',
-  unrecorded: 'only a recorded shell command can be listed',
-  notKept: 'only a recorded shell command can be listed',
+  listed:
+    'One recorded shell command extends another, which may be an attack, so you have to allow each shell command separately',
+  leftOut: 'To allow a shell command that was left out, select its violation with --id',
+  unlistable: 'This command cannot write a narrow rule that matches the recorded shell command',
+  recordedSince:
+    'These violations were counted before shell commands were recorded, so acknowledge them with "policy ack"',
+  unrecorded: 'The shell command was not recorded, so it cannot be added to the policy',
+  notKept: 'The shell command was not stored with the violation, so it cannot be added to the policy',
 };
 
 function isOfWorkload(
@@ -291,7 +299,9 @@ function describeImageScopes(
       (each) => each.container === containerName && each.scope?.image === repositoryOf(image),
     );
     if (imageReason === 'none' || !isUsed) return [];
-    return [`The exception for container ${containerName} names its image: ${IMAGE_REASONS[imageReason]}.`];
+    return [
+      `The exception for container ${containerName} applies to the image instead of the workload, because ${IMAGE_REASONS[imageReason]}.`,
+    ];
   });
 }
 
@@ -320,7 +330,10 @@ export function requestChanges(changes: readonly RuleChange[]): RuleUpdate['requ
       );
       const command = remedyCommand(policy, container, { denied: paths }, scope);
       return verb === 'deny' && paths.length > 0
-        ? { text: `This only removes entries from allowed. To deny ${paths.join(', ')}:`, command }
+        ? {
+            text: `This command only removes entries from the allow-list, and other rules may still allow a program. To deny ${paths.join(', ')}:`,
+            command,
+          }
         : [];
     });
   return ({ policy }) => ({
@@ -368,7 +381,7 @@ function reviewAllowed(
   for (const path of allowed) {
     if (isWorldWritable(path) && violationsOf(path).length === 0)
       warnings.push(
-        `${path} stays denied if the container creates it outside a volume: drift: Deny overrides allowed`,
+        `${path} is still not allowed if the container creates it outside a volume, because drift: Deny takes precedence over the allow-list`,
       );
   }
   return warnings;
@@ -404,7 +417,9 @@ function toFutilityError(
 function describeGeneratedName(path: ExecutablePath): string[] {
   const pattern = generatedPattern(path, { isCreated: false, hasSiblings: false });
   if (pattern === undefined) return [];
-  return [`the name ${path} looks generated; the pattern ${pattern} would match the next one too`];
+  return [
+    `the name ${path} looks generated, so the file may have another name next time. The pattern ${pattern} would match such names too`,
+  ];
 }
 
 /** Why an entry cannot help. */
@@ -428,9 +443,9 @@ function whyRestricted(
   isEverywhere: boolean,
 ): Futility {
   const exec = { containerName: container, executablePath: path };
-  const start = `listing ${path} does not allow it`;
+  const start = `adding ${path} to the allow-list does not allow it`;
   if (isRestrictedPath(rulesInScope(policy, container, scope).executables, path)) {
-    const why = `${start}: allowedInScripts overrides allowed; to let every program start it, first run: policy set POLICY CONTAINER allowedInScripts-=ENTRY`;
+    const why = `${start}, because allowedInScripts reserves it for scripts. To let every program start it, first remove it from that list: policy set POLICY CONTAINER allowedInScripts-=ENTRY`;
     return { why, exec };
   }
   const { name, namespace } = policy.metadata;
@@ -439,9 +454,9 @@ function whyRestricted(
   if (scope?.workload) words.push('--workload', workloadOperand(scope.workload));
   if (scope?.image !== undefined) words.push('--image', scope.image);
   return {
-    why: `${start}: under shells: Deny, an application starts a shell only with a listed command, or as a listed caller`,
+    why: `${start}. With shells: Deny, an application may start a shell only to run an allowed shell command, or if shellCallers lists the application`,
     exec,
-    remedy: `after the application has tried to start it, allow what the violation has recorded: ${pluginPrefix()} policy allow ${words.map(shellWord).join(' ')}`,
+    remedy: `wait until the application has tried to start the shell, and then allow what the violation has recorded: ${pluginPrefix()} policy allow ${words.map(shellWord).join(' ')}`,
   };
 }
 
@@ -450,7 +465,7 @@ function whyFutile(after: WorkloadPolicy, execs: readonly RecordedExec[]): Futil
   const steps = adviseNow(after, [after], execs);
   if (steps[0] === undefined || steps.some(({ isAllowed }) => isAllowed)) return undefined;
   const { exec, cause = 'another rule forbids it' } = steps[0];
-  return { why: `listing ${exec.executablePath} does not allow it: ${cause}`, exec };
+  return { why: `adding ${exec.executablePath} to the allow-list does not allow it: ${cause}`, exec };
 }
 
 /** Throws a PluginError if only other images have violations, because the name may be mistyped. */
@@ -459,6 +474,6 @@ function checkImage(violations: readonly ViolationRecord[], wanted: string): voi
   const images = new Set(violations.map(({ image = 'unknown' }) => escapeUnprintable(image)));
   throw new PluginError(
     `no active violation is from image ${quote(wanted)}`,
-    `images with violations: ${[...images].join(', ')}`,
+    `these images have violations: ${[...images].join(', ')}`,
   );
 }

@@ -66,7 +66,7 @@ export function describeDenials(
     if (before.mode === 'monitor') losses.unshift('monitor mode');
     if (losses.length === 0) continue;
     const subject = `${workload.kind} ${policy.metadata.namespace}/${workload.name}, container ${container}`;
-    const warning = `WILL BE DENIED: ${subject} loses ${losses.join(', and ')}`;
+    const warning = `WILL BE DENIED: ${subject} loses ${losses.join(', and ')} in the rollback`;
     if (!notes.has(warning)) notes.set(warning, { warning, details: offerSubstitutes(outlook, lost) });
   }
   return [...notes.values()];
@@ -112,7 +112,7 @@ function offerSubstitutes(outlook: Outlook, lost: Settings): Line[] {
   const ending = before.exceptions.filter((each) => isTemporary(each) && (isOpening(each) || isSource(each)));
   if (ending.length > 0 && lacksTemporaryExceptions(version) && hasField(version, 'until'))
     return [
-      `${version} keeps an end in the spec. After the rollback, repeat --for with the plugin of ${version}.`,
+      `Version ${version} stores temporary exceptions differently. After the rollback, repeat the command with --for, using the plugin of version ${version}.`,
     ];
 
   const { allowedShellCommands: entries = [], ...others } = lost;
@@ -124,12 +124,13 @@ function offerSubstitutes(outlook: Outlook, lost: Settings): Line[] {
   if (!hasNoSettings(offered)) {
     const costs = describeCosts(offered);
     if (cost !== undefined) costs.unshift(cost);
-    if (!hasField(version, 'workload')) costs.push('it covers each container of that name under the policy');
+    if (!hasField(version, 'workload'))
+      costs.push('the rule applies to every container of that name under the policy');
     const until = ending.find(isSource)?.until;
-    if (until !== undefined && lacksTemporaryExceptions(version)) costs.push('it has no end');
+    if (until !== undefined && lacksTemporaryExceptions(version)) costs.push('the rule does not expire');
     const command = toCommand(outlook, offered, lacksTemporaryExceptions(version) ? undefined : until);
     lines.push({
-      text: `${version} can express this instead${costs.length > 0 ? ` (${costs.join('; ')})` : ''}:`,
+      text: `To allow it with a rule that version ${version} supports${costs.length > 0 ? ` (${costs.join('; ')})` : ''}:`,
       command,
     });
   }
@@ -137,10 +138,12 @@ function offerSubstitutes(outlook: Outlook, lost: Settings): Line[] {
     wanted.length > Object.keys(expressible).length || (entries.length > 0 && hasNoSettings(settings));
   const exemption = hasField(version, 'workload') ? exemptionCommand(outlook.checked) : undefined;
   if (lost.initFiles !== undefined && exemption !== undefined) {
-    const text = `${version} has no initFiles. Exempt the workload until you have allowed its violations:`;
+    const text = `Version ${version} does not support initFiles. Keep the workload in monitor mode until you have allowed its violations:`;
     lines.push({ text, command: exemption });
   } else if (isIncomplete || before.mode === 'monitor') {
-    lines.push(`${version} cannot express all of it. Only monitor mode for the policy avoids the denials.`);
+    lines.push(
+      `Version ${version} has no rules that replace all of this. To avoid the denials, switch the whole policy to monitor mode.`,
+    );
   }
   return lines;
 }

@@ -67,7 +67,7 @@ export async function planRollback(
     const other = findings.find(({ repair }) => repair !== pruneCommand(version));
     if (other !== undefined)
       warnings.push(
-        `${other.subject} needs an edit that this command does not make; run: ${pluginPrefix()} doctor --rollback-to ${version}`,
+        `${other.subject} needs a change that this command cannot make. To see which change: ${pluginPrefix()} doctor --rollback-to ${version}`,
       );
     if (removed.length === 0 && refused.length === 0) continue;
     const { namespace, name } = object.metadata;
@@ -102,11 +102,17 @@ export async function planRollback(
   }
   const notes = [...toWarnings(warnings), ...(await previewDenials(connection, version, pruned))];
   if (steps.length === 0 && notes.length > 0) return { notes, steps: [saying('No exception was changed.')] };
-  if (steps.length === 0) return { steps: [saying(`Version ${version} reads every exception as it is.`)] };
+  if (steps.length === 0)
+    return {
+      steps: [saying(`Version ${version} supports all existing exceptions, so nothing has to be removed.`)],
+    };
   return {
     summary: lines.map((line) => `${escapeUnprintable(line)}\n`).join(''),
     notes,
-    question: ['What these exceptions allow will be denied.', 'Remove them?'],
+    question: [
+      'In protect mode, the programs that only these exceptions allow will be denied.',
+      'Remove the exceptions?',
+    ],
     steps,
   };
 }
@@ -121,7 +127,9 @@ async function previewDenials(
   if (containers === undefined)
     return pruned.size === 0
       ? []
-      : toWarnings(['you may not list pods, so it is not known who will be denied']);
+      : toWarnings([
+          'you may not list pods, so the plugin cannot show which workloads will have programs denied',
+        ]);
   const sources = new Map<string, ClusterWorkloadPolicy>();
   for (const [name, object] of pruned)
     if (object.metadata.namespace === undefined) sources.set(name, clusterPolicyOf(object));

@@ -128,7 +128,7 @@ export async function planRuleUpdate(
   const { target, handle, policy } = source;
   if (isEverywhere && handle === target)
     throw new PluginError(
-      `WorkloadPolicy ${quote(target.name)} applies in one namespace; --all-namespaces needs a cluster policy`,
+      `WorkloadPolicy ${quote(target.name)} applies in only one namespace, and --all-namespaces works only with a cluster policy`,
     );
   const request = await update.request({ connection, policy, object: stored, isEverywhere });
   const effect = findEffect(source, stored, update, request);
@@ -286,10 +286,13 @@ function isOverridden({ policy }: RuleSource, container: string): boolean {
 }
 
 function onlyAdds({ handle, target }: RuleSource): PluginError {
-  if (handle === target) return new PluginError('an exception can only add to the rules');
+  if (handle === target)
+    return new PluginError(
+      'this change would be written as an exception, and an exception can only add to the rules',
+    );
   return new PluginError(
-    `an exception can only add to the rules of ${handle.title}`,
-    `${kubectlPrefix()} edit clusterworkloadpolicy ${handle.name}`,
+    `this command writes exceptions, and an exception can only add to the rules of ${handle.title}`,
+    `to change the rules themselves: ${kubectlPrefix()} edit clusterworkloadpolicy ${handle.name}`,
   );
 }
 
@@ -339,10 +342,13 @@ function refuseFutileWithdrawal(
   const [first] = withdrawals;
   if (first === undefined) return;
   const { executables = {}, container = OTHER_CONTAINERS, ...scope } = first.wanted;
-  const missing = `no exception for ${describeScope(first.wanted)} has ${formatSettings(executables)}`;
+  const missing = `no exception for ${describeScope(first.wanted)} contains ${formatSettings(executables)}`;
   const [other] = findOtherGrants(result, first.wanted, clusterNowMs());
   if (other !== undefined)
-    throw new PluginError(`${missing}, but ${other.text}`, `to withdraw that: ${other.command}`);
+    throw new PluginError(
+      `${missing}, but ${other.text}`,
+      `to withdraw it from that exception: ${other.command}`,
+    );
   if (
     !hasNoSettings(settingsInForce(result, first.wanted, clusterNowMs())) &&
     source.handle !== source.target
@@ -365,9 +371,11 @@ function checkEnds(result: ChangedPolicy, granted: readonly PolicyException[]): 
     const staying = settingsInForce(result, exception, endMs);
     if (hasNoSettings(staying)) continue;
     const [other] = findOtherGrants(result, { ...exception, executables: staying }, endMs);
-    const problem = `--for does not end ${formatSettings(staying)}: ${other?.text ?? 'the rules of the policy have that'}`;
+    const problem = `${formatSettings(staying)} would stay in force after the time of --for, because ${other?.text ?? 'the rules of the policy already contain it'}`;
     const remedy =
-      other === undefined ? 'first remove it from them' : `first withdraw that: ${other.command}`;
+      other === undefined
+        ? 'first remove it from the rules of the policy'
+        : `first withdraw it from that exception: ${other.command}`;
     warnings.push(`${problem}; ${remedy}`);
     if (hasSettings(staying, grantsOf(exception))) futile.push(new PluginError(problem, remedy));
   }
@@ -379,7 +387,7 @@ function checkEnds(result: ChangedPolicy, granted: readonly PolicyException[]): 
 function describeRemaining(result: ChangedPolicy, { withdrawals }: RuleEdit): Sentence[] {
   return withdrawals
     .flatMap(({ wanted }) => findOtherGrants(result, wanted, clusterNowMs()))
-    .map(({ text, command }) => ({ text: `${text} too. To withdraw that:`, command }));
+    .map(({ text, command }) => ({ text: `${text} too. To withdraw it from that exception:`, command }));
 }
 
 function describeUnchanged(title: string, { unchanged }: RuleRequest, notes: readonly Note[]): string {
@@ -436,7 +444,10 @@ async function writeSource(
   if (granted.length === 0) throw new PluginError(problem, 'ask an administrator to run the same command');
   const exceptions = granted.map(({ temporary: _stored, since: _since, ...exception }) => exception);
   terminal.write(yamlText(part === 'trial' ? { trial: { exceptions } } : { exceptions }));
-  throw new PluginError(problem, 'ask an administrator to add the exceptions above to its spec');
+  throw new PluginError(
+    problem,
+    'ask an administrator to add the exceptions above to the spec of that cluster policy',
+  );
 }
 
 function* findWarnings(
@@ -452,12 +463,12 @@ function* findWarnings(
       const text = describeLink(path, link);
       const command = link.target && remedyCommand(after, container, { allowed: [link.target] });
       if (text !== undefined && !settings.allowed?.includes(link.target ?? link.possible[0] ?? path))
-        yield command === undefined ? text : { text: `${text}. To allow that:`, command };
+        yield command === undefined ? text : { text: `${text}. To allow the target of the link:`, command };
     }
   }
   for (const { verb, container, settings } of changes) {
     if (verb !== 'deny' && findListedTokens(settings).length > 0)
-      yield `in an entry for container ${container}, ${TOKEN_CAVEAT}`;
+      yield `in a command that is allowed for container ${container}, ${TOKEN_CAVEAT}`;
   }
   const known = new Set(pathWarnings(before.spec));
   yield* pathWarnings(after.spec).filter((warning) => !known.has(warning));
@@ -480,7 +491,7 @@ function* findWarnings(
   }
   const unreached = [...after.spec.rulesByContainer.keys()].filter((name) => !followsDefault(after, name));
   if (unreached.length > 0 && changes.some(({ container }) => container === OTHER_CONTAINERS))
-    yield `'*' does not reach the containers with their own rules: ${unreached.join(', ')}`;
+    yield `a change of '*' does not apply to these containers, because they have their own rules: ${unreached.join(', ')}`;
 }
 
 /** The paths and patterns, and then the other settings that are written. */

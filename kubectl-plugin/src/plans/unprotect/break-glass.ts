@@ -21,7 +21,8 @@ export async function isControllerDown(client: ApiClient): Promise<boolean> {
 /** For a plan that stops denials: without a controller, no confirmation can come, so it only writes. */
 export async function withoutFutileWaits(client: ApiClient, plan: Plan): Promise<Plan> {
   if (plan.steps === undefined || !(await isControllerDown(client))) return plan;
-  const warning = 'no controller is ready. The nodes load this change without it, but that is not confirmed';
+  const warning =
+    'no controller is ready. The nodes load this change without the controller, but the plugin cannot confirm that they have done so';
   return { ...plan, notes: [...(plan.notes ?? []), { warning }], steps: withoutWaits(plan.steps) };
 }
 
@@ -56,8 +57,8 @@ export function failWithManualSwitch(client: ApiClient, name: string): PlanStep 
       `${kubectlPrefix()} get workloadpolicies -A -l ${CLUSTER_POLICY_LABEL}=${name} -o yaml | ${kubectlPrefix()} patch -f - --type merge -p ${shellWord('{"spec":{"mode":"monitor"}}')}`,
     ];
     throw new PluginError(
-      `ClusterWorkloadPolicy ${quote(name)} still denies: no controller is ready to change its copies in the namespaces`,
-      'to stop the denials now, and keep the violations:',
+      `ClusterWorkloadPolicy ${quote(name)} still denies programs, because no controller is ready to update its copies in the namespaces`,
+      'to stop the denials now, switch the copies to monitor mode yourself. They keep their violations:',
       { commands },
     );
   }

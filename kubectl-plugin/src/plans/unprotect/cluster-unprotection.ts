@@ -52,7 +52,11 @@ export async function planClusterRelease(
   const existing = all.find(({ metadata }) => metadata.name === name);
   const others = all.filter((each) => each !== existing).map(({ metadata }) => metadata.name);
   const notes =
-    others.length > 0 ? [`These cluster policies stay; select one with --name: ${shortList(others)}`] : [];
+    others.length > 0
+      ? [
+          `These other cluster policies stay in force, unless you select one of them with --name: ${shortList(others)}`,
+        ]
+      : [];
   const isDown = await isControllerDown(client);
   const policies = mode || isDown ? await listPolicies(client, undefined) : [];
   const next = mode ? describeDenying(policies.filter((each) => managerOf(each) !== name)) : [];
@@ -78,10 +82,13 @@ async function planClusterMonitoring({ target, existing, outage }: ClusterReleas
   if (denying.length > 0) {
     const namespaces = new Set(denying.map(({ namespace }) => textOf(namespace) || 'all namespaces'));
     warnings.push(
-      `exceptions keep protect mode in ${shortList([...namespaces])}; change them with: ${kubectlPrefix()} edit clusterworkloadpolicy ${name}`,
+      `exceptions of this policy set protect mode in ${shortList([...namespaces])}, so denials continue there. To change those exceptions: ${kubectlPrefix()} edit clusterworkloadpolicy ${name}`,
     );
   }
-  if (spec.trial !== undefined) warnings.push('this drops its trial, with its exceptions and violations');
+  if (spec.trial !== undefined)
+    warnings.push(
+      'this also deletes the trial of the policy, including the exceptions and violations of the trial',
+    );
   const lost = spec.trial === undefined ? [] : await describeLostCopies(target, isTrial);
   const confirmation = outage?.steps ?? [awaitClusterPolicy(target, change)];
   return {
@@ -101,17 +108,22 @@ async function planClusterDeletion({ target, existing, outage }: ClusterRelease)
   if (covered.length > 0) {
     const where = `${counted(covered.length, 'namespace')}: ${shortList(covered, 'policy list -A')}`;
     notes.push({
-      warning: `this deletes the policy with its exceptions and violations. It applies to ${where}`,
+      warning: `this deletes the policy with its exceptions and violations. The policy applies to ${where}`,
     });
   }
   notes.push(...(await describeLostCopies(target, () => true)));
   async function check(): Promise<Progress> {
     const left = await listCoveredNamespaces(target);
-    if (left.length === 0) return { done: ['It no longer applies to any namespace.'] };
-    const timeout = createControllerTimeout(`it is still in force in: ${shortList(left, 'policy list -A')}`);
+    if (left.length === 0) return { done: ['The policy no longer applies to any namespace.'] };
+    const timeout = createControllerTimeout(
+      `the deleted policy is still in force in these namespaces: ${shortList(left, 'policy list -A')}`,
+    );
     // Without a controller, nothing removes the managed policies, so waiting cannot help.
     if (outage !== undefined) throw timeout;
-    return { pending: `it is still in force in ${counted(left.length, 'namespace')}`, timeout };
+    return {
+      pending: `the deleted policy is still in force in ${counted(left.length, 'namespace')}`,
+      timeout,
+    };
   }
   const deletion = { write: target.remove, ...reporting('Successfully deleted', 'delete', target.title) };
   const steps =
@@ -131,7 +143,7 @@ async function describeLostCopies(
 /** The violations that the rules of `next` allow. */
 async function describeAllowed({ client, name }: ObjectHandle, next: ClusterWorkloadPolicy): Promise<Note[]> {
   const managed = await listCopies(client, name);
-  if (managed === undefined) return [{ warning: 'this deletes the records of the shells that were denied' }];
+  if (managed === undefined) return [{ warning: 'this deletes the violations that record denied shells' }];
   return describeLost(findLostCopies(managed, name, () => next));
 }
 
@@ -196,7 +208,7 @@ function stopDenials(target: ObjectHandle, { spec, status }: KubeObject): readon
       done: [],
       notes: [
         {
-          warning: `not all nodes have confirmed it, and those may still deny; see: ${pluginPrefix()} doctor`,
+          warning: `some nodes have not confirmed the change, and may still deny programs. To check the nodes: ${pluginPrefix()} doctor`,
         },
       ],
     };

@@ -126,7 +126,7 @@ describe('an action', () => {
     ['protect', [TOOL, { ...TOOL, reason: 'twin' }], 'Nothing more will be denied in'],
     ['protect', [{ executables: { denied: ['/bin/su'] } }], 'Nothing more will be denied in'],
     ['protect', [{ ...TOOL, until: '2020-01-01T00:00:00Z' }], 'the exception has ended'],
-    ['monitor', [TOOL], 'because the policy only reports there'],
+    ['monitor', [TOOL], 'because the policy is in monitor mode there'],
   ])('says what a withdrawal denies in %s mode: %j', async (mode, exceptions, sentence) => {
     const { api, run } = createScene();
     const stored = api.put(POLICY, withPaths('WorkloadPolicy', ['/app'], { mode, exceptions }));

@@ -8,7 +8,7 @@ import type { ProgramTree } from './program-tree.ts';
 import type { ConditionFinding, ContainerConditions, Obstacle } from './proposed-conditions.ts';
 
 const SHOWN_PATHS = 3;
-const RECORDED = 'Violations record their arguments, which can hold secrets.';
+const RECORDED = 'Violations will record the arguments of each program, and arguments can contain secrets.';
 
 export const TREE_TITLES = {
   startUp: 'start-up',
@@ -37,7 +37,7 @@ export function describeConditions(container: ContainerConditions): string[] {
   for (const command of allowedCommands)
     lines.push(`  This command stays allowed: ${formatCommand(command)}`);
   for (const entry of allowedShellCommands) {
-    const values = entry.includes(PLACEHOLDER) ? ', with a value for each placeholder' : '';
+    const values = entry.includes(PLACEHOLDER) ? ', with any one value in place of each placeholder' : '';
     lines.push(escapeUnprintable(`  This shell command stays allowed${values}: ${entry}`));
   }
   lines.push(...describeInterpreters(container));
@@ -61,70 +61,71 @@ export function conditionWarnings({ containerName, obstacle, findings }: Contain
 function describeObstacle(obstacle: Obstacle): string {
   switch (obstacle.kind) {
     case 'noCallers':
-      return `an earlier version learned ${obstacle.paths.join(', ')} without callers; complete the upgrade, delete the proposal and restart the workload`;
+      return `an earlier version of the agent learned ${obstacle.paths.join(', ')} without recording the callers. Complete the upgrade, delete the proposal, and restart the workload`;
     case 'noStart':
-      return 'no start was seen, so the programs of start-up are not known; restart the workload';
+      return 'learning did not see this container start, so the programs that it needs at start-up are not known. Restart the workload';
     case 'noPodSpec':
-      return "the commands of its probes and hooks are not known without the workload's pod spec; kubectl must be able to read the workload, and agent promote needs --workload";
+      return "the workload's pod spec is not available, so the commands of its probes and hooks are not known. With kubectl, you need permission to read the workload. With agent promote, pass --workload";
     case 'injected':
-      return "it is not restricted: the workload's pod spec does not have it, so its probes and hooks are not known";
+      return "--restrict skips this container, because it is not in the workload's pod spec and so the commands of its probes and hooks are not known";
     case 'hostFiles':
-      return 'it is not restricted: it runs programs of the host, which look like the container runtime';
+      return '--restrict skips this container, because it runs programs of the host, which a policy cannot distinguish from the container runtime';
     case 'tooManyCommands':
-      return 'it is not restricted: it needs more commands than a policy can list';
+      return '--restrict skips this container, because it needs more commands than a policy can list';
   }
 }
 
 const SHELL_CAUSES = {
-  varies: 'with commands that vary; if they should not, state its commands with proposal allow --command',
+  varies:
+    'with commands that vary. If the application needs only a few fixed commands, list them with "proposal allow --command"',
   notRecorded:
-    'and no command was recorded; for a constant "-c COMMAND", enable learning.commands (--learn-commands), delete the proposal and restart the workload',
-  outside: 'below a probe, a hook or kubectl exec, where shell commands are never recorded',
-  launcher: 'and the application may start that',
+    'with commands that learning did not record. If the application runs fixed commands with "-c COMMAND", enable learning.commands (--learn-commands), delete the proposal, and restart the workload',
+  outside: 'as part of a probe, a hook or kubectl exec, where shell commands are never recorded',
+  launcher: 'and is itself a program that the application may start',
 } as const;
 
 export function describeFinding(finding: ConditionFinding): string {
   switch (finding.kind) {
     case 'noApplication':
-      return 'the application was not identified among the running processes, so only shells, launchers and probes are restricted';
+      return 'learning could not identify which of the running processes is the application, so --restrict limits only shells, wrappers such as env, and the programs of probes';
     case 'scheduler':
-      return 'it runs cron, whose jobs are denied unless they ran during learning';
+      return 'this container runs cron. A cron job that did not run during learning will be denied';
     case 'openShell':
-      return `${finding.path} stays allowed, with all that it starts: ${finding.neededBy} runs it ${SHELL_CAUSES[finding.cause]}`;
+      return `the application can still run ${finding.path} and every program that it starts, because ${finding.neededBy} runs it ${SHELL_CAUSES[finding.cause]}`;
     case 'inputShell':
-      return `${formatCommand(finding)} starts a shell that reads its input, so the application and kubectl exec can still run script programs through it`;
+      return `${formatCommand(finding)} starts a shell that reads commands from its input. Through that shell, the application and kubectl exec can still run the programs in allowedInScripts`;
     case 'longCommand':
-      return `its ${finding.handler} is too long to compare, so kubectl exec may run every command that begins with ${formatCommand({ command: finding.command })}; to close that, move it into a script`;
+      return `the command of its ${finding.handler} is too long for the policy to compare in full, so kubectl exec may run every command that begins with ${formatCommand({ command: finding.command })}. To prevent that, move the command into a script`;
     case 'writableScript':
-      return `${formatCommand(finding)} reads a file that the container can write, so the application can run any script program through it`;
+      return `${formatCommand(finding)} reads a file that the container can write, so the application can change that file to run any program in allowedInScripts`;
     case 'leftOutText':
-      return `the shell command \`${finding.text}\` is left out as a possible attack, because ${finding.why}. To state the commands yourself, use proposal allow --command`;
+      return `the shell command \`${finding.text}\` is left out of the policy. It may be an attack, because ${finding.why}. To choose the allowed commands yourself, use "proposal allow --command"`;
     case 'unlistableText':
-      return `shell commands such as \`${finding.text}\` will be denied, because ${finding.why}. To list them, use proposal allow --command. Promoting without --restrict leaves the shell to an injection too`;
+      return `shell commands such as \`${finding.text}\` will be denied, because ${finding.why}. To allow them, use "proposal allow --command". You can also promote without --restrict, but then an injected shell command runs too`;
     case 'credentialText': {
       const { text, why, wider } = finding;
       const denial = `the shell command \`${text}\` will be denied, because ${why}`;
       if (wider?.settings.allowedShellCommands === undefined) return denial;
       const entries = wider.settings.allowedShellCommands.map((entry) => `\`${entry}\``);
-      return `${denial}. Or add ${entries.join(', ')} to allowedShellCommands with policy set, at the cost that ${wider.costs.join('; ')}`;
+      return `${denial}. You can also add ${entries.join(', ')} to allowedShellCommands with "policy set". The risk is that ${wider.costs.join('; ')}`;
     }
     case 'textCaveat':
       return `in the shell command \`${finding.text}\`, ${finding.caveat}`;
     case 'textsNotKept':
-      return `at least ${finding.count} of the shell commands of ${finding.caller} could not be kept, being too long or too many; each will be denied unless it fits a listed one`;
+      return `learning could not store at least ${finding.count} of the shell commands of ${finding.caller}, because they were too long or too many. Those shell commands will be denied unless they match an allowed shell command`;
     case 'receiverHasShell':
-      return `a listed shell command starts ${finding.paths.join(', ')}, which may start a shell with any command; check that no value reaches that shell`;
+      return `an allowed shell command starts ${finding.paths.join(', ')}, which may in turn start a shell with any command. Check that untrusted input cannot reach that second shell`;
     case 'undeclared':
-      return `its pods ran probes or hooks with ${finding.programs.join(', ')}, which the pod spec does not have; if admission changes their commands, those are denied`;
+      return `the pods ran probes or hooks with ${finding.programs.join(', ')}, which the workload's pod spec does not declare. If an admission webhook adds or changes those commands, the policy will deny them`;
     case 'keepsRunning':
-      return `a process keeps running ${finding.paths.join(', ')}, and may start every script program; if that is the application, conditions do not confine it`;
+      return `a long-running process runs ${finding.paths.join(', ')}, and so may start every program in allowedInScripts. If that process is the application, --restrict does not limit the application`;
     case 'leftOut':
-      return `left out, because only kubectl exec ran them: ${finding.paths.join(', ')}`;
+      return `these programs are left out of the policy, because only kubectl exec ran them: ${finding.paths.join(', ')}`;
     case 'unattributed':
-      return `kept, because a probe or hook may need them; remove from the proposal those that a person ran with kubectl exec: ${finding.paths.join(', ')}`;
+      return `these programs stay allowed, because learning cannot distinguish whether a probe, a hook or kubectl exec ran them. If only a person needed a program, remove it from the proposal: ${finding.paths.join(', ')}`;
     case 'unknownCaller':
-      return `their callers are not known, so they stay allowed, and cannot start script programs: ${finding.paths.join(', ')}`;
+      return `learning did not see what starts these programs, so every process may start them, but they may not start the programs in allowedInScripts: ${finding.paths.join(', ')}`;
     case 'writable':
-      return `drift: Deny stops them if the container wrote them outside a volume: ${finding.paths.join(', ')}`;
+      return `these programs are in world-writable directories, and drift: Deny will deny them if the container wrote them outside a volume: ${finding.paths.join(', ')}`;
   }
 }

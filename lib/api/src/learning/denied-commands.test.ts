@@ -6,13 +6,13 @@ import { findUnmetCondition } from './denied-commands.ts';
 import { rulesIn } from '../testing/rules-example.ts';
 
 const SHELL = { allowedInScripts: ['/usr/bin/dash'], allowedCommands: [{ command: ['sh', '-c', 'ok'] }] };
-const ADD = 'add to allowedCommands';
+const ADD = 'add this entry to allowedCommands';
 
 it.each<[readonly string[], object, string | undefined]>([
   [['sh', '-c', 'ok'], SHELL, undefined],
   [['sh', '-c', 'new'], SHELL, `${ADD}: ["sh","-c","new"]`],
   [['/bin/sh', '-c', 'ok'], SHELL, ADD],
-  [['sh', '-c', 'x'.repeat(2_000)], SHELL, 'move it into a script'],
+  [['sh', '-c', 'x'.repeat(2_000)], SHELL, 'Move the command into a script'],
   [['ping'], SHELL, undefined],
   [['ping'], { ...SHELL, unlistedCommands: 'Deny' }, ADD],
   [['ping'], { allowedInScripts: ['/usr/bin/p*'] }, ADD],

@@ -34,11 +34,11 @@ export function findUnmetCondition(
   };
   if (paths.length === 0 || !paths.every(isDenied)) return undefined;
   if (caller !== RUNTIME)
-    return `its caller ${caller} is not in ${paths.some((each) => isDeniedShell(rules, each)) ? 'shellCallers' : 'allowedInScripts'}, and no command for Anyone fits`;
+    return `its caller ${caller} is not in ${paths.some((each) => isDeniedShell(rules, each)) ? 'shellCallers' : 'allowedInScripts'}, and the command matches no entry of allowedCommands that has startedBy: Anyone`;
   const problem = findCommandProblem({ command });
   return problem === undefined
-    ? `add to allowedCommands: ${formatCommand({ command })}`
-    : `${problem.message}, too many for allowedCommands; move it into a script`;
+    ? `to allow it, add this entry to allowedCommands: ${formatCommand({ command })}`
+    : `${problem.message}, which is more than allowedCommands accepts. Move the command into a script`;
 }
 
 /** From the closest match to the loosest. A program that is not listed is assumed in `/usr/bin`. */

@@ -36,7 +36,11 @@ export function restrictPolicy(policy: WorkloadPolicy, podSpec: unknown): Policy
   const container = spec.rulesByContainer.has(first) ? first : OTHER_CONTAINERS;
   const status = readLearnedCalls(policy);
   if (status === undefined)
-    return { kind: 'impossible', container, reason: 'its policy does not record who starts what' };
+    return {
+      kind: 'impossible',
+      container,
+      reason: 'its policy does not record the callers of the learned programs, which --restrict needs',
+    };
   const own = new Map(
     [...spec.rulesByContainer].filter(
       ([, rules]) => rules.extendsDefault !== true && !hasConditions(rules.executables),
@@ -46,16 +50,20 @@ export function restrictPolicy(policy: WorkloadPolicy, podSpec: unknown): Policy
   const result = strengthenProposal(learned, podSpec, { restricts: true, deniesDrift: false });
   if (!result.ok) return { kind: 'impossible', container, reason: result.problems.join('; ') };
   if (result.denials.length > 0 && spec.mode === 'protect')
-    return { kind: 'impossible', container, reason: `conditions would deny ${result.denials.join('; ')}` };
+    return {
+      kind: 'impossible',
+      container,
+      reason: `--restrict would deny something that ran during learning: ${result.denials.join('; ')}`,
+    };
 
   const rulesByContainer = new Map<string, ContainerRules>(spec.rulesByContainer);
   const warnings = [
     ...result.conditionWarnings,
-    ...result.denials.map((each) => `protect mode would deny ${each}`),
+    ...result.denials.map((each) => `protect mode would deny something that ran during learning: ${each}`),
   ];
   if (own.values().some(({ executables }) => !isEnabled(executables, 'drift')))
     warnings.push(
-      'conditions need drift: Deny, so changed and created files become violations',
+      '--restrict also sets drift: Deny, so running a file that the container has created or changed becomes a violation',
       ...result.driftNotes,
     );
   for (const [name, rules] of own) {
@@ -66,7 +74,11 @@ export function restrictPolicy(policy: WorkloadPolicy, podSpec: unknown): Policy
     warnings.push(...describeNewCallers(name, rules.executables, executables));
   }
   if (!open.some((name) => hasConditions(rulesByContainer.get(name)?.executables)))
-    return { kind: 'impossible', container, reason: `container ${first} was not learned` };
+    return {
+      kind: 'impossible',
+      container,
+      reason: `learning has not recorded enough about container ${first} to restrict it`,
+    };
   return { kind: 'derived', container, rulesByContainer, warnings };
 }
 
@@ -79,7 +91,7 @@ function describeNewCallers(
   const listed = new Set<string>(present.allowed);
   const added = entriesOf(restricted, 'allowedInScripts').filter((path) => !listed.has(path));
   if (added.length === 0) return [];
-  const text = `container ${container}: scripts may now start ${added.join(', ')}, which started listed programs`;
+  const text = `container ${container}: --restrict adds ${added.join(', ')} to allowedInScripts, because learning saw them start programs of the allow-list`;
   return [escapeUnprintable(text)];
 }
 

@@ -64,7 +64,7 @@ export function requestedMode(label: string): PolicyMode | PromotionFailure {
   if (mode !== undefined) return mode;
   return promotionFailure(
     'InvalidMode',
-    `the label ${PROMOTE_LABEL} has the value ${quote(label)}; expected ${POLICY_MODES.join(' or ')}; set one of them, or remove the label`,
+    `the label ${PROMOTE_LABEL} has the value ${quote(label)}; expected ${POLICY_MODES.join(' or ')}. Correct the value, or remove the label`,
   );
 }
 
@@ -90,7 +90,7 @@ export function decidePromotion(input: unknown, label: string): PromotionDecisio
 export function policyExists(name: string): PromotionFailure {
   return promotionFailure(
     'PolicyExists',
-    `${WORKLOAD_POLICY_KIND} ${quote(name)} exists and was not made from this proposal; delete it to have the proposal ` +
+    `${WORKLOAD_POLICY_KIND} ${quote(name)} already exists, and was not made from this proposal. Delete that policy to have the proposal ` +
       `promoted, or remove the label ${PROMOTE_LABEL} and edit the policy`,
   );
 }
@@ -98,7 +98,7 @@ export function policyExists(name: string): PromotionFailure {
 export function policyRefused(response: string): PromotionFailure {
   return promotionFailure(
     'PolicyRefused',
-    `the API server refused to create the policy: ${escapeUnprintable(response)}; the controller retries every few minutes`,
+    `the API server refused to create the policy: ${escapeUnprintable(response)}. The controller tries again every few minutes`,
   );
 }
 
@@ -218,7 +218,7 @@ export function strengthenProposal(
     ...restriction.conditionWarnings,
     ...driftNotes,
     ...notes,
-    ...denials.map((each) => `protect mode would deny what was learned: ${each}`),
+    ...denials.map((each) => `protect mode would deny something that ran during learning: ${each}`),
   ];
   return {
     ...restriction,

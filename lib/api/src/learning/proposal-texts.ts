@@ -19,13 +19,17 @@ export const CONCERN_TEXTS = {
 /** What `protect` mode may deny because learning missed it. */
 export function describeGaps({ startSeen, full, missingCommands }: ContainerCoverage): readonly string[] {
   const gaps: string[] = [];
-  if (!startSeen) gaps.push('no start was seen; restart the workload before promoting');
-  if (full) gaps.push('the proposal was full, so executables may be missing');
+  if (!startSeen)
+    gaps.push(
+      'learning did not see this container start, so the programs that it needs at start-up may be missing. Restart the workload before you promote the proposal',
+    );
+  if (full)
+    gaps.push('the proposal reached its size limit, so some programs of the workload may be missing from it');
   for (const { command, executablePath } of missingCommands) {
     const problem =
       executablePath === undefined
-        ? 'could not be resolved; check that its file is allowed'
-        : `never ran; --hook-commands adds ${executablePath}`;
+        ? 'could not be resolved to a file. Check that the proposal lists the program'
+        : `did not run during learning. To allow ${executablePath} anyway, add --hook-commands`;
     gaps.push(`the probe or hook command "${command}" ${problem}`);
   }
   return gaps.map(escapeUnprintable);
@@ -37,8 +41,8 @@ export function volumeGaps(containers: readonly ContainerCoverage[]): readonly s
     .filter(({ persistentMounts }) => persistentMounts.length > 0)
     .map(({ containerName, persistentMounts }) =>
       escapeUnprintable(
-        `container ${containerName} keeps data in ${persistentMounts.join(', ')}; its first start on an empty volume, and a later ` +
-          'run on a filled one, may each need programs that learning did not see. --compare-draft lists those of its image, and --add-draft adds them',
+        `container ${containerName} keeps data on a persistent volume at ${persistentMounts.join(', ')}. It may need other programs on an empty volume than on a filled volume, ` +
+          'and learning may have seen only one of the two cases. --compare-draft lists further programs that the image is likely to start, and --add-draft adds them',
       ),
     );
 }
@@ -48,7 +52,7 @@ export function suggestionNotes(patterns: readonly ReviewedPattern[]): readonly 
     if (each.replaces === undefined) return [];
     const { containerName, pattern, replaces } = each;
     const line = `container ${containerName}: --patterns would replace ${replaces.join(', ')} with ${pattern}`;
-    return [line, ...risksOf(each).map((risk) => `  warning: it ${risk}`)].map(escapeUnprintable);
+    return [line, ...risksOf(each).map((risk) => `  warning: that pattern ${risk}`)].map(escapeUnprintable);
   });
 }
 
@@ -66,22 +70,27 @@ export function ruleWarnings(
       .flatMap((each) => risksOf(each).map((risk) => `the pattern ${each.pattern} ${risk}`));
     if (executables.foreignRoot === 'Allow')
       warnings.push(
-        `foreignRoot: Allow is dangerous, because it allows every program of the host; seen: ${hostFiles.join(', ') || 'none'}`,
+        `foreignRoot: Allow is dangerous, because it allows every program of the host. Host programs seen during learning: ${hostFiles.join(', ') || 'none'}`,
       );
     else if (hostFiles.length > 0)
-      warnings.push(`it ran host files (${hostFiles.join(', ')}), which need foreignRoot: Allow`);
+      warnings.push(
+        `this container ran programs of the host (${hostFiles.join(', ')}), which a policy allows only with foreignRoot: Allow`,
+      );
     if (executables.imageFiles === 'All')
       warnings.push('imageFiles: All allows every program of the image, not only the listed ones');
     if (executables.allowedLibraries !== undefined)
       warnings.push(
-        `allowedLibraries lets it load code that is not from the image: ${executables.allowedLibraries.join(', ')}`,
+        `allowedLibraries lets this container load code that is not from the image: ${executables.allowedLibraries.join(', ')}`,
       );
     const inScripts = entriesOf(executables, 'allowedInScripts').filter(isPattern);
     if (inScripts.length > 0)
-      warnings.push(`allowedInScripts lets scripts run all that matches ${inScripts.join(', ')}`);
+      warnings.push(`allowedInScripts lets scripts run every program that matches ${inScripts.join(', ')}`);
     if (executables.violationArguments === 'Record')
       warnings.push(`with violationArguments: Record, ${SWITCHES.violationArguments.opens}`);
-    if (mode !== undefined) warnings.push(`it stays in ${mode} mode, whatever the mode of the policy`);
+    if (mode !== undefined)
+      warnings.push(
+        `this container has its own mode, so it stays in ${mode} mode whatever the mode of the policy is`,
+      );
     return warnings.map((warning) => escapeUnprintable(`container ${name}: ${warning}`));
   });
 }

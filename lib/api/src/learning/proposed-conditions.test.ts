@@ -216,7 +216,7 @@ describe('what stays open is named', () => {
   it('a listed text that reads a writable file, and that arguments are recorded', () => {
     const chain = withExecs(python, '/bin/python3.13 /bin/dash . /tmp/env.sh; report');
     expect(notesOf(chain)).toMatch(
-      /record their arguments[^]*env\.sh; report"\] reads a file that the container can write/,
+      /record the arguments of each program[^]*env\.sh; report"\] reads a file that the container can write/,
     );
     expect(propose(chain).executables?.violationArguments).toBe('Record');
     expect(propose(python).executables?.violationArguments).toBeUndefined();
@@ -237,11 +237,15 @@ describe('restrictProposal', () => {
     });
     const earlier = { ...proposal, status: { conditions: [], mergedFrom: [], observations } };
     const late = learnChain({ ...CHAINS.valkey, execs: CHAINS.valkey.execs.slice(1) });
-    expect(problemsOf(earlier, podSpecOf(CHAINS.valkey))).toContain('an earlier version learned /entry.sh');
-    expect(problemsOf(late, podSpecOf(CHAINS.valkey))).toContain('no start was seen');
-    expect(problemsOf(learnChain(CHAINS.valkey), undefined)).toContain("without the workload's pod spec");
+    expect(problemsOf(earlier, podSpecOf(CHAINS.valkey))).toContain(
+      'an earlier version of the agent learned /entry.sh',
+    );
+    expect(problemsOf(late, podSpecOf(CHAINS.valkey))).toContain('learning did not see this container start');
+    expect(problemsOf(learnChain(CHAINS.valkey), undefined)).toContain(
+      "the workload's pod spec is not available",
+    );
     expect(problemsOf(learnChain(CHAINS.valkey), { containers: [{ name: 'b' }] })).toContain(
-      'not restricted',
+      '--restrict skips this container',
     );
     expect(problemsOf(learnChain(CHAINS.tomcat), undefined)).toBe('');
   });

@@ -53,7 +53,7 @@ describe.each([false, true])('a promoted policy, with conditions: %s', (restrict
     expect(rules).toMatchObject({ drift: 'Deny', allowedDrift: ['/run/service/cache/run'] });
     expect(denials).toEqual([]);
     expect(warnings).toContain(
-      'container app: /run/service/cache/run may run after the container has written it: it ran once, at a start, started by /bin/s6-supervise',
+      'container app: the policy lets /run/service/cache/run run even after the container has written it. During learning, it ran once, while the container was starting, started by /bin/s6-supervise',
     );
   });
 
@@ -98,9 +98,7 @@ describe.each([false, true])('a promoted policy, with conditions: %s', (restrict
     );
     const { denials, rules } = promoteChain({ ...S6, files: { loads } }, restricts);
     expect(rules?.allowedLibraries).toHaveLength(MAX_OBSERVED_LOADS);
-    expect(denials).toEqual([
-      expect.stringContaining('more libraries from outside its image than learning keeps'),
-    ]);
+    expect(denials).toEqual([expect.stringContaining('loads more of them than learning can record')]);
   });
 
   it("is that of earlier releases for an earlier agent's proposal, and says what that means", () => {
@@ -110,7 +108,9 @@ describe.each([false, true])('a promoted policy, with conditions: %s', (restrict
       restricts,
     );
     expect(warnings.join('\n')).toContain(
-      restricts ? 'a dropped library can still be loaded' : 'not from the image will be violations',
+      restricts
+        ? 'the policy still lets the container load a library that an attacker has written'
+        : 'not from the image will be a violation',
     );
   });
 

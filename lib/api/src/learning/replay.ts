@@ -80,7 +80,7 @@ export function replayProposal(
     reviewUnlisted(container, findings);
   }
   const { denials, notes, driftNotes, remarks } = findings;
-  if (denials.length > 0) remarks.add('denies what it learned');
+  if (denials.length > 0) remarks.add('would deny learned programs');
   return { denials, notes, driftNotes, remarks: [...remarks] };
 }
 
@@ -105,7 +105,11 @@ function replayExecs(
     if (!listed.has(path) || entriesOf(rules, 'allowedDrift').includes(path)) continue;
     strays.add(path);
     const evidence = describeRuns([stray], observations);
-    findings.add('driftNotes', name, `${path} will be a violation: the container wrote it, and ${evidence}`);
+    findings.add(
+      'driftNotes',
+      name,
+      `running ${path} will be a violation, because the container wrote that file. During learning, ${evidence}`,
+    );
     findings.remarks.add('a written file is not allowed');
   }
 
@@ -124,18 +128,22 @@ function reviewAdditions(
   for (const entry of entriesOf(rules, 'allowedDrift')) {
     if (entriesOf(learnedRules, 'allowedDrift').includes(entry)) continue;
     const evidence = describeRuns(runs.get(entry) ?? [], observations);
-    findings.add('driftNotes', name, `${entry} may run after the container has written it: ${evidence}`);
+    findings.add(
+      'driftNotes',
+      name,
+      `the policy lets ${entry} run even after the container has written it. During learning, ${evidence}`,
+    );
     findings.remarks.add('files from outside the image');
   }
 
   const { fromStart = false, incomplete = false } = loadsOf(observations);
   if (incomplete && isEnabled(rules, 'libraries')) {
     const text =
-      'it loads more libraries from outside its image than learning keeps, and the others are not listed';
+      'some libraries from outside the image, because the container loads more of them than learning can record';
     findings.add('denials', name, text);
   }
   for (const addition of describeAdditions(learnedRules, rules ?? {})) {
-    findings.add('notes', name, `as it was learned, ${addition}`);
+    findings.add('notes', name, `to allow what ran during learning, the policy is widened: ${addition}`);
     findings.remarks.add('files from outside the image');
   }
   if (!fromStart && isEnabled(rules, 'drift') && learnedRules.libraries === undefined) {
@@ -155,7 +163,11 @@ function reviewUnlisted({ name, learnedRules, proposal }: ReplayedContainer, fin
     .filter((each) => !each.foreignRoot && !isListed(each))
     .map(({ executablePath }) => executablePath);
   if (paths.length > 0)
-    findings.add('notes', name, `it ran ${paths.join(', ')}, which the proposal does not list`);
+    findings.add(
+      'notes',
+      name,
+      `${paths.join(', ')} ran during learning, but the proposal does not list ${paths.length === 1 ? 'that program' : 'those programs'}`,
+    );
 }
 
 /**
@@ -195,7 +207,10 @@ function describeRuns(runs: readonly Observation[], all: readonly Observation[])
   if (runs.length === 0) return 'it was loaded as an interpreter';
   const count = runs.reduce((sum, each) => sum + each.count, 0);
   const delayMs = Math.min(...runs.map((each) => msAfterStart(each, all)));
-  const when = delayMs <= STARTUP_MS ? 'at a start' : `${Math.round(delayMs / 60_000)} minutes after a start`;
+  const when =
+    delayMs <= STARTUP_MS
+      ? 'while the container was starting'
+      : `${Math.round(delayMs / 60_000)} minutes after the container started`;
   const callers = [...new Set(runs.flatMap((each) => each.callers ?? []).map(({ caller }) => caller))].filter(
     isProgram,
   );
@@ -227,7 +242,7 @@ function describeAdditions(before: Settings, after: Settings): string[] {
 
 function describeUnwatched(rules: Settings | undefined): string {
   const effect = isEnabled(rules, 'libraries')
-    ? 'those that are not from the image will be violations'
-    : 'a dropped library can still be loaded';
-  return `no agent has learned its libraries, so ${effect}; to learn them, restart the workload once all agents are upgraded`;
+    ? 'loading a library that is not from the image will be a violation'
+    : 'the policy still lets the container load a library that an attacker has written';
+  return `learning has not recorded which libraries this container loads, so ${effect}. To record them, upgrade all agents and then restart the workload`;
 }
