@@ -229,7 +229,9 @@ describe('the neighbour of a run', () => {
     const job = await cluster.deploy('migrate', { kind: 'Job', labels });
     job.exec(...shell('date', { container: MESH_SIDECAR.name }));
     const web = await cluster.deploy('web', { labels });
-    expect(await round(cluster)).toMatch(/Switched 1 workload.* left 1 in monitor mode.*a sidecar stays in monitor/s);
+    expect(await round(cluster)).toMatch(
+      /Switched 1 workload.* left 1 in monitor mode.*a sidecar stays in monitor/s,
+    );
     expect(await round(cluster)).toMatch(/Switched 0 workloads.* left 1 in monitor mode/);
     expect([isProtected(web), isProtected(web, MESH_SIDECAR.name)]).toEqual([true, false]);
   });
