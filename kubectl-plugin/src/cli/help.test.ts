@@ -1,6 +1,7 @@
 import { Help } from 'commander';
 import { describe, expect, it } from 'vitest';
 import { longFlagOf } from '../base/option-spec.ts';
+import { createScreen } from '../base/terminal.ts';
 import type { CommandContext } from '../cluster/command-context.ts';
 import { createFakeCluster } from '../testing/fake-cluster.ts';
 import type { CommandSpec } from './command-spec.ts';
@@ -58,6 +59,20 @@ describe.each(EVERYDAY_COMMANDS)('%s --help', (path, spec) => {
 });
 
 describe('--help', () => {
+  it('wraps prose on a narrow terminal, but no command', async () => {
+    const print = async (stdout: number): Promise<string[]> => {
+      let output = '';
+      const terminal = { write: (text: string) => void (output += text), screen: createScreen({ stdout }) };
+      await runProgram(ROOT, ['--help'], terminal, () => expect.fail());
+      return output.split('\n');
+    };
+    const [narrow, wide] = [await print(45), await print(500)];
+    const commands = wide.filter((line) => line.startsWith('  kubectl '));
+    expect(commands.filter((line) => line.length > 45)).not.toEqual([]);
+    expect(narrow).toEqual(expect.arrayContaining(commands));
+    expect(narrow[2]?.length).toBeLessThanOrEqual(45);
+  });
+
   it('lists each option of a command once', async () => {
     for (const [path, { load, options = [] }] of COMMANDS) {
       if (load === undefined) continue;

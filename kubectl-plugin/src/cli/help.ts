@@ -1,12 +1,12 @@
 // The texts of `--help`. The help of a command has its examples first, then its main options, and the details last.
-import type { Help } from 'commander';
+import { Help } from 'commander';
 import { longFlagOf, type OptionSpec } from '../base/option-spec.ts';
 import type { Line } from '../base/line.ts';
 import type { CommandSpec, OperandSpec } from './command-spec.ts';
 import { describeOlder, EVERYDAY, EXPERT, OLDER } from './tiers.ts';
 
 const PROGRAM = 'kubectl runtime-enforcer';
-const DEFAULT_WIDTH = 80;
+export const DEFAULT_WIDTH = 80;
 const TIER_TERM_WIDTH = 23;
 const COMMENT_PREFIX = '  # ';
 const HELP_OPTION: OptionSpec = { flags: '-h, --help', help: 'print help' };
@@ -50,6 +50,15 @@ export function formatCommandHelp(spec: CommandSpec, path: string, layout: Help)
   if (spec.details !== undefined) sections.push(wrap(spec.details));
   sections.push(describeUsage(spec, path));
   return `${sections.join('\n\n')}\n`;
+}
+
+/** Replaces commander's wrapping. An indented line is a command or a file to copy, so it stays whole. */
+export function wrapHelpText(text: string, width: number): string {
+  const layout = new Help();
+  return text
+    .split('\n')
+    .map((line) => (line.startsWith('  ') ? line : layout.boxWrap(line, width)))
+    .join('\n');
 }
 
 /** Wraps the description of an example. Each line is a shell comment, so that the whole example can be pasted. */

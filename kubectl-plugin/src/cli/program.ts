@@ -12,7 +12,7 @@ import { toClusterOptions } from '../cluster/cluster-options.ts';
 import { formatLine, type Terminal } from '../base/terminal.ts';
 import { normalizeArguments } from './arguments.ts';
 import type { CommandSpec } from './command-spec.ts';
-import { formatCommandHelp, formatOperand, formatTiers } from './help.ts';
+import { DEFAULT_WIDTH, formatCommandHelp, formatOperand, formatTiers, wrapHelpText } from './help.ts';
 import type { OptionSpec } from '../base/option-spec.ts';
 import { describeOlder } from './tiers.ts';
 
@@ -34,10 +34,15 @@ export async function runProgram(
     .helpOption('-h, --help', 'print help')
     .helpCommand(false)
     .configureHelp({
+      boxWrap: wrapHelpText,
       formatItemList: (heading, items) => (heading !== 'Options:' ? [] : [heading, ...items, '']),
     })
     .exitOverride()
-    .configureOutput({ writeOut: terminal.write, writeErr: () => undefined })
+    .configureOutput({
+      writeOut: terminal.write,
+      writeErr: () => undefined,
+      getOutHelpWidth: () => terminal.screen?.widths.stdout ?? DEFAULT_WIDTH,
+    })
     .addHelpText('after', () =>
       formatTiers(root, { includesOlder: args.includes('--all') })
         .map((line) => formatLine(line, terminal.screen, 'stdout'))
@@ -49,7 +54,10 @@ export async function runProgram(
   function add(parent: Command, spec: CommandSpec, path: string): void {
     const command = parent
       .command(spec.name, { hidden: describeOlder(path) !== undefined })
-      .configureHelp({ formatHelp: (_command, layout) => formatCommandHelp(spec, path, layout) })
+      .configureHelp({
+        boxWrap: wrapHelpText,
+        formatHelp: (_command, layout) => formatCommandHelp(spec, path, layout),
+      })
       .helpCommand(false);
     for (const subcommand of spec.subcommands ?? []) add(command, subcommand, `${path} ${subcommand.name}`);
     // Defining the options of every command would slow down each start.
