@@ -3,6 +3,7 @@ import { ContainerSlots } from '@runtime-enforcer/agent/containers/container-slo
 import { setTimeout as delay } from 'node:timers/promises';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { startCluster } from '../harness/memory-cluster/cluster.ts';
+import { AGENT_USER } from '../harness/memory-cluster/cluster-parts.ts';
 
 const DROPPED = { fileState: 'Created' } as const;
 const SYNCHRONIZATION_MS = 6_000;
@@ -74,12 +75,12 @@ it('gives a container that a scan has found the exception for its image from the
     },
   });
   await cluster.advance('5s');
-  const reads = cluster.api.hold(({ path }) => path.includes('/pods/'));
+  const reads = cluster.api.hold(({ path }, username) => username === AGENT_USER && path.includes('/pods/'));
   pod.node.runtime.sendsEvents = false;
   await pod.restartContainer();
   await cluster.until(() => reads.count() > 0);
   await cluster.advance('100ms');
-  expect(pod.decide('/app/tool')).not.toBe('denied');
+  expect(pod.decide('/app/tool').verdict).toBe('allowed');
 
   reads.release();
   await cluster.advance('5s');

@@ -3,7 +3,7 @@ import { describe, expect, it, vi } from 'vitest';
 
 // Test files share modules, and an earlier file may have left an urgent call pending.
 vi.resetModules();
-const { nextTurn, pauseBackground, urgently } = await import('./event-loop.ts');
+const { nextTurn, pauseBackground, urgently, withoutUrgency } = await import('./event-loop.ts');
 
 describe('nextTurn', () => {
   it('yields to due timers and I/O', async () => {
@@ -28,6 +28,20 @@ describe('nextTurn', () => {
     expect(await observed).toBe(false);
     other.resolve(undefined);
     await Promise.all([...calls, turn]);
+  });
+
+  it('does not wait for a request that is itself waiting for background work', async () => {
+    vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
+    try {
+      const background = Promise.withResolvers<undefined>();
+      const call = urgently(() => withoutUrgency(background.promise));
+      await nextTurn();
+      expect(vi.getTimerCount()).toBe(0);
+      background.resolve(undefined);
+      await call;
+    } finally {
+      vi.useRealTimers();
+    }
   });
 
   it('resumes after the caller of urgent work has handled its result', async () => {
