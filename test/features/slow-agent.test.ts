@@ -1,5 +1,6 @@
 // Containers that start while the agent is too slow to bind them, or without an event of the runtime.
 import { ContainerSlots } from '@runtime-enforcer/agent/containers/container-slots';
+import { PolicyEntries } from '@runtime-enforcer/agent/policies/policy-entry';
 import { setTimeout as delay } from 'node:timers/promises';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { startCluster } from '../harness/memory-cluster/cluster.ts';
@@ -55,6 +56,37 @@ it('starts a container in monitor mode at the deadline, and binds it afterwards'
 it('refuses the creation of a protected container and not its start, and binds the retry', async () => {
   const { pod, counts } = await restartDuringSynchronization(['protect cluster --mode protect --yes']);
   expect(counts).toEqual({ lateStarts: 0, refusedStarts: 0, refusedCreations: 1, boundLate: 0 });
+  expect(pod.exec('/tmp/miner', DROPPED)).toBe('denied');
+});
+
+it('refuses the creation and not the start while a policy for all pods loads for the first time', async () => {
+  const cluster = await startCluster();
+  const { pod } = await cluster.deploy('web');
+  await cluster.advance('5s');
+  // The first operation on the policy's entry loads the policy, and all later operations wait for it.
+  const slow = vi.spyOn(PolicyEntries.prototype, 'serialized');
+  slow.mockImplementationOnce(function (this: PolicyEntries, entry, work) {
+    return this.serialized(entry, () => delay(SYNCHRONIZATION_MS).then(work));
+  });
+  onTestFinished(() => slow.mockRestore());
+  await cluster.apply({
+    apiVersion: 'runtimeenforcer.kubewarden.io/v1alpha1',
+    kind: 'WorkloadPolicy',
+    metadata: { name: 'all' },
+    spec: {
+      mode: 'protect',
+      binding: { allPods: true },
+      defaultRules: { executables: { allowed: ['/app/server'] } },
+    },
+  });
+  await cluster.until(() => slow.mock.calls.length > 0);
+  await pod.restartContainer();
+  await cluster.advance('1m');
+  const metrics = await pod.node.agent.metrics();
+  expect({
+    refusedCreations: readCounter(metrics, 'nri_errors_total{method="CreateContainer"}'),
+    refusedStarts: readCounter(metrics, 'nri_errors_total{method="StartContainer"}'),
+  }).toEqual({ refusedCreations: 1, refusedStarts: 0 });
   expect(pod.exec('/tmp/miner', DROPPED)).toBe('denied');
 });
 

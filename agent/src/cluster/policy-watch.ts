@@ -169,7 +169,12 @@ export class PolicyWatch implements PolicySource {
     ]);
     // A large policy that the pod asks for may take longer to load than the API server may take to return it.
     const askedFor = [namedKey(pod), announced && toPolicyKey(announced)].filter((key) => key !== undefined);
-    await Promise.all(askedFor.map((key) => this.#loader.queue.flush(key)));
+    // The container's start would also wait for a policy of the namespace that has no version in the kernel yet.
+    const unloaded = this.#needs
+      .selectionOf(pod.namespace)
+      .map(toPolicyKey)
+      .filter((key) => this.#parts.table.state(key) === undefined);
+    await Promise.all([...askedFor, ...unloaded].map((key) => this.#loader.queue.flush(key)));
   }
 
   async prepareRunning(pods: readonly PolicyUser[]): Promise<void> {
