@@ -203,6 +203,7 @@ groups:
             protected. New containers on its node start unchecked, unless the container runtime is configured to require the
             agent. To find the cause, run: kubectl runtime-enforcer doctor
       # 1 for a reachable node that should have an agent and has no ready agent pod.
+      # If Prometheus has no readiness of pods at all, every agent pod counts as ready. Otherwise all nodes would page.
       # The controller names the nodes that cannot have an agent. A kubelet can report any operating system, so a node
       # is left out for running Windows only while no controller is scraped.
       - record: runtime_enforcer:node_without_ready_agent:bool
@@ -212,6 +213,10 @@ groups:
           unless on (cluster, node) (
             kube_pod_info{namespace="RELEASE-NAMESPACE", created_by_kind="DaemonSet", created_by_name="AGENT-DAEMONSET"}
             and on (cluster, namespace, pod) kube_pod_status_ready{namespace="RELEASE-NAMESPACE", condition="true"} == 1
+          )
+          unless on (cluster, node) (
+            kube_pod_info{namespace="RELEASE-NAMESPACE", created_by_kind="DaemonSet", created_by_name="AGENT-DAEMONSET"}
+            unless on (cluster) kube_pod_status_ready{namespace="RELEASE-NAMESPACE"}
           )
           unless on (cluster, node) kube_node_status_condition{condition="Ready", status="unknown"} == 1
           unless on (cluster, node)

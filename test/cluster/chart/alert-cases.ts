@@ -225,6 +225,8 @@ export const ALERT_CASES: readonly AlertCase[] = [
       { ...nodeWithAgent('0'), [UNREACHABLE]: '1' },
       // The kubelet rejects the next agent, while the previous one still runs.
       { ...nodeWithAgent('1'), [`kube_pod_info{${AGENT_POD}, node="n1", pod="AGENT-DAEMONSET-b"}`]: '1' },
+      // Prometheus drops the readiness of pods.
+      nodeWithAgent('_'),
     ],
   },
   {
