@@ -1,7 +1,8 @@
 // An honest shell command can look like an attack. The plugin then allows nothing by itself, but always shows a way on.
+import { API_VERSION, MODE_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { expect, it } from 'vitest';
 import type { ListedWorkload } from '../../kubectl-plugin/src/output/workload-row.ts';
-import type { MemoryCluster } from '../harness/memory-cluster/cluster.ts';
+import { type MemoryCluster, startCluster } from '../harness/memory-cluster/cluster.ts';
 import { MESH_LABEL, MESH_SIDECAR } from '../harness/memory-cluster/workload-objects.ts';
 import { ALLOW, findCommands, listWaiting, MINER, pass, shell, startRecording } from './rounds/scene.ts';
 
@@ -118,6 +119,7 @@ it.each([
   expect(findCommands(printed, 'policy set')).toEqual([expect.stringContaining('+=hostname ')]);
 });
 
+const NAMED = '  In Deployment shop/web (container app):\n    shell command: hostname -f\n';
 const MONITOR_WEB = 'policy monitor only-images --workload deploy/web';
 
 it.each([
@@ -136,8 +138,33 @@ it.each([
   await cluster.untilQuiet();
   await cluster.run('policy set only-images app allowedShellCommands+=hostname --workload deploy/web --wait');
   const printed = await cluster.run(protect);
-  expect(printed).toContain('  In Deployment shop/web (container app):\n    shell command: hostname -f\n');
+  expect(printed).toContain(NAMED);
   expect(printed).not.toContain('shell command: hostname\n');
   await cluster.untilQuiet();
   expect(web.exec(...WITH_OPTION)).toBe('denied');
+});
+
+it('names the shell commands that the adoption of a trial denies', async () => {
+  const cluster = await startCluster();
+  const web = await cluster.deploy('web');
+  for (const options of ['--mode protect', '--restrict'])
+    await cluster.run(`protect cluster ${options} --yes`);
+  await cluster.run(
+    'policy set cluster-policy-trial app violationArguments=Record --workload deploy/web --wait',
+  );
+  web.exec(...WITH_OPTION);
+  await cluster.untilQuiet();
+  expect(await cluster.run('protect cluster --mode protect')).toContain(NAMED);
+});
+
+it('names the shell commands that the end of a canary denies', async () => {
+  const cluster = await startCluster();
+  const executables = { imageFiles: 'All', shells: 'Deny', violationArguments: 'Record' };
+  const spec = { mode: 'protect', defaultRules: { executables } };
+  await cluster.apply({ apiVersion: API_VERSION, kind: 'WorkloadPolicy', metadata: { name: 'web' }, spec });
+  await cluster.run('policy canary web --wait');
+  const web = await cluster.deploy('web', { policy: 'web', labels: { [MODE_LABEL]: 'monitor' } });
+  expect(web.exec(...WITH_OPTION)).toBe('reported');
+  await cluster.untilQuiet();
+  expect(await cluster.run('policy canary web --for 0')).toContain(NAMED);
 });

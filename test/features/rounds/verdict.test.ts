@@ -22,7 +22,7 @@ describe('a start', () => {
     expect(text).toMatch(
       /^Of 8 workloads, 0 are ready for protect mode, 0 need a change, and 8 cannot be checked yet/,
     );
-    for (const name of names) expect(text).toContain(`Deployment shop/${name}: its pods are older`);
+    for (const name of names) expect(text).toContain(`Deployment shop/${name}: its pods started before`);
   });
 
   it.each([
