@@ -32,14 +32,14 @@ describe('compareBindings', () => {
       `${CONTAINER}"further policies" mismatch: agent="policy id 6 in slot 8.1", kernel="none"`,
     ]);
     expect(found(container, [reportedBinding({ further: [{ ...further, mode: 'unknown' }] })])).toEqual([
-      `${CONTAINER}the kernel has no allow-list for it, so it may start nothing`,
+      `${CONTAINER}the kernel has no allow-list for the container, so no program is allowed there`,
     ]);
     const inFirstSlot = [{ policyName: 'shop/all', slot: 3, generation: 2, policyId: 5 }];
     expect(found({ policyName: '', allPodsPolicies: inFirstSlot }, [reportedBinding()])).toEqual([]);
   });
 
   it('finds a container without a binding', () => {
-    const text = `${CONTAINER}no binding in the kernel; its execs are neither checked nor learned`;
+    const text = `${CONTAINER}the container is not bound in the kernel, so its execs are neither checked nor learned`;
     expect(found({}, [])).toEqual([text]);
     expect(found({}, [reportedBinding({ indexed: false })])).toEqual([text]);
     expect(found({ slot: 0 }, [])).toEqual([text]);
@@ -47,7 +47,7 @@ describe('compareBindings', () => {
 
   it('finds a binding of a container that is neither enforced nor learned', () => {
     expect(found({ state: 'unbound', slot: 0 }, [reportedBinding()])).toEqual([
-      `${CONTAINER}bound in the kernel, but the agent neither enforces nor learns it`,
+      `${CONTAINER}the container is bound in the kernel, although the agent neither enforces a policy for it nor learns its programs`,
     ]);
   });
 
@@ -58,10 +58,10 @@ describe('compareBindings', () => {
     [{ mountNamespace: 9 }, '"mount namespace" mismatch: agent="4026532000", kernel="9"'],
     [{ policyId: 9 }, '"policy id" mismatch: agent="5", kernel="9"'],
     [{ learning: true }, '"learning" mismatch: agent="false", kernel="true"'],
-    [{ mode: 'unknown' }, 'the kernel has no allow-list for it, so it may start nothing'],
+    [{ mode: 'unknown' }, 'the kernel has no allow-list for the container, so no program is allowed there'],
     [
       { namespaceIndexed: false },
-      'the kernel does not find it by its mount namespace, so a process of it that leaves its cgroup is not checked',
+      'the kernel cannot identify the container by its mount namespace, so a process that leaves the cgroup of the container is not checked',
     ],
   ] as const)('finds %o', (changed, text) => {
     expect(found({}, [reportedBinding(changed)])).toEqual([`${CONTAINER}${text}`]);

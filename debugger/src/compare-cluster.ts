@@ -120,7 +120,7 @@ async function listPolicies({ client, signal, warn }: ComparisonOptions): Promis
     if (!(error instanceof ApiError) || (error.code !== 403 && error.code !== 404)) throw error;
     if (error.code === 403)
       warn?.(
-        "no permission to list workloadpolicies; containers of a namespace's default show as differences",
+        "the debugger may not list workloadpolicies, so containers under a namespace's default policy are wrongly reported as differences",
       );
     return [];
   }

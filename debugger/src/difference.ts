@@ -75,13 +75,13 @@ export function differenceText(difference: Difference): string {
     case 'kernel-field':
       return `pod ${pod}: container ${container}: ${mismatch(difference)}`;
     case 'kernel-missing':
-      return `pod ${pod}: container ${container}: no binding in the kernel; its execs are neither checked nor learned`;
+      return `pod ${pod}: container ${container}: the container is not bound in the kernel, so its execs are neither checked nor learned`;
     case 'kernel-unexpected':
-      return `pod ${pod}: container ${container}: bound in the kernel, but the agent neither enforces nor learns it`;
+      return `pod ${pod}: container ${container}: the container is bound in the kernel, although the agent neither enforces a policy for it nor learns its programs`;
     case 'kernel-no-namespace':
-      return `pod ${pod}: container ${container}: the kernel does not find it by its mount namespace, so a process of it that leaves its cgroup is not checked`;
+      return `pod ${pod}: container ${container}: the kernel cannot identify the container by its mount namespace, so a process that leaves the cgroup of the container is not checked`;
     case 'kernel-no-list':
-      return `pod ${pod}: container ${container}: the kernel has no allow-list for it, so it may start nothing`;
+      return `pod ${pod}: container ${container}: the kernel has no allow-list for the container, so no program is allowed there`;
     case 'kernel-stray':
       return `the kernel holds ${toPrintable(difference.kernel)}, which belongs to no container that the agent knows`;
     case 'kernel-untold':

@@ -26,7 +26,7 @@ describe('reportText', () => {
 === Nodes in the cluster: 3, agent caches: 1.
 === Node "node-1": caches are aligned
 === Node "node-2": found differences
-- pod shop/web-1 (uid-1): container app (c1): no binding in the kernel; its execs are neither checked nor learned
+- pod shop/web-1 (uid-1): container app (c1): the container is not bound in the kernel, so its execs are neither checked nor learned
 ==== Agent cache dump (1 pods)
 shop/web-1 (uid-1): Pod/web-1
   container app (c1): enforced by shop/web, cgroup 7, slot 3
@@ -74,7 +74,7 @@ describe('reportJson', () => {
               kind: 'kernel-missing',
               pod: 'shop/web-1 (uid-1)',
               container: 'app (c1)',
-              text: expect.stringContaining('no binding in the kernel') as unknown,
+              text: expect.stringContaining('the container is not bound in the kernel') as unknown,
             },
           ],
           cache: { pods: [{ name: 'web-1', labels: { app: 'web' }, containers: [{ cgroupId: '7' }] }] },

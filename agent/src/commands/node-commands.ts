@@ -26,8 +26,8 @@ export async function resume(stateDirectory: string): Promise<string> {
   if (!wasReleased) return 'this node was not released\n';
   const agent = await requestStatus(stateDirectory).catch(() => undefined);
   return agent === undefined
-    ? 'an agent that runs or starts on this node enforces again\n'
-    : 'the agent that runs on this node enforces again once it is restarted\n';
+    ? 'enforcement resumes as soon as an agent runs on this node\n'
+    : 'restart the agent on this node to resume enforcement\n';
 }
 
 /** Mounts the BPF file system unless there is one, whose pins a new mount would hide. Returns the output. */
@@ -43,9 +43,9 @@ export async function override(mode: 'monitor' | 'off' | 'clear'): Promise<strin
   await setOverrideOnNode(loadNative(builtFiles().addon), mode === 'clear' ? 'none' : mode);
   switch (mode) {
     case 'monitor':
-      return 'nothing is denied on this node until: agent override --mode clear\n';
+      return 'all policies on this node now only report violations, and nothing is denied until you run: agent override --mode clear\n';
     case 'off':
-      return 'nothing is checked on this node until: agent override --mode clear\n';
+      return 'all policies on this node are suspended, and no exec is checked until you run: agent override --mode clear\n';
     case 'clear':
       return 'the policies of this node apply again\n';
   }

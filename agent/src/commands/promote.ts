@@ -84,7 +84,7 @@ function strengthen(
   for (const line of result.notes) note(line);
   if (result.denials.length > 0 && mode === 'protect' && !insists)
     throw new CommandError(
-      `${title} would deny what it has learned; use --mode monitor, or insist with --yes`,
+      `${title} would deny programs that were learned for this workload; use --mode monitor, or pass --yes to write the policy anyway`,
     );
   return result.proposal;
 }

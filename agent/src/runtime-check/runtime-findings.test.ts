@@ -37,7 +37,7 @@ describe('runtime findings', () => {
     expect(evaluate({})).toEqual([
       'ok runtime: containerd 2.2.1, OCI runtime runc, cgroup driver systemd.',
       `ok nri: On: the container runtime listens on ${SOCKET}.`,
-      'ok validator: On: it refuses to create containers that require the agent while none is connected.',
+      'ok validator: On: while no agent is connected, the runtime refuses to create containers that require the agent.',
     ]);
   });
 
@@ -48,7 +48,7 @@ describe('runtime findings', () => {
       `limited validator: Off: ${GAP}. Set enable = true in [plugins."io.containerd.nri.v1.nri".default_validator] of /etc/containerd/config.toml, and restart containerd.`,
     ]);
     expect(evaluate({ runtime: { name: 'containerd', version: '1.7.24' } })[2]).toBe(
-      `limited validator: containerd 1.7.24 has no NRI validator: ${GAP}. Update it to be able to refuse them.`,
+      `limited validator: containerd 1.7.24 has no NRI validator: ${GAP}. Update the runtime so that it can refuse such containers.`,
     );
   });
 
@@ -73,7 +73,7 @@ describe('runtime findings', () => {
     ],
     [
       { nriSocket: '/run/nri/nri.sock' },
-      `Enabled in the configuration, but no process listens on ${SOCKET}. Restart containerd.`,
+      `NRI is enabled in the configuration, but no process listens on ${SOCKET}. Restart containerd.`,
     ],
     [
       { nri: undefined },

@@ -72,7 +72,7 @@ function evaluateNri(facts: RuntimeFacts): RuntimeFinding {
   }
   if (nri === true) {
     return missing(
-      `Enabled in the configuration, but no process listens on ${nriSocketPath}. Restart ${serviceOf(runtime)}.`,
+      `NRI is enabled in the configuration, but no process listens on ${nriSocketPath}. Restart ${serviceOf(runtime)}.`,
     );
   }
   const isOff = nri === false || (configuration === undefined && hasNriByDefault(runtime) === false);
@@ -85,12 +85,13 @@ function evaluateValidator(facts: RuntimeFacts): RuntimeFinding {
   const name = 'validator';
   const gap = 'containers that start while no agent is connected run unchecked until an agent binds them';
   if (hasValidator(runtime) === false) {
-    const sentence = `${runtime.name} ${runtime.version ?? ''} has no NRI validator: ${gap}. Update it to be able to refuse them.`;
+    const sentence = `${runtime.name} ${runtime.version ?? ''} has no NRI validator: ${gap}. Update the runtime so that it can refuse such containers.`;
     return { name, state: 'limited', sentence };
   }
   const setting = validatorSetting(runtime);
   if (configuration?.validator === true) {
-    const sentence = 'On: it refuses to create containers that require the agent while none is connected.';
+    const sentence =
+      'On: while no agent is connected, the runtime refuses to create containers that require the agent.';
     return { name, state: 'ok', sentence };
   }
   if (setting === undefined) return { name, state: 'unknown', sentence: 'Not known.' };

@@ -26,7 +26,7 @@ export async function describeUnreportedContainers(proc = '/proc'): Promise<stri
   const docker = counts.has(DOCKER)
     ? ' Docker has an experimental NRI socket of its own, off by default.'
     : '';
-  return `The agent sees only containers created through CRI. Neither enforced nor learned: ${found}.${docker}`;
+  return `The agent sees only containers created through CRI. These other containers on the node are neither checked nor learned: ${found}.${docker}`;
 }
 
 /** Returns undefined unless the process monitors a container outside CRI. */

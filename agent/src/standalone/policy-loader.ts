@@ -134,7 +134,7 @@ export function createPolicyLoader(parts: {
 function describeConflict({ policy, files }: PolicyConflict): string {
   const [first = '', second = ''] = files;
   return (
-    `policy ${policy} is defined in two files, ${first} and ${second}; its last good version stays in force, ` +
-    `or that of ${first} if it had none; remove it from one of them`
+    `policy ${policy} is defined in two files, ${first} and ${second}; remove it from one of them. Until then, its last valid version stays in force, ` +
+    `or the version in ${first} if there was no valid version before`
   );
 }

@@ -48,7 +48,11 @@ describe('with workloads', () => {
     [0, '4 passed, 0 failed, 0 warnings, 0 skipped.', [deploy(), allow()]],
     [1, '/opt/1/tool is not in the image, which has /opt/2/tool', [deploy(), allow('/opt/1/tool')]],
     [1, 'which has /opt/ruby3.3', [deploy(), allow('/opt/ruby3.1')]],
-    [1, '/bin/sh leads through a symbolic link; the kernel sees /usr/bin/dash', [deploy(), allow('/bin/sh')]],
+    [
+      1,
+      '/bin/sh leads through a symbolic link. The kernel checks the resolved path, so list /usr/bin/dash',
+      [deploy(), allow('/bin/sh')],
+    ],
     [1, '/opt/text is not executable', [deploy(), allow('/opt/text')]],
     [0, '/data/x is on a volume', [deploy([VOLUME]), allow('/data/x')]],
     [1, '/database/x is not in the image', [deploy([VOLUME]), allow('/database/x')]],
@@ -61,20 +65,20 @@ describe('with workloads', () => {
       '/data/x is started and not allowed',
       [deploy([{ ...VOLUME, ...probe('/data/x') }]), examplePolicy(ALL)],
     ],
-    [1, 'side: policy web does not name it', [deploy([{}, { name: 'side' }]), allow()]],
+    [1, 'side: policy web has no rules for this container', [deploy([{}, { name: 'side' }]), allow()]],
     [0, 'side: policy all has rules', [deploy([{}, { name: 'side' }]), allow(), DEFAULT]],
     [0, 'policy all is the default', [deploy([{}], { [POLICY_LABEL]: '' }), DEFAULT]],
-    [1, 'names the policy "web", which the files do not have', [deploy(), DEFAULT]],
+    [1, 'names the policy "web", but the files have no such policy', [deploy(), DEFAULT]],
     [
       1,
-      'in its namespace',
+      'in the namespace of the workload',
       [exampleDeployment(undefined, { namespace: 'a' }), examplePolicy(ALL, {}, { namespace: 'b' })],
     ],
-    [1, 'its pods name no policy', [deploy([{}], {}), allow()]],
-    [0, 'it is exempt', [deploy([{}], { [REQUIRE_POLICY_LABEL]: 'exempt' })]],
+    [1, 'no policy applies to this workload', [deploy([{}], {}), allow()]],
+    [0, 'the workload is exempt', [deploy([{}], { [REQUIRE_POLICY_LABEL]: 'exempt' })]],
     [
       0,
-      'binds it automatically',
+      'binds this workload automatically',
       [deploy([{}], {}), examplePolicy(ALL, { binding: { autoBind: true } }, { name: 'deploy-web' })],
     ],
     [1, String.raw`image a\u{1b}: not found`, [deploy([{ image: 'a\x1b' }]), allow()]],
@@ -167,7 +171,11 @@ describe('with several policies', () => {
     [0, '/v0/x is allowed', [filled(undefined), initFiles]],
     [1, '/v0/x is started and not allowed', [filled(null, { hostPath: { path: '/v' } }), initFiles]],
     [0, ' 0 warnings', [filled({}), initFiles]],
-    [0, '/v0/x: it is on a volume', [filled({}), examplePolicy({}, only({ allowed: ['/v0/x'], ...ALL }))]],
+    [
+      0,
+      '/v0/x: this file is on a volume',
+      [filled({}), examplePolicy({}, only({ allowed: ['/v0/x'], ...ALL }))],
+    ],
     [0, '/v0/x is allowed', [filled({}, {}, 32), initFiles]],
     [1, '/v0/x: initFiles covers at most 32 mounts', [filled({}, {}, 33), initFiles]],
     [1, '/v0/x is started and not allowed', [filled({ medium: 'Memory' }), initFiles]],
@@ -205,7 +213,7 @@ describe('with several policies', () => {
 
   it.each<[number, string, Objects]>([
     [1, '/bin/find of the cluster policy denies nothing', [allow(), denying('/bin/find')]],
-    [1, 'the kernel sees /usr/bin/f*', [allow(), denying('/bin/f*')]],
+    [1, 'the resolved path, so list /usr/bin/f*', [allow(), denying('/bin/f*')]],
     [1, '/bin/x* denies nothing', [examplePolicy({ ...ALL, denied: ['/bin/x*'] })]],
     [1, '/bin/su of the cluster policy denies nothing', [allow(), excepting({ denied: ['/bin/su'] })]],
     [
@@ -250,7 +258,11 @@ describe('with --strict', () => {
   const mounted = deploy([probe('gpu-status')]);
 
   it.each<[number, string, Objects, string?]>([
-    [1, 'FAIL  app: /usr/bin/cron: it is a supervisor', [start('cron'), examplePolicy(cron)]],
+    [
+      1,
+      'FAIL  app: /usr/bin/cron: this program is a process supervisor',
+      [start('cron'), examplePolicy(cron)],
+    ],
     [1, 'FAIL  app: /usr/bin/cron', [start('cron'), acknowledged('side: /usr/bin/cron')]],
     [0, '0 warnings, 0 skipped', [start('cron'), examplePolicy(ALL)]],
     [1, 'foreignRoot: Allow', [start('nsenter', '-at1', 'x'), examplePolicy(ALL)]],
@@ -262,7 +274,11 @@ describe('with --strict', () => {
     [0, '/usr/local/bin/gpu-status is ignored', [mounted, allow()], '--ignore /usr/local/bin/gpu-status'],
     [0, 'is ignored', [mounted, allow('/usr/local/bin/gpu-status')], '--ignore /usr/local'],
     [1, '"gpu-status" is not an executable', [mounted, allow()], '--ignore /usr/local'],
-    [0, 'skip  it has no pod template', [deploy(), allow(), { apiVersion: 'example.org/v1', kind: 'Queue' }]],
+    [
+      0,
+      'skip  this object has no pod template',
+      [deploy(), allow(), { apiVersion: 'example.org/v1', kind: 'Queue' }],
+    ],
   ])('exits with %i: %s', async (expected, message, objects, flags = '') => {
     const { code, stdout } = await check(objects, `--strict ${flags}`);
     expect([code, stdout]).toEqual([expected, expect.stringContaining(message)]);

@@ -41,7 +41,11 @@ import {
 } from '@runtime-enforcer/api/policy/changes/temporary-changes';
 import { hasTemporaryKey, isTemporary } from '@runtime-enforcer/api/resources/temporary-exceptions';
 
-const PASSED_OVER: Finding = { check: 'binding', status: 'skipped', message: 'it has no pod template' };
+const PASSED_OVER: Finding = {
+  check: 'binding',
+  status: 'skipped',
+  message: 'this object has no pod template',
+};
 
 /** `--image` and `--container`. */
 interface GivenImage {
@@ -79,7 +83,10 @@ export const check: RunCommand = async ({ terminal, flags }, _operands, options)
       for (const { message } of findings) terminal.note(escapeUnprintable(`warning: ${subject}: ${message}`));
     for (const each of passedOver)
       terminal.note(escapeUnprintable(`skipped: ${titleOf(each)}: ${PASSED_OVER.message}`));
-    throw new UsageError('the files have no workload', 'add its manifest with -f, or pass --image');
+    throw new UsageError(
+      'the files have no workload',
+      'add the manifest of a workload with -f, or pass --image',
+    );
   }
 
   const found = await withImageReader(imageOptions, terminal, async (reader) => {
@@ -136,7 +143,7 @@ function withTolerance(
   const { path = '', status } = finding;
   if (status === 'ok') return finding;
   if (path !== '' && ignored.some((each) => isAtOrBelow(path, each)))
-    return { ...finding, status: 'skipped', message: 'is ignored' };
+    return { ...finding, status: 'skipped', message: 'is ignored because of --ignore' };
   return status === 'warning' && isStrict ? { ...finding, status: 'failed' } : finding;
 }
 
@@ -168,7 +175,7 @@ async function checkImage(
   if (policy === undefined || own.length > 1)
     throw new UsageError(
       `--image needs exactly one policy, and the files have ${own.length}`,
-      doubts[0] ?? 'or add the workloads with -f',
+      doubts[0] ?? 'pass exactly one policy, or add the manifests of the workloads with -f',
     );
   const names = [...policy.spec.rulesByContainer.keys()];
   const choose = `pass --container with one of: ${names.join(', ')}`;
@@ -253,7 +260,7 @@ function printAcknowledgements(terminal: Terminal, reports: readonly Report[]): 
     );
     if (entries.length === 0) continue;
     const lines = [
-      `To acknowledge the gaps of ${subject}, allow what is started there and add to its policy's annotations:`,
+      `The plugin cannot determine which programs ${subject} starts at the places below. Review each place, and allow the programs that it starts. Then add this annotation to the policy to acknowledge the warnings:`,
       { verbatim: `  ${GAPS_ANNOTATION}: |` },
       ...Array.from(new Set(entries), (entry) => ({ verbatim: `    ${entry}` })),
     ];

@@ -81,7 +81,9 @@ it('merges workloads with one label, and names the others like proposals', async
       { metadata: { name: 'cronjob-nightly' }, spec: { rulesByContainer: { init: {}, app: {} } } },
     ],
   });
-  expect(stderr).toContain('CronJob nightly: its pods need the label');
+  expect(stderr).toContain(
+    'CronJob nightly: the policy applies only after you give the pod template the label',
+  );
 });
 
 it('finds pod templates at any depth, and lists the objects without one', async () => {
@@ -100,13 +102,16 @@ it('finds pod templates at any depth, and lists the objects without one', async 
       { apiVersion: 'v1', kind: 'Service' },
     ),
   );
-  expect([code, stderr]).toEqual([0, 'skipped: Rule x: it has no pod template\n']);
+  expect([code, stderr]).toEqual([0, 'skipped: Rule x: this object has no pod template\n']);
   expect(JSON.parse(stdout)).toMatchObject({ spec: { rulesByContainer: { lead: {}, worker: {} } } });
 });
 
 it.each([
   [{ name: undefined }, 'a container has no name'],
-  [{ image: 'auto' }, 'container app was not drafted: its image "auto" is a placeholder; if admission'],
+  [
+    { image: 'auto' },
+    'container app was not drafted: the image name "auto" only stands in for an image that is set later; if an admission',
+  ],
   [{ image: 'other:1' }, 'container app was not drafted: image other:1: not found'],
   [
     { command: ['sh', '-c', '( '.repeat(999)] },
@@ -136,7 +141,7 @@ it('lists with --image-files what a volume of the image holds and what the entry
     '/data/python # entrypoint, /data/job:1 (on a volume)',
     '/usr/bin/b # entrypoint, /start:3 (changed at /start:2)',
   ]);
-  expect(stderr).toMatch(/^warning: \/start:2: it changes \/usr\/bin\/b,.*\nThe policy/);
+  expect(stderr).toMatch(/^warning: \/start:2: this command changes \/usr\/bin\/b\..*\nThe policy/);
 });
 
 it('follows the scripts of an image volume, and marks the draft if it cannot read them', async () => {
@@ -150,7 +155,7 @@ it('follows the scripts of an image volume, and marks the draft if it cannot rea
     '/usr/bin/c # entrypoint, /t/run:2',
   );
   expect((await forWorkloads(file, '-o yaml')).stdout).toContain(
-    '# May be incomplete: /t/run: it is on a volume that was not read: image tools:1: not found',
+    '# May be incomplete: /t/run: this file is on a volume that could not be read: image tools:1: not found',
   );
 });
 
@@ -167,7 +172,7 @@ it('warns that busybox includes a shell', async () => {
     command: ['sleep'],
   });
   expect((await generate(`image ${archive}`)).stderr).toContain(
-    'allowing /bin/busybox allows all of its commands',
+    '/bin/busybox contains many commands in one file, so allowing it allows all of its commands',
   );
 });
 
@@ -188,8 +193,11 @@ it.each([
   ['', 'no pod and no workload'],
   ['a: 1\n---\nb: [', 'in.yaml:3:'],
   ['{{- if .Values.on }}\nkind: Pod', 'render templates first'],
-  ['apiVersion: apps/v1\nkind: Deployment\nmetadata: {name: a}', 'Deployment a: it has no containers'],
-  ['kind: Pod\nspec: {containers: [{name: a}]}', 'container a was not drafted: it has no image'],
+  [
+    'apiVersion: apps/v1\nkind: Deployment\nmetadata: {name: a}',
+    'Deployment a: the workload has no containers',
+  ],
+  ['kind: Pod\nspec: {containers: [{name: a}]}', 'container a was not drafted: the container has no image'],
 ])('rejects the manifest %j', async (text, message) => {
   const { code, stderr } = await forWorkloads(writeTestFile('in.yaml', text));
   expect([code, stderr]).toEqual([1, expect.stringContaining(message)]);

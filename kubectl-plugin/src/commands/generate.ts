@@ -68,7 +68,7 @@ export const generateForWorkloads: RunCommand = async ({ terminal, flags }, _ope
   if (isRestricting && extent !== 'starts')
     throw new UsageError(
       `--restrict and --${extent} cannot be combined`,
-      'the other shells of the image would stay open',
+      'the application could still start the other shells of the image, so pass only one of these options',
     );
   const files = options.texts('filename');
   if (files.length === 0)
@@ -77,7 +77,7 @@ export const generateForWorkloads: RunCommand = async ({ terminal, flags }, _ope
   const workloads = findWorkloads(manifests);
   const policies = findPolicies(manifests.filter(concernsAllPods));
   for (const manifest of findPassedOver(manifests))
-    terminal.note(formatNote('skipped', titleOf(manifest), 'it has no pod template'));
+    terminal.note(formatNote('skipped', titleOf(manifest), 'this object has no pod template'));
   if (workloads.length === 0)
     throw new PluginError('the files have no pod and no workload with a pod template');
 
@@ -125,7 +125,7 @@ class WorkloadDrafter {
     const warn = (message: string) => this.#terminal.note(formatNote('warning', title, message));
     const fail = (message: string) => this.errors.push(formatNote('error', title, message));
 
-    if (containers.length === 0) fail('it has no containers');
+    if (containers.length === 0) fail('the workload has no containers');
     for (const container of containers) {
       const invalidName = describeInvalidName(container.name);
       if (invalidName !== undefined) {
@@ -141,7 +141,7 @@ class WorkloadDrafter {
       }
     }
     if (labelOf(workload) === '' && this.drafts.has(`${namespace}/${name}`))
-      warn(`its pods need the label ${POLICY_LABEL}: ${name}`);
+      warn(`the policy applies only after you give the pod template the label ${POLICY_LABEL}: ${name}`);
   }
 
   /** Returns the warnings. Throws, and changes nothing, if the draft would become invalid. */

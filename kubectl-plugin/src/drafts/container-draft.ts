@@ -36,11 +36,15 @@ export interface ContainerDraft {
 /** @throws PluginError if the image cannot be read, or a script is nested too deeply */
 export async function analyzeContainer(reader: ImageReader, source: WorkloadContainer): Promise<Analysis> {
   const remedy =
-    'if admission sets the image, pass a running pod instead: kubectl get pod NAME -o yaml | kubectl runtime-enforcer … -f -';
-  if (source.image === '') throw new PluginError('it has no image', remedy);
+    'if an admission webhook sets the image, pass a running pod instead: kubectl get pod NAME -o yaml | kubectl runtime-enforcer … -f -';
+  if (source.image === '') throw new PluginError('the container has no image', remedy);
   const image = await reader.read(source.image).catch((cause: unknown) => {
     if (source.image !== PLACEHOLDER_IMAGE) throw cause;
-    throw new PluginError(`its image ${quote(source.image)} is a placeholder`, remedy, { cause });
+    throw new PluginError(
+      `the image name ${quote(source.image)} only stands in for an image that is set later`,
+      remedy,
+      { cause },
+    );
   });
   return analyze(createContainerView(image, source, await readVolumeImages(reader, source)));
 }
@@ -56,9 +60,9 @@ export function draftContainer({ view, starts, failures, gaps }: Analysis, exten
   const open = gaps.filter((gap) => !isClosed(gap, extent === 'starts' ? {} : { imageFiles: 'All' }, view));
   const notes = listed.flatMap(({ path, change }) => {
     if (isMultiCall(path) && isShell(path))
-      return `allowing ${path} allows all of its commands, including its shell`;
+      return `${path} contains many commands in one file, so allowing it allows all of its commands, including its shell`;
     if (!hasImageFiles || change?.fileState !== 'Modified') return [];
-    return `${change.place}: it changes ${path}, which then needs an entry and fails under drift: Deny; make this change when you build the image`;
+    return `${change.place}: this command changes ${path}. A changed file must be on the allow-list, and drift: Deny denies it even then. Make this change when you build the image instead`;
   });
   return {
     paths: new Map([

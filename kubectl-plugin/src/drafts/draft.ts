@@ -73,7 +73,7 @@ export function validateDraft(draft: Draft): Draft {
     if (size <= MAX_PATHS_PER_CONTAINER) continue;
     throw new PluginError(
       `container ${quote(container)} would allow ${size} paths, and a policy holds at most ${MAX_PATHS_PER_CONTAINER}`,
-      'allow the whole image without a list: pass --image-files to kubectl runtime-enforcer generate',
+      'to allow every file of the image without listing the paths, pass --image-files to kubectl runtime-enforcer generate',
     );
   }
   const parsed = parseWorkloadPolicy(toObject(draft));

@@ -91,7 +91,7 @@ describe('generate workload --restrict', () => {
       writeManifests(deploy({ command: ['a', '/start'] })),
     );
     expect(stderr).toContain(
-      'the script /start stays open to the application, because /usr/bin/a may start it',
+      'the application can still start the script /start, because /usr/bin/a may start it',
     );
   });
 
@@ -146,12 +146,21 @@ describe('generate workload --restrict', () => {
   it.each([
     [
       ['/app.py'],
-      '/app.py:3: the shell /usr/bin/dash stays open to the application, because /usr/bin/python3',
+      '/app.py:3: the application can still start the shell /usr/bin/dash, because /usr/bin/python3',
     ],
-    [['npm', 'start', '--', '-x'], 'the shell /usr/bin/dash stays open'],
-    [['/box/sh', '-c', '/box/httpd'], 'stays open to the application, because it also runs as /box/httpd'],
-    [['sh', '-c', 'while true; do sleep 1; done'], 'its main process is restricted too'],
-    [['sh', '-c', 'cp /usr/bin/a /a; /a'], 'it writes /a, so the draft lacks drift: Deny'],
+    [['npm', 'start', '--', '-x'], 'can still start the shell /usr/bin/dash'],
+    [
+      ['/box/sh', '-c', '/box/httpd'],
+      'can still start the shell /usr/bin/busybox, because it also runs as /box/httpd',
+    ],
+    [
+      ['sh', '-c', 'while true; do sleep 1; done'],
+      'The main process counts as one of the restricted programs',
+    ],
+    [
+      ['sh', '-c', 'cp /usr/bin/a /a; /a'],
+      'this command writes /a, so the generated policy does not set drift: Deny',
+    ],
   ])('warns about what stays open with %j', async (command, warning) => {
     expect((await draft({ command })).stderr).toContain(warning);
   });
@@ -184,7 +193,7 @@ describe('check', () => {
     [0, '0 failed, 0 warnings', probe('b', '-v')],
     [
       1,
-      '/usr/bin/dash is denied by a condition (readinessProbe): to allow it, add this entry to allowedCommands: ["sh","-c","b -v"]',
+      '/usr/bin/dash is denied by a rule on callers and arguments (readinessProbe): to allow it, add this entry to allowedCommands: ["sh","-c","b -v"]',
       probe('sh', '-c', 'b -v'),
     ],
     [
@@ -193,7 +202,12 @@ describe('check', () => {
       { lifecycle: { preStop: { exec: { command: ['b'] } } } },
       DENY,
     ],
-    [1, 'is started and not allowed (readinessProbe); it also is denied by a condition', probe('c'), DENY],
+    [
+      1,
+      'is started and not allowed (readinessProbe); it also is denied by a rule on callers and arguments',
+      probe('c'),
+      DENY,
+    ],
     [
       1,
       'to allow it, add this entry to allowedCommands: ["/gpu/smi"]',
@@ -203,18 +217,22 @@ describe('check', () => {
     ],
     [
       1,
-      '/start is denied by a condition (entrypoint): its caller /usr/bin/tini is not in allowedInScripts',
+      '/start is denied by a rule on callers and arguments (entrypoint): its caller /usr/bin/tini is not in allowedInScripts',
       { command: ['tini', '--', '/start', 'a'] },
     ],
     [
       1,
-      '/usr/bin/bash is denied by a condition (entrypoint, /start:1): its caller /usr/bin/env',
+      '/usr/bin/bash is denied by a rule on callers and arguments (entrypoint, /start:1): its caller /usr/bin/env',
       {},
       { allowedInScripts: RULES.allowedInScripts.filter((path) => path !== '/usr/bin/env') },
     ],
-    [0, '/usr/bin/dash may be denied by a condition (entrypoint, /app.py:3)', { command: ['/app.py'] }],
+    [
+      0,
+      '/usr/bin/dash may be denied by a rule on callers and arguments (entrypoint, /app.py:3)',
+      { command: ['/app.py'] },
+    ],
     [0, '0 failed, 0 warnings', { command: ['/app.py'] }, ANYONE],
-    [0, 'it is a supervisor', { command: ['supervisord'] }, { imageFiles: 'All' }],
+    [0, 'this program is a process supervisor', { command: ['supervisord'] }, { imageFiles: 'All' }],
     [1, '/bin/sh leads through a symbolic link', { command: ['a'] }, { allowedInScripts: ['/bin/sh'] }],
   ])('exits with %i: %s', async (code, message, container, rules = {}, flags = '') => {
     const manifests = writeManifests(deploy(container), examplePolicy({ ...RULES, ...rules }));

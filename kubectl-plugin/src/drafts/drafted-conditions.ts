@@ -17,7 +17,7 @@ import { PASSIVE, SCRIPT_TOOLS } from './exec-analysis/program-names.ts';
 import { containersOf } from './manifest-workloads.ts';
 
 const ONLY_HELPERS =
-  'the entrypoint runs only scripts and common tools; its main process is restricted too, and may start each of them';
+  'the entrypoint runs only scripts and common tools, so the plugin found no application to restrict. The main process counts as one of the restricted programs, and may therefore start all of them';
 
 export interface DraftedConditions {
   /** For `allowedInScripts`. It includes the interpreters of scripts, which a plain draft leaves out. */
@@ -83,11 +83,11 @@ function describeOpenShell(call: Call): readonly string[] {
     ? `${caller} ${isScript ? 'may start' : 'starts'} it`
     : `it also runs as ${command[0] ?? ''}`;
   const kind = isScript ? 'script' : 'shell';
-  return [`${place || origin}: the ${kind} ${path} stays open to the application, because ${cause}`];
+  return [`${place || origin}: the application can still start the ${kind} ${path}, because ${cause}`];
 }
 
 function describeDrift(path: string, place: string): string {
-  return `${place}: it writes ${path}, so the draft lacks drift: Deny; the application can then replace a restricted program`;
+  return `${place}: this command writes ${path}, so the generated policy does not set drift: Deny. Without that setting, the application can replace a restricted program`;
 }
 
 /** Drafts each container of a pod, with the calls among its restricted programs. Throws as `analyzeContainer` does. */

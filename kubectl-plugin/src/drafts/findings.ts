@@ -26,7 +26,7 @@ export interface Finding {
 
 type Verdict = Pick<Finding, 'status' | 'message' | 'candidates'>;
 
-const ON_VOLUME: Verdict = { status: 'skipped', message: 'is on a volume' };
+const ON_VOLUME: Verdict = { status: 'skipped', message: 'is on a volume, so it was not checked' };
 const CREATED: Verdict = { status: 'ok', message: 'is written by the container' };
 
 /** Whether each entry of an allow-list names an executable in at least one of the containers that use it. */
@@ -95,7 +95,7 @@ function judgeLink(entry: ListEntry, effect: string, views: readonly ContainerVi
     .find((file) => file.node && file.path !== path);
   if (found === undefined) return undefined;
   const target = found.path + entry.slice(end);
-  const message = `${effect} nothing, because it leads through a symbolic link; the kernel sees ${target}`;
+  const message = `${effect} nothing, because it leads through a symbolic link. The kernel checks the resolved path, so list ${target}`;
   return { status: 'warning', message, candidates: [target] };
 }
 
@@ -107,7 +107,7 @@ function judgePath(allowed: ExecutablePath, views: readonly ContainerView[]): Ve
   if (views.some((view) => isOnVolume(view, path))) return ON_VOLUME;
   const target = found.find((file) => file.path !== path)?.path;
   if (target !== undefined) {
-    const message = `leads through a symbolic link; the kernel sees ${target}`;
+    const message = `leads through a symbolic link. The kernel checks the resolved path, so list ${target}`;
     return { status: 'failed', message, candidates: [target] };
   }
   const candidates = findNamesakes(path, views);

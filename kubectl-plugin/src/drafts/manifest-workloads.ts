@@ -110,7 +110,7 @@ export function containersOf(
 /** Why a policy cannot have an entry for a container of this name, with the remedy. */
 export function describeInvalidName(name: string): string | undefined {
   if (name === '')
-    return 'a container has no name, which leaves the choice to admission; name it in the manifest';
+    return 'a container has no name, so the plugin cannot determine which name it will get at admission. Give the container a name in the manifest';
   return isDnsLabel(name) ? undefined : `the container name ${quote(name)} is not a DNS label`;
 }
 

@@ -144,7 +144,7 @@ function judgeCalls(
       const source = [call.origin, call.place].filter(Boolean).join(', ');
       return remedy === undefined
         ? []
-        : { isCertain: call.isCertain, text: `a condition${by} (${source}): ${remedy}` };
+        : { isCertain: call.isCertain, text: `a rule${by} on callers and arguments (${source}): ${remedy}` };
     }),
   );
   if (unmet.length === 0) return undefined;
@@ -173,7 +173,9 @@ function judgeIgnored({ policies, ignored }: Subject, { paths = [] }: Gap): Verd
         candidate === each || (isAtOrBelow(candidate, each) && (paths.length === 1 || isListed(candidate))),
     ),
   );
-  return path === undefined ? undefined : { path, status: 'skipped', message: 'is ignored' };
+  return path === undefined
+    ? undefined
+    : { path, status: 'skipped', message: 'is ignored because of --ignore' };
 }
 
 function judgeGap({ container, policies }: Subject, gap: Gap): Verdict {

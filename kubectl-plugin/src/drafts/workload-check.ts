@@ -60,7 +60,7 @@ export async function checkWorkloads(
   const unused: Finding = {
     check: 'binding',
     status: 'skipped',
-    message: 'it applies to no workload of the files',
+    message: 'this cluster policy applies to no workload in the files',
   };
   return [
     ...reports,
@@ -88,7 +88,7 @@ async function checkWorkload(
   users: Users,
 ): Promise<readonly Finding[]> {
   if (workload.containers.length === 0)
-    return [{ check: 'container', status: 'failed', message: 'it has no containers' }];
+    return [{ check: 'container', status: 'failed', message: 'the workload has no containers' }];
   const { named, bound = named, ...binding } = findBinding(workload, nearby);
   const findings: Finding[] = [
     { check: 'binding', ...binding },
@@ -128,9 +128,13 @@ async function checkWorkload(
 function checkContainer({ policy, rules }: CheckedPolicy): Finding {
   const { container } = rules;
   if (rules.executables !== undefined)
-    return aboutContainer(container, 'ok', `${nameOf(policy)} has rules for it`);
-  const effect = rules.isRestricted ? 'every exec is a violation' : 'it is not protected';
-  return aboutContainer(container, 'failed', `${nameOf(policy)} does not name it, so ${effect}`);
+    return aboutContainer(container, 'ok', `${nameOf(policy)} has rules for this container`);
+  const effect = rules.isRestricted ? 'every exec is a violation' : 'the container is not protected';
+  return aboutContainer(
+    container,
+    'failed',
+    `${nameOf(policy)} has no rules for this container, so ${effect}`,
+  );
 }
 
 function aboutContainer(container: string, status: Finding['status'], message: string): Finding {
@@ -160,25 +164,29 @@ function findBinding(
   const namesakes = policies.filter(({ name }) => name === wanted);
   const named = namesakes.find(({ namespace }) => namespace === workload.namespace) ?? namesakes[0];
   if (label !== '') {
-    const missing = `its label names the policy ${quote(label)}, which the files do not have in its namespace`;
+    const missing = `the pod label names the policy ${quote(label)}, but the files have no such policy in the namespace of the workload`;
     if (named === undefined) return { status: 'failed', message: missing };
-    const elsewhere = `it has no namespace, and policy ${label} applies only in ${named.namespace}; pass --namespace`;
+    const elsewhere = `the workload has no namespace, and policy ${label} applies only in ${named.namespace}; pass --namespace`;
     if (workload.namespace === '' && named.namespace !== '')
       return { named, status: 'warning', message: elsewhere };
-    return { named, status: 'ok', message: `its label names policy ${label}` };
+    return { named, status: 'ok', message: `the pod label names policy ${label}` };
   }
   const automatic = workload.labels.has(POLICY_LABEL)
     ? undefined
     : policies.find((each) => isAutoBound(each, workload));
   if (automatic)
-    return { named: automatic, status: 'ok', message: `policy ${automatic.name} binds it automatically` };
+    return {
+      named: automatic,
+      status: 'ok',
+      message: `policy ${automatic.name} binds this workload automatically`,
+    };
   const { namespaceDefault, namespaceWide, clusterWide } = implicit;
   const bound = namespaceDefault ?? namespaceWide ?? clusterWide;
   const role = namespaceDefault ? 'is the default of' : 'applies to all pods of';
   if (bound) return { bound, status: 'ok', message: `${nameOf(bound)} ${role} its namespace` };
   if (workload.labels.get(REQUIRE_POLICY_LABEL) === 'exempt')
-    return { status: 'skipped', message: 'it is exempt from policies' };
-  const message = `its pods name no policy; give them the label ${POLICY_LABEL}: ${wanted}`;
+    return { status: 'skipped', message: 'the workload is exempt from policies' };
+  const message = `no policy applies to this workload. Give its pod template the label ${POLICY_LABEL}: ${wanted}`;
   return { named, status: 'failed', message };
 }
 
@@ -186,10 +194,19 @@ function checkPolicy({ spec }: ManifestPolicy, users: Users): readonly Finding[]
   const check = (container: string, rules: ContainerRules): readonly Finding[] => {
     const analyses = users.get(rules);
     if (analyses === undefined)
-      return [aboutContainer(container, 'warning', 'no workload of the files uses these rules')];
+      return [
+        aboutContainer(container, 'warning', 'no workload in the files uses the rules for this container'),
+      ];
     if (analyses.every((each) => each !== undefined))
       return checkPaths(rules.executables, container, analyses);
-    return [{ check: 'path', status: 'skipped', container, message: 'an image cannot be read' }];
+    return [
+      {
+        check: 'path',
+        status: 'skipped',
+        container,
+        message: 'the allowed paths were not checked, because an image cannot be read',
+      },
+    ];
   };
   const named = [...spec.rulesByContainer].flatMap(([container, rules]) => check(container, rules));
   if (spec.defaultRules === undefined || !users.has(spec.defaultRules)) return named;

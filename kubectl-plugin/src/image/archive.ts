@@ -33,7 +33,7 @@ import * as posix from 'node:path/posix';
 const OCI_INDEX = 'index.json';
 const DOCKER_INDEX = 'manifest.json';
 const MAX_FILES = 100_000;
-const NOT_EXPORT = 'create it with docker save or podman save, not with export';
+const NOT_EXPORT = 'create the archive with docker save or podman save, not with export';
 
 interface DockerIndexEntry {
   RepoTags: string[];
@@ -129,7 +129,7 @@ async function indexTar(
       if (header.type === 'directory') continue;
       const path = posix.join('/', header.name);
       if (Math.max(path.length, header.linkname.length) > MAX_PATH_BYTES)
-        throw new Error('a name is too long');
+        throw new Error('a file name is too long');
       if (header.type === 'symlink') links.set(path, posix.join(path, '..', header.linkname));
       else if (header.type === 'link') links.set(path, posix.join('/', header.linkname));
       else files.set(path, () => readRange(offset, header.size));
@@ -137,7 +137,7 @@ async function indexTar(
   } catch (cause) {
     if (cause instanceof PluginError || !(cause instanceof Error)) throw cause;
     const message = `the archive is truncated or is not a tar archive (${cause.message})`;
-    throw new PluginError(message, 'create it with docker save or podman save', { cause });
+    throw new PluginError(message, 'create the archive with docker save or podman save', { cause });
   }
   return (name) => files.get(links.get(posix.join('/', name)) ?? posix.join('/', name));
 }
@@ -147,7 +147,7 @@ function open(files: ArchiveFiles, name: string): Bytes {
   if (file !== undefined) return file();
   throw new PluginError(
     `the archive has no file ${quote(name)}`,
-    'save the image again, or select the saved --platform',
+    'save the image again, or pass --platform with the platform that was saved',
   );
 }
 

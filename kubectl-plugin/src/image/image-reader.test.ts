@@ -149,7 +149,7 @@ describe('archives', async () => {
     expect(await list('b', { imageArchive, platform: 'aarch64' })).toEqual(['/app']);
     await expect(list(imageArchive)).rejects.toThrow('has 2 images: a:1, localhost/b:latest');
     await expect(list('b', { imageArchive, platform: 'linux/amd64' })).rejects.toThrow(
-      'no platform linux/amd64',
+      'not available for the platform linux/amd64',
     );
   });
 

@@ -127,7 +127,7 @@ function selectImage(images: readonly ArchivedImage[], reference = ''): Archived
   if (image !== undefined) return image;
   throw new PluginError(
     `the archive has ${images.length} images: ${images.flatMap(({ names }) => names).join(', ')}`,
-    'name one as the image, and pass the archive with --image-archive',
+    'give the name of one of these images, and pass the archive with --image-archive',
   );
 }
 
@@ -151,7 +151,10 @@ async function findInSources(name: string, search: Search, use: UseImage): Promi
       return await use(await variants(), name);
     }
   }
-  throw new PluginError(`not found in the sources ${options.sources.join(', ')}`, 'see --image-src');
+  throw new PluginError(
+    `not found in the sources ${options.sources.join(', ')}`,
+    'check the name of the image, or choose other sources with --image-src',
+  );
 }
 
 async function findInRegistry(name: string, { options, warn }: Search, use: UseImage): Promise<Images> {
@@ -175,11 +178,11 @@ function createUnpacker(scratch: ScratchFile) {
   const trees = new Map<string, Tree>();
   return async (variant: ImageVariant, reference: string | undefined): Promise<Image> => {
     const { id, config, layers } = await variant.load();
-    if (layers.length > MAX_LAYERS) throw new PluginError(`it has more than ${MAX_LAYERS} layers`);
+    if (layers.length > MAX_LAYERS) throw new PluginError(`the image has more than ${MAX_LAYERS} layers`);
     const diffIds = listOf(config.rootfs?.diff_ids).map(textOf);
     if (diffIds.length !== layers.length)
       throw new PluginError(
-        `its manifest lists ${layers.length} layers, and its configuration ${diffIds.length}`,
+        `its manifest lists ${layers.length} layers, but its configuration lists ${diffIds.length}`,
       );
     let tree = createEmptyTree();
     let chain = '';

@@ -114,10 +114,15 @@ export function toVariant(manifest: ImageManifest): ImageVariant {
 async function loadManifest(store: ContentStore, json: unknown): Promise<ImageManifest> {
   const document = unchecked<ImageDocument>(json);
   if (document.schemaVersion !== 2)
-    throw new PluginError('its manifest does not have schema version 2', 'push it again with a current tool');
+    throw new PluginError(
+      'its manifest does not have schema version 2',
+      'push the image again with a current tool',
+    );
   const type = textOf(document.config?.mediaType);
   if (!CONFIG_TYPE.test(type))
-    throw new PluginError(`it is not a container image: its configuration has the type ${quote(type)}`);
+    throw new PluginError(
+      `this artifact is not a container image: its configuration has the type ${quote(type)}`,
+    );
   const config = toBlob(store, 'blobs', document.config ?? {});
   return {
     id: config.digest,
@@ -172,7 +177,7 @@ export function selectVariants(
   if (first !== undefined) return [first, ...more];
   const available = variants.map(({ platform }) => platform).join(', ') || 'none';
   throw new PluginError(
-    `it has no platform ${platforms.join(' or ')}`,
+    `the image is not available for the platform ${platforms.join(' or ')}`,
     `available for --platform: ${available}`,
   );
 }

@@ -98,7 +98,7 @@ function askHelper(helper: string, registry: string, env: NodeJS.ProcessEnv): Cr
   if (status === null) {
     throw new PluginError(
       `the credential helper ${quote(source)} cannot be run: ${error?.message ?? 'it was killed'}`,
-      "install it, or remove it from credsStore and credHelpers in Docker's or Podman's configuration",
+      "install the credential helper, or remove it from credsStore and credHelpers in Docker's or Podman's configuration",
     );
   }
   if (status !== 0) {

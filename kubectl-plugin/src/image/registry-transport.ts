@@ -151,9 +151,13 @@ async function readTlsOptions(
 function toConnectionError({ host }: URL, cause: NodeJS.ErrnoException): PluginError {
   const { code = '', message } = cause;
   if (NOT_TLS.test(code))
-    return new NotTlsError(`${host} does not use TLS`, `to accept that, pass --plain-http ${host}`, {
-      cause,
-    });
+    return new NotTlsError(
+      `${host} does not use TLS`,
+      `to connect without encryption, pass --plain-http ${host}`,
+      {
+        cause,
+      },
+    );
   if (/CERT_|SELF_SIGNED|UNABLE_TO_/.test(code)) {
     const remedy = `pass --registry-ca FILE, or store the CA as ~/.docker/certs.d/${host}/ca.crt`;
     return new UntrustedError(`the certificate of ${host} is not trusted (${message})`, remedy, { cause });

@@ -26,7 +26,9 @@ export const migrate = createWriteCommand(ROLLING, async ({ connect }, _operands
     try {
       // The containers of a pod whose policy is missing do not start.
       if (policy !== undefined && failedPolicies.has(policyKey(object, policy)))
-        throw new PluginError(`its policy ${quote(policy)} was not created`);
+        throw new PluginError(
+          `its policy ${quote(policy)} could not be created, and its pods would not start without that policy`,
+        );
       await change.write(connection);
     } catch (cause) {
       if (object.kind === POLICIES.kind) failedPolicies.add(objectKey(object));

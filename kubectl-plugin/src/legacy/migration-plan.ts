@@ -106,7 +106,10 @@ function planPolicy(old: KubeObject, current: KubeObject | undefined): Migration
   if (current === undefined) return create(POLICIES, object);
   const existing = parseWorkloadPolicy({ ...object, spec: current['spec'] });
   if (existing.ok && isDeepStrictEqual(existing.value.spec, wanted.value.spec)) return undefined;
-  return skip(old, 'both API groups have it, with different specs; make them equal, or delete one');
+  return skip(
+    old,
+    'this policy exists in both API groups, with different specs. Make the specs equal, or delete one of the two policies',
+  );
 }
 
 function planProposal(old: KubeObject, current: KubeObject | undefined): MigrationStep | undefined {
@@ -116,7 +119,10 @@ function planProposal(old: KubeObject, current: KubeObject | undefined): Migrati
   if (current === undefined) return create(PROPOSALS, object);
   if (withOldPaths(current, old) === undefined) return undefined;
   if (current.metadata.labels?.[PROMOTE_LABEL] !== undefined)
-    return skip(old, 'the current proposal is being promoted; add the missing paths to its policy');
+    return skip(
+      old,
+      'the proposal in the new API group is being promoted. Add the missing paths to the policy that results from it',
+    );
   const write = update(PROPOSALS, object, (latest) => withOldPaths(latest, object));
   return { action: 'merge', object, text: `the old paths into ${titleOfObject(object)}.`, write };
 }
@@ -132,10 +138,16 @@ function planWorkload(
   if (owner !== undefined) {
     // Their owners replace these, and keep the previous ones as history.
     if (resource.kind === 'ReplicaSet' || resource.kind === 'Job') return undefined;
-    return skip(object, `${owner.kind} ${quote(owner.name)} controls it; change the label there`);
+    return skip(
+      object,
+      `${owner.kind} ${quote(owner.name)} controls this object, so change the policy label in that owner`,
+    );
   }
   if (resource.kind === 'Job')
-    return skip(object, `its template is immutable; recreate it with the label ${POLICY_LABEL}`);
+    return skip(
+      object,
+      `the pod template of a Job cannot be changed, so create the Job again with the label ${POLICY_LABEL}`,
+    );
   if (!usable.has(policyKey(object, policy)))
     return skip(object, `its policy ${quote(policy)} is missing or was not migrated`);
   const write = update(resource, object, (current) => {
@@ -156,7 +168,12 @@ function planPods(
   for (const { object } of workloads) if (isCovered(object)) planned.add(object.metadata.uid);
   return pods
     .filter((pod) => !isCovered(pod) && !hasEnded(pod))
-    .map((pod) => skip(pod, `it is not bound; replace it by a pod with the label ${POLICY_LABEL}`));
+    .map((pod) =>
+      skip(
+        pod,
+        `this pod is not bound to a policy of the new API group. Replace it with a pod that has the label ${POLICY_LABEL}`,
+      ),
+    );
 }
 
 function hasEnded(object: KubeObject): boolean {

@@ -114,7 +114,9 @@ describe('protect-namespace', () => {
       ...createNamespacePolicy('shop'),
       metadata: { name: 'base', namespace: 'shop', creationTimestamp: '1969-01-01T00:00:00Z' },
     });
-    expect((await cluster.run('protect-namespace shop')).stderr).toContain('is already the default');
+    expect((await cluster.run('protect-namespace shop')).stderr).toContain(
+      'is already the default policy of this namespace',
+    );
     await cluster.run('unprotect-namespace shop --dry-run');
     expect(spec()?.binding?.namespaceDefault).toBe(true);
     await cluster.run('unprotect-namespace shop');

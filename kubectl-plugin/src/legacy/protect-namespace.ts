@@ -75,7 +75,7 @@ export const protectNamespace = createWriteCommand(DEFAULTS, async (context, [op
   const preview = { ...state, policy };
   const risks = scripts.flatMap((entry) => plan.risks.get(entry) ?? []);
   const hidden = state.forbidden.map(
-    (plural) => `you may not list ${plural}, so scripts on their volumes are not allowed`,
+    (plural) => `you may not list ${plural}, so the policy does not allow the scripts on their volumes`,
   );
   const previous = existing && policyOf(existing);
   const notes = [
@@ -88,7 +88,7 @@ export const protectNamespace = createWriteCommand(DEFAULTS, async (context, [op
       offersShells: false,
     }),
     ...(await previewRefusals(client, [preview], productNamespaces)),
-    `A pod that names another policy escapes this one. To cover all pods: ${pluginPrefix()} protect namespace ${namespace} --convert`,
+    `This policy does not apply to a pod whose label names another policy. To cover all pods: ${pluginPrefix()} protect namespace ${namespace} --convert`,
     ...(previous?.spec.mode === 'monitor' && mode === 'protect'
       ? [...warnOfRecordings([policy]), ...previewDenials([[previous, policy.spec]])]
       : []),
@@ -106,14 +106,14 @@ export const protectNamespace = createWriteCommand(DEFAULTS, async (context, [op
   const steps = [
     { write, ...reportPolicy(existing ? 'update' : 'create', target.title, policy.spec.mode) },
     saying(
-      `It allows the unchanged files of each image${scripts.length === 0 ? '' : `, and on volumes: ${scripts.join(', ')}`}`,
+      `The policy allows the unchanged files of each image${scripts.length === 0 ? '' : `, and these files on volumes: ${scripts.join(', ')}`}`,
     ),
     awaitPolicy(target),
     { check: listViolations },
   ];
   const next = [`To watch for violations: ${pluginPrefix()} violations -w -n ${namespace}`];
   if (policy.spec.mode === 'monitor')
-    next.push(`To deny them: ${pluginPrefix()} policy protect ${target.name} -n ${namespace}`);
+    next.push(`To deny violations: ${pluginPrefix()} policy protect ${target.name} -n ${namespace}`);
   return { notes, steps, next };
 });
 
@@ -122,7 +122,7 @@ function findOwnPolicy({ objects, policies }: NamespaceState): KubeObject | unde
   const current = findNamespaceDefault(policies)?.metadata;
   if (current !== undefined && current.name !== NAMESPACE_POLICY) {
     throw new PluginError(
-      `${named('WorkloadPolicy', current)} is already the default`,
+      `${named('WorkloadPolicy', current)} is already the default policy of this namespace`,
       `change that policy, or remove its field spec.binding.namespaceDefault`,
     );
   }
@@ -131,7 +131,7 @@ function findOwnPolicy({ objects, policies }: NamespaceState): KubeObject | unde
   const { metadata, spec } = policyOf(own);
   if (spec.binding.allPods === true) {
     throw new PluginError(
-      `${named('WorkloadPolicy', metadata)} was converted, and applies to all pods`,
+      `${named('WorkloadPolicy', metadata)} was converted to a policy for all pods, which this command cannot change`,
       `change it with: ${pluginPrefix()} protect namespace ${metadata.namespace}`,
     );
   }
@@ -147,7 +147,8 @@ function weakerWorkloads(target: PreviewTarget): readonly string[] {
   return listPreviewed(target).flatMap(({ title, workload, pods, policies }) => {
     const names = new Set(pods.map((pod) => labelsOf(pod).get(POLICY_LABEL)));
     const cause = policies.find(({ metadata }) => names.has(metadata.name))?.unreadable?.cause;
-    if (cause !== undefined) return `${title} names a policy that replaces the default; ${cause}`;
+    if (cause !== undefined)
+      return `${title} names its own policy, so the default policy does not apply to it; ${cause}`;
     const readable = policies.filter(isReadable);
     const losses = pods.flatMap((pod) =>
       describePodLosses(
@@ -157,7 +158,9 @@ function weakerWorkloads(target: PreviewTarget): readonly string[] {
         clusterNowMs(),
       ),
     );
-    return [...new Set(losses)].map((loss) => `${title} names a policy that replaces the default; ${loss}`);
+    return [...new Set(losses)].map(
+      (loss) => `${title} names its own policy, so the default policy does not apply to it; ${loss}`,
+    );
   });
 }
 

@@ -60,11 +60,14 @@ export async function serveUi(
   try {
     cache.start();
     terminal.write(`${server.url}\n`);
-    terminal.note('Keep this address private: it acts with your permissions. Press Ctrl-C to stop.');
+    terminal.note(
+      'Keep this address private, because anyone who opens it acts with your permissions in the cluster. Press Ctrl-C to stop.',
+    );
     if (options.flag('no-browser')) explainAccess();
     const removeFile = options.flag('no-browser') ? undefined : await openBrowser(server.url, explainAccess);
     if (!signal.aborted) await once(signal, 'abort');
-    if (idle.signal.aborted) terminal.note('Stopped, because no page is open.');
+    if (idle.signal.aborted)
+      terminal.note('The server has stopped, because the page is not open in any browser.');
     await removeFile?.();
   } finally {
     await Promise.all([server.stop(), cache.stop()]);

@@ -180,7 +180,7 @@ describe('the comparison with the kernel', () => {
     const run = await withEntry('cgroups', cgroup(), () => undefined);
     expect(run.code).toBe(3);
     expect(linesOf(run)).toEqual([
-      `- ${subject()}: no binding in the kernel; its execs are neither checked nor learned`,
+      `- ${subject()}: the container is not bound in the kernel, so its execs are neither checked nor learned`,
     ]);
     expect(run.stdout).toContain('=== Node "node-1": found differences\n');
     expect(run.stdout).toContain('==== Agent cache dump (1 pods)\n');
@@ -217,14 +217,14 @@ describe('the comparison with the kernel', () => {
   it('finds a mount namespace that maps to another container', async () => {
     const run = await withEntry('mountNamespaces', key(4, example.mountNamespace), () => key(4, 5));
     expect(linesOf(run)).toEqual([
-      `- ${subject()}: the kernel does not find it by its mount namespace, so a process of it that leaves its cgroup is not checked`,
+      `- ${subject()}: the kernel cannot identify the container by its mount namespace, so a process that leaves the cgroup of the container is not checked`,
     ]);
   });
 
   it('finds a policy without an allow-list', async () => {
     const run = await withEntry('policies', key(4, node.container(example).policyId), () => Buffer.alloc(8));
     expect(linesOf(run)).toEqual([
-      `- ${subject()}: the kernel has no allow-list for it, so it may start nothing`,
+      `- ${subject()}: the kernel has no allow-list for the container, so no program is allowed there`,
     ]);
   });
 

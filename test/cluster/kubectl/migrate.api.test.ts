@@ -179,7 +179,7 @@ it('does not relabel a workload whose policy the server rejects', async () => {
 
   const { code, stderr } = await migrate('--yes --as system:serviceaccount:forbidden:editor');
   expect(stderr).toMatch(
-    /cannot create WorkloadPolicy .* is forbidden.*\n.*its policy "web" was not created/,
+    /cannot create WorkloadPolicy .* is forbidden.*\n.*its policy "web" could not be created/,
   );
   expect(code).toBe(1);
   expect(await cluster.get(DEPLOYMENTS, 'web')).toEqual(web);

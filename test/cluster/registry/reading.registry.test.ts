@@ -85,7 +85,7 @@ describe('formats', () => {
     expect(await generate('')).toContain(SERVER);
     expect(await generate('--platform linux/arm64')).toContain('/opt/shop-arm/server');
     expect(await generate('--platform linux/s390x', 1)).toContain(
-      'it has no platform linux/s390x\navailable for --platform: linux/arm64, linux/amd64',
+      'the image is not available for the platform linux/s390x\navailable for --platform: linux/arm64, linux/amd64',
     );
   });
 });

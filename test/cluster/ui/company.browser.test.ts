@@ -107,7 +107,7 @@ describe('a cluster policy', () => {
     await dialog.getByRole('button', { name: 'Withdraw' }).click();
     await row('warehouse').waitFor({ state: 'detached' });
     await page.getByRole('link', { name: 'shop' }).click();
-    await see('New pods of the namespace get it without a label.');
+    await see('It will apply to new pods of the namespace, which need no label for that.');
     expect(await page.locator('main').innerText()).not.toMatch(/bind|Unused|Switch|cluster-policy/i);
   });
 
@@ -147,8 +147,8 @@ describe('a cluster policy', () => {
 
     const { page, see, dialog, inspect } = await visit(browser, ui.url);
     await see(/of 120 workloads/);
-    const close = page.getByRole('button', { name: 'End the opening of Deployment orders/web' });
-    const opened = page.getByRole('row').filter({ hasText: 'Opening ends' });
+    const close = page.getByRole('button', { name: 'End temporary monitor mode for Deployment orders/web' });
+    const opened = page.getByRole('row').filter({ hasText: 'Monitor mode ends' });
     await see('Monitored', opened);
     await opened.scrollIntoViewIfNeeded();
     expect(await opened.innerText()).not.toMatch(/opened until/i);
@@ -193,7 +193,7 @@ describe('the violations of 120 workloads', () => {
     ]);
     expect(page.viewportSize()).toEqual({ width: 1_440, height: 900 });
     for (const index of [0, 14]) expect(await isOnScreen(page.locator('tbody tr').nth(index))).toBe(true);
-    await see('This is a match, not proof.');
+    await see('That does not prove who started the program.');
     await inspect('violations');
 
     const lines = (await plugin('violations -A --no-headers')).trim().split('\n');
@@ -234,7 +234,11 @@ describe('the violations of 120 workloads', () => {
     await row('/usr/bin/dash').getByRole('link', { name: 'orders/api' }).click();
     await see('api-7d4b9c6f58-k9q7m');
     const session = await expand('/app/migrate');
-    for (const text of ['Reason command not listed', 'erin@example.com had a session', 'Caller the runtime'])
+    for (const text of [
+      'Reason command not listed',
+      'erin@example.com used kubectl exec',
+      'Caller the runtime',
+    ])
       await see(text, session);
     await session.getByRole('button', { name: 'Allow' }).click();
     await see('--reset', dialog.getByRole('insertion'));
@@ -331,7 +335,7 @@ describe('a policy', () => {
       'Changed by dana@example.com',
       'By frank@example.com',
       'unlistedCommands: Deny',
-      'Only as the first program',
+      'Allowed only as the first program',
       "sh -c 'test -e /tmp/ready'",
     ])
       await see(text);

@@ -77,7 +77,7 @@ describe('a lost connection', () => {
     proxy.setFault(() => 'cut');
     proxy.cutAll();
     await see('The connection to the cluster is lost');
-    await see('Unavailable while offline.');
+    await see('This action is unavailable until the connection is restored.');
     await inspect('offline');
     await shop.policy('late', { app: [] }, { status: violationStatus([violation(0, '/bin/late')]) });
     proxy.setFault(undefined);
@@ -140,11 +140,11 @@ describe('two pages', () => {
     for (const { press } of [one, other]) await press('/usr/bin/curl');
     await one.press('Acknowledge', await one.expand('/usr/bin/curl'));
     await one.type('Reason', '--known');
-    await one.see('Checked with a dry run.');
+    await one.see('Checked with a dry run. Nothing has been changed yet.');
     await other.press('Allow', await other.expand('/usr/bin/curl'));
     await other.confirm('Allow');
     await one.confirm('Acknowledge');
-    await one.see('The policy allows it now.');
+    await one.see('The policy now allows this exec.');
     expect((await example().shop.get(WORKLOAD_POLICIES, 'deploy-checkout'))?.metadata.annotations).toEqual({
       [`${ACKNOWLEDGE_ANNOTATION_PREFIX}0`]: '--known',
       [`${ACKNOWLEDGE_ANNOTATION_PREFIX}1`]: '--known',
@@ -156,7 +156,7 @@ describe('two pages', () => {
     const [one, other] = [await open(), await open()];
     for (const { press } of [one, other]) await press('Review proposal');
     await one.press('Promote to monitor');
-    await one.see('Checked with a dry run.');
+    await one.see('Checked with a dry run. Nothing has been changed yet.');
     await other.press('Add program');
     await other.type('Path', '/tmp/unseen');
     await other.confirm('Add program');

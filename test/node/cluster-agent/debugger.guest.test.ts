@@ -195,7 +195,7 @@ describe('the debugger with a real agent', () => {
         },
       );
       assert.deepEqual(differences, [
-        `- ${contained(bound)}: no binding in the kernel; its execs are neither checked nor learned`,
+        `- ${contained(bound)}: the container is not bound in the kernel, so its execs are neither checked nor learned`,
         `- the kernel holds slot ${slot.readUInt32LE()} for cgroup 4000000000, which belongs to no container that the agent knows`,
       ]);
       assert.equal(code, 3);

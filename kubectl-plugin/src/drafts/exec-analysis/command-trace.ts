@@ -23,7 +23,8 @@ import { findMount } from './volumes.ts';
 const LIMITS = { stepsWithRepeats: 50_000, steps: 200_000, depth: 32, nesting: 200 };
 /** A script that drops privileges runs itself once more. */
 const MAX_RECURSION = 2;
-const UNKNOWN_CONTENT = 'it is on a volume whose content is not in the manifests';
+const UNKNOWN_CONTENT =
+  'this file is on a volume whose content is not in the manifests, so the programs that it starts are not known';
 const FIRST_LINE = /^#![ \t]*(\S+)(.*)/;
 const SHELL_SCRIPT = /^#![ \t]*\S*\/(?:env[ \t]+)?[a-z]{0,2}sh\b/;
 
@@ -94,7 +95,7 @@ export class CommandTrace implements Tracer {
     const { variables } = this.#view;
     this.start([this.#command], { variables, place: '', isCertain: true, isExact: true });
     if (this.#counts.steps > LIMITS.stepsWithRepeats)
-      this.warn('', 'its scripts are too complex to follow completely');
+      this.warn('', 'the scripts of this container are too complex to analyze completely');
     return this;
   }
 
@@ -131,14 +132,22 @@ export class CommandTrace implements Tracer {
 
   readScript({ path, node }: FoundFile): string | undefined {
     const creation = node === undefined ? this.#files.creationOf(path) : undefined;
-    if (creation) this.warn(path, `it is created at ${creation.place}, so what it starts is not known`);
+    if (creation)
+      this.warn(
+        path,
+        `this file is created at ${creation.place}, so the programs that it starts are not known`,
+      );
     if (isUnknown(node)) {
       const mount = findMount(this.#view.mounts, path);
       const gap = { place: path, message: mount?.whyUnknown ?? UNKNOWN_CONTENT };
       this.gaps.push(mount?.hasInitFiles === true ? { ...gap, closedBy: 'initFiles' } : gap);
     }
     if (node?.kind !== 'file') return undefined;
-    if (node.readText === undefined) this.warn(path, 'the script was not read, because of its size or name');
+    if (node.readText === undefined)
+      this.warn(
+        path,
+        'the script was not read because of its size or name, so the programs that it starts are not known',
+      );
     return node.readText?.();
   }
 
@@ -226,7 +235,7 @@ export class CommandTrace implements Tracer {
       paths: candidates.map(({ path }) => path),
     };
     if (name.includes(UNKNOWN) || (isRelative && valueOf(variables, 'PWD').includes(UNKNOWN)))
-      this.warn(place, 'the name of a program is known only at run time');
+      this.warn(place, 'this command starts a program whose name is known only at run time');
     else if (isOwnCommand) this.failure = gap;
     else if (isCertain) this.gaps.push(gap);
   }
@@ -234,7 +243,8 @@ export class CommandTrace implements Tracer {
   /** Finds what a running file executes in turn. */
   #follow(file: FoundFile, args: readonly string[], call: Call): void {
     const { node, called } = file;
-    if (this.#counts.depth === LIMITS.depth) this.warn(call.place, 'the calls are nested too deeply');
+    if (this.#counts.depth === LIMITS.depth)
+      this.warn(call.place, 'the calls are nested too deeply to analyze');
     if (this.#counts.depth === LIMITS.depth || !this.takeStep()) return;
     this.#counts.depth++;
     const isProgram = node?.kind === 'file' && (node.format === 'program' || node.format === 'library');
@@ -298,10 +308,13 @@ export class CommandTrace implements Tracer {
     const inner = { ...call, place: `${file.path}:1`, script: file.called };
     // The kernel refuses a file without `#!`. dash and `execvp` then start the shell.
     if (interpreter === undefined && this.#counts.depth === 1)
-      this.warn(file.path, 'it has no "#!" line, so a container runtime cannot start it');
+      this.warn(file.path, 'this script has no "#!" line, so a container runtime cannot start it');
     for (const found of locate(this.#scopeOf(call), interpreter ?? '/bin/sh')) {
       if (found.node === undefined) {
-        this.warn(file.path, `its interpreter ${quote(interpreter ?? '/bin/sh')} is not in the image`);
+        this.warn(
+          file.path,
+          `this script cannot start, because its interpreter ${quote(interpreter ?? '/bin/sh')} is not in the image`,
+        );
         continue;
       }
       const isInterpreter = interpreter !== undefined;
@@ -316,11 +329,15 @@ export class CommandTrace implements Tracer {
       (word, index) => !/^[-+]/.test(word) && !/^[-+][a-z]*o$/i.test(args[index - 1] ?? ''),
     );
     const [operand = '', ...rest] = args.slice(at);
-    if (at < 0) this.warn(call.place, 'a shell reads its commands from standard input');
+    if (at < 0)
+      this.warn(
+        call.place,
+        'a shell reads its commands from standard input here, so the programs that it starts are not known',
+      );
     else if (args.slice(0, at).some((option) => /^-[a-zA-Z]+$/.test(option) && option.includes('c')))
       traceShellScript({ text: operand }, rest, call, this);
     else if (operand.includes(UNKNOWN))
-      this.warn(call.place, 'the name of a script is known only at run time');
+      this.warn(call.place, 'this command runs a script whose name is known only at run time');
     else {
       const scope = this.#scopeOf(call);
       const here = locate(scope, operand).filter(({ path, node }) => node ?? this.#files.creationOf(path));

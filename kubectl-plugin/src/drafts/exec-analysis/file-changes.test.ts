@@ -60,7 +60,7 @@ it.each([
 ])('drafts what %j creates, and warns about its content', async (script, path) => {
   expect(await findChanges(script)).toEqual([
     `${path} Created 2`,
-    `${path}: it is created at /opt/start:2, so what it starts is not known`,
+    `${path}: this file is created at /opt/start:2, so the programs that it starts are not known`,
   ]);
 });
 

@@ -48,13 +48,16 @@ describe('shell scripts', () => {
   });
 
   it.each([
-    ['"$(a)"', '/opt/start:2: the name of a program is known only at run time'],
+    ['"$(a)"', '/opt/start:2: this command starts a program whose name is known only at run time'],
     ['exec "$FROM_A_SECRET"', 'known only at run time'],
     ['find "$UNSET/" | while read f; do $f; done', 'known only at run time'],
     ['\nabsent', '/opt/start:3: "absent" is not an executable of the image'],
-    ['a | sh', 'a shell reads its commands from standard input'],
-    ['eval '.repeat(2_000), '/opt/start:2: the calls are nested too deeply'],
-    ['if a; then', 'the shell syntax is not understood'],
+    [
+      'a | sh',
+      'a shell reads its commands from standard input here, so the programs that it starts are not known',
+    ],
+    ['eval '.repeat(2_000), '/opt/start:2: the calls are nested too deeply to analyze'],
+    ['if a; then', 'the plugin does not understand the shell syntax here, so it may miss programs'],
     [`X=x; ${'X=$X$X;'.repeat(99)} $X`, 'known only at run time'],
   ])('warns when it cannot follow script %#', async (script, warning) => {
     const { gaps } = await find(
@@ -85,7 +88,9 @@ describe('shell scripts', () => {
     'trap \'[ "$up" ] && "$(b)"\' TERM; up=1',
   ])('has a gap in a branch that may run: %s', async (script) => {
     const { gaps } = await find({}, { 'opt/start': `#!/bin/bash\n${script}` });
-    expect(gaps.map(formatGap)).toEqual(['/opt/start:2: the name of a program is known only at run time']);
+    expect(gaps.map(formatGap)).toEqual([
+      '/opt/start:2: this command starts a program whose name is known only at run time',
+    ]);
   });
 
   it.each([

@@ -30,7 +30,8 @@ function toLaunch(invocation: Invocation, call: WrapperCall): Effect {
   const has = (pattern: RegExp) => options.keys().some((option) => pattern.test(option));
   if (name === 'nsenter' && has(/^--(?:all|mount|root)|^-[cinpuCTU]*[amr]/))
     return {
-      message: "nsenter starts a program outside the container; the host's programs need foreignRoot: Allow",
+      message:
+        "nsenter starts a program outside the container. To allow the host's programs, the policy needs foreignRoot: Allow",
       closedBy: 'foreignRoot',
     };
   if (name === 'unshare' && has(/^--mount|^-[a-zA-Z]*m/))
@@ -40,7 +41,9 @@ function toLaunch(invocation: Invocation, call: WrapperCall): Effect {
       closedBy: 'otherMountNamespaces',
     };
   if ((name === 'chroot' && operands[0] !== '/') || (name === 'unshare' && has(/^(?:-R|--root)/)))
-    return { message: `${name} starts a program below another root, where its path names another file` };
+    return {
+      message: `${name} starts a program under another root directory, so the plugin cannot determine which file the path refers to`,
+    };
   if (name === 'xargs') return withInput(invocation, words.length > 0 ? words : ['echo'], options);
   const directory = name === 'env' ? (options.get('-C') ?? options.get('--chdir')) : undefined;
   const variables: [string, Value][] = directory === undefined ? [] : [['PWD', [directory]]];

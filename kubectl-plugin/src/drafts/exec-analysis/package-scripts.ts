@@ -22,7 +22,8 @@ export function findPackageScripts(invocation: Invocation): readonly Effect[] {
   const scope = { ...invocation, variables: new Map([...invocation.variables, ...variables]) };
   const operands = own.filter((word, index) => !word.startsWith('-') && (at < 0 || index !== at + 1));
   const gap = (message: string): readonly Effect[] => [{ message, closedBy: 'imageFiles' }];
-  if (own.some((word) => WORKSPACE_WORD.test(word))) return gap('the scripts of workspaces are not followed');
+  if (own.some((word) => WORKSPACE_WORD.test(word)))
+    return gap('this command runs the scripts of package workspaces, which the plugin does not analyze');
 
   const manifests = invocation.name === 'npx' ? [] : readFiles(scope, 'package.json');
   const scripts = manifests.flatMap(({ text }) => findScripts(text, operands));
@@ -37,7 +38,7 @@ export function findPackageScripts(invocation: Invocation): readonly Effect[] {
       isExact: isPlain && !script.includes(UNKNOWN),
     }));
   if (operands.some((word) => INSTALLATION.test(word)))
-    return gap('an installation runs scripts of packages');
+    return gap('this command installs packages, whose install scripts may start further programs');
   if (manifests.length === 0 && operands.some((word) => /^(?:run|run-script|start|test)$/.test(word)))
     return gap(`${invocation.name} runs a script of a package.json that was not found`);
   const guesses = guessFromArguments(scope).map((effect) => ({ ...effect, variables }));

@@ -61,10 +61,22 @@ describe('a complete draft', () => {
 
 describe('a gap', () => {
   it.each([
-    ['supervisord -n', 'a? supervisord timeout?', '/usr/bin/supervisord: it is a supervisor'],
-    ['runsvdir /etc/service', '/etc/service/web/run? b? runsvdir', '/usr/bin/runsvdir: it is a supervisor'],
-    ['spy --config=/etc/spy.yaml', '/opt/v1/tool? spy', 'configuration, as in /etc/spy.yaml:3'],
-    ['erlexec -s a', 'erlexec', '/usr/bin/erlexec: it starts a virtual machine'],
+    [
+      'supervisord -n',
+      'a? supervisord timeout?',
+      '/usr/bin/supervisord: this program is a process supervisor',
+    ],
+    [
+      'runsvdir /etc/service',
+      '/etc/service/web/run? b? runsvdir',
+      '/usr/bin/runsvdir: this program is a process supervisor',
+    ],
+    [
+      'spy --config=/etc/spy.yaml',
+      '/opt/v1/tool? spy',
+      'configuration names, for example in /etc/spy.yaml:3',
+    ],
+    ['erlexec -s a', 'erlexec', '/usr/bin/erlexec: this program starts a language runtime'],
     ['watch b', 'b? watch', '/opt/start:2: watch runs commands in a shell'],
     ['spy --run "b --now"', 'b? spy', '/opt/start:2: spy gets a command as one argument'],
     [`gawk '{ line = "a | b"; line | getline }'`, 'a? b? dash? gawk', '/opt/start:2: gawk runs commands'],
@@ -73,22 +85,27 @@ describe('a gap', () => {
     [
       'a | xargs -I{} sh -c {}',
       'a dash? xargs',
-      '/opt/start:2: the name of a program is known only at run time',
+      '/opt/start:2: this command starts a program whose name is known only at run time',
     ],
     ['a | xargs timeout 5', 'a timeout? xargs', 'known only at run time'],
     [`find /hooks -exec sh -c '"$0"' {} \\;`, 'dash? find', 'known only at run time'],
     ['nsenter -t 1 -m -u -- b', 'nsenter', 'foreignRoot: Allow'],
     ['unshare -rm b', 'unshare', 'otherMountNamespaces: unchecked'],
     ['yarn start', 'yarn', 'a package.json that was not found'],
-    ['cd /srv/api; yarn workspace web serve', 'yarn', 'workspaces are not followed'],
-    ['python3 /srv/web/tasks.py', 'python3', '/srv/web/tasks.py:2: it starts a command'],
-    [`ruby -e 'system("a")'`, 'ruby', '/opt/start:2: it starts a command'],
+    ['cd /srv/api; yarn workspace web serve', 'yarn', 'workspaces, which the plugin does not analyze'],
+    ['python3 /srv/web/tasks.py', 'python3', '/srv/web/tasks.py:2: this script starts a command'],
+    [`ruby -e 'system("a")'`, 'ruby', '/opt/start:2: this script starts a command'],
   ])('%j starts %j, and warns', async (script, expected, gap) => {
     await expectStarts(script, expected, gap);
   });
 
   it.each(['', '#!/bin/sh\n'])('names the Java archive that bundles a native library', async (launcher) => {
     const files = { 'opt/all.jar': `${launcher}PK\0org/sqlite/native/Linux/x86_64/libsqlitejdbc.soPK` };
-    await expectStarts('java -jar /opt/all.jar', 'java', '/opt/all.jar: it bundles native libraries', files);
+    await expectStarts(
+      'java -jar /opt/all.jar',
+      'java',
+      '/opt/all.jar: this archive bundles native libraries',
+      files,
+    );
   });
 });

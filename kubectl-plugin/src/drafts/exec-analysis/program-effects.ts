@@ -40,16 +40,23 @@ export function guessEffects(invocation: Invocation): readonly Effect[] {
     const services = values
       .flatMap((directory) => expandGlob(invocation, `${directory}/*/run`))
       .map((path): Launch => ({ words: [path], certainty: 'guess' }));
-    const gap = ending('it is a supervisor; compare the draft with its configuration');
+    const gap = ending(
+      'this program is a process supervisor, so check that the policy allows every program in its configuration',
+    );
     return [...guesses, ...configured, ...services, gap];
   }
   if (MACHINE_LAUNCHERS.has(name))
-    return [ending('it starts a virtual machine, whose programs are not known')];
+    return [ending('this program starts a language runtime, whose helper programs are not known')];
   if (COMMAND_RUNNERS.has(name))
     return [...guesses, { message: `${name} runs commands in a shell`, closedBy: 'imageFiles' }];
   const [first] = configured;
   if (first === undefined) return guesses;
-  return [...configured, ending(`it may start programs of its configuration, as in ${first.place ?? ''}`)];
+  return [
+    ...configured,
+    ending(
+      `this program may start other programs that its configuration names, for example in ${first.place ?? ''}`,
+    ),
+  ];
 }
 
 export function isOpenEnded(name: string): boolean {
@@ -62,7 +69,8 @@ function findAwkCommands(invocation: Invocation): readonly Effect[] {
   const file = args.includes('-f') ? args[args.indexOf('-f') + 1] : undefined;
   const programs = file === undefined ? args : readFiles(invocation, file).map(({ text }) => text);
   const gap = (message: string): Effect => ({ message, closedBy: 'imageFiles' });
-  if (file !== undefined && programs.length === 0) return [gap(`the program of ${name} was not read`)];
+  if (file !== undefined && programs.length === 0)
+    return [gap(`the script of ${name} was not read, so the programs that it starts are not known`)];
   const running = programs.filter((text) => AWK_COMMAND.test(text.replaceAll(AWK_STRING, '""')));
   if (running.length === 0) return [];
   const commands = running
@@ -81,6 +89,6 @@ function findNativeArchives({ root }: Invocation): readonly Effect[] {
   if (place === undefined) return [];
   const names = others.map((path) => basename(path));
   const more = names.length > 0 ? ` (also ${names.join(', ')})` : '';
-  const message = `it bundles native libraries${more}; to load them, Java may start jspawnhelper, ldconfig or uname`;
+  const message = `this archive bundles native libraries${more}. To load them, Java may start jspawnhelper, ldconfig or uname`;
   return [{ place, message, closedBy: 'imageFiles' }];
 }

@@ -121,7 +121,11 @@ function findEffects({ findCalls }: Language, { path, text }: TextFile): readonl
     const place = path === '' ? {} : { place: `${path}:${line}` };
     if (words !== undefined) effects.push({ words, certainty: 'possible', ...place });
     else if (!hasGap)
-      effects.push({ message: 'it starts a command that is not followed', closedBy: 'imageFiles', ...place });
+      effects.push({
+        message: 'this script starts a command that the plugin cannot analyze',
+        closedBy: 'imageFiles',
+        ...place,
+      });
     hasGap ||= words === undefined;
   }
   return effects;

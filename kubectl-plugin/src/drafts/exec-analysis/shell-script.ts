@@ -88,7 +88,10 @@ class Shell implements ExpansionScope {
       const tree = parse(script.text);
       const [error] = tree.errors ?? [];
       if (error !== undefined)
-        this.#tracer.warn(this.#placeOf(error.pos), 'the shell syntax is not understood');
+        this.#tracer.warn(
+          this.#placeOf(error.pos),
+          'the plugin does not understand the shell syntax here, so it may miss programs',
+        );
       this.#visit(tree);
     });
   }
@@ -107,7 +110,7 @@ class Shell implements ExpansionScope {
   #enter(key: unknown, script: ShellScript, follow: () => void): void {
     if (this.#active.has(key)) return;
     if (this.#active.size === MAX_CALLS) {
-      this.#tracer.warn(this.#place, 'the calls are nested too deeply');
+      this.#tracer.warn(this.#place, 'the calls are nested too deeply to analyze');
       return;
     }
     const outer = [this.#script, this.#place, this.#state.jumps] as const;
@@ -374,7 +377,7 @@ class Shell implements ExpansionScope {
 
   #source(name: string): void {
     if (name.includes(UNKNOWN))
-      this.#tracer.warn(this.#place, 'the name of a sourced script is known only at run time');
+      this.#tracer.warn(this.#place, 'this command sources a script whose name is known only at run time');
     const outer = valueOf(this.variables, 'BASH_SOURCE');
     const inPath = searchPath(this, name, (node) => node?.kind === 'file');
     this.#state.branch(inPath.length > 0 ? inPath : locate(this, name), (file) => {

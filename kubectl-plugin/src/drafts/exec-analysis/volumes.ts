@@ -29,7 +29,7 @@ import {
 } from '../../views/pod-volumes.ts';
 
 const UNKNOWN_VOLUME: Directory = { kind: 'directory', entries: new Map(), isOpaque: true, isUnknown: true };
-const TOO_MANY_MOUNTS = `initFiles covers at most ${MAX_INIT_MOUNTS} mounts of a container, and may leave out this one`;
+const TOO_MANY_MOUNTS = `initFiles covers at most ${MAX_INIT_MOUNTS} mounts of a container, so it may not cover the volume that holds this file`;
 const DEFAULT_MODE = 0o644;
 const EXECUTE_BITS = 0o111;
 
@@ -89,7 +89,8 @@ export function mountVolumes(
     const subPath = textOf(mount.subPath) || expand(textOf(mount.subPathExpr));
     const filling = findInitFilling(initSpec, { container, volume: textOf(mount.name) })?.kind;
     let whyUnknown = filling === 'tooMany' ? TOO_MANY_MOUNTS : undefined;
-    if (found instanceof PluginError) whyUnknown = `it is on a volume that was not read: ${found.message}`;
+    if (found instanceof PluginError)
+      whyUnknown = `this file is on a volume that could not be read: ${found.message}`;
     return {
       path: textOf(mount.mountPath),
       node: subPath.includes(UNKNOWN)

@@ -85,7 +85,7 @@ async function draftAll(
         if (threshold > 0 && paths.length > threshold)
           warn(
             terminal,
-            `container ${container} allows ${paths.length} executables; kubectl runtime-enforcer generate lists only those that it starts`,
+            `container ${container} allows ${paths.length} executables; kubectl runtime-enforcer generate lists only the programs that the container starts`,
           );
       }
     }

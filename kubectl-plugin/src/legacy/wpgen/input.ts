@@ -41,7 +41,7 @@ export async function readWorkloads(file: string): Promise<readonly ManifestWork
 }
 
 function findProblem({ containers }: ManifestWorkload): string | undefined {
-  if (containers.length === 0) return 'it has no containers';
+  if (containers.length === 0) return 'the workload has no containers';
   return containers
     .map(
       ({ name, image }) =>

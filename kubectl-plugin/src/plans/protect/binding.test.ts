@@ -59,7 +59,9 @@ describe('binding to a policy that is weaker than the default', () => {
     expect(declined.stderr).toContain(
       'container proxy is not in policy api and is restricted only by namespace-default',
     );
-    expect(again.stderr).toContain('StatefulSet shop/api names a policy that replaces the default');
+    expect(again.stderr).toContain(
+      'StatefulSet shop/api names its own policy, so the default policy does not apply to it',
+    );
   });
 
   it('loses nothing under a policy for all pods', async () => {

@@ -24,7 +24,9 @@ export function App() {
   const [applied, setApplied] = useState(0);
   const main = useRef<HTMLElement>(null);
   const failure =
-    error ?? (frame?.failure && `The connection to the cluster is lost; retrying (${frame.failure}).`);
+    error ??
+    (frame?.failure &&
+      `The connection to the cluster is lost, and the plugin is trying to reconnect (${frame.failure}).`);
   const view = frame?.view ?? { kind: 'loading' };
   const place = JSON.stringify([frame?.view.kind, shown?.namespace, shown?.name]);
   const heading = () => main.current?.querySelector('h1');

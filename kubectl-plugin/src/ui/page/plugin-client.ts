@@ -32,7 +32,9 @@ async function request<Result>(path: string, init: RequestInit): Promise<Result>
   });
   observeServerTime(Date.parse(response.headers.get('date') ?? ''), performance.now() - sentMs);
   if (response.status === 401)
-    throw new Error('This page has no valid token. Open the address from the terminal.');
+    throw new Error(
+      'This page has no valid token. Open the full address that the ui command printed in your terminal.',
+    );
   if (!response.ok) throw new Error(await response.text());
   return (await response.json()) as Result;
 }

@@ -74,7 +74,7 @@ export class WriteGuard {
   async #request(request: ApiRequest): Promise<unknown> {
     const { method = 'GET', path } = request;
     if (this.#signal.aborted)
-      throw new PluginError('stopped on request', 'take the same action again to continue');
+      throw new PluginError('the action was stopped on request', 'take the same action again to continue');
     if (method === 'GET') return await this.#read(request);
     // `unprotect` deletes a policy after its update. Admission refuses a dry run of that deletion, so no preview has it.
     if (method === 'DELETE' && this.#confirmedPaths.has(path)) return await this.#inner.request(request);

@@ -39,7 +39,7 @@ import { clusterNowMs } from '../../base/cluster-clock.ts';
 import { pluginPrefix } from '../../base/programs.ts';
 
 function describeUnreported(): string {
-  return `No node has reported this policy yet. If that lasts, run ${pluginPrefix()} doctor.`;
+  return `No node has reported this policy yet. If this message stays, run ${pluginPrefix()} doctor.`;
 }
 
 /** A cluster policy has no namespace, and the sums of its managed policies. */

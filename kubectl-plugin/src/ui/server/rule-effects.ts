@@ -17,9 +17,10 @@ const EFFECTS: Readonly<Record<SwitchName, string>> = {
   initFiles: SWITCHES.initFiles.opens,
   drift: 'running a file that was changed or created in the container is a violation',
   libraries: 'loading a library that is not from the image is a violation',
-  memoryFiles: 'loading code from a memory file is a violation, also through a shared mapping',
+  memoryFiles:
+    'loading code from a file that exists only in memory is a violation, even through a shared mapping',
   unlistedCommands: 'probes, hooks and kubectl exec may start only listed commands',
-  violationArguments: 'violations record their arguments',
+  violationArguments: 'violations include the arguments of the program',
   shells: 'a shell that the application starts is a violation',
 };
 

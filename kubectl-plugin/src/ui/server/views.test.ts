@@ -50,7 +50,7 @@ it('never shows a status that cannot be read as free of violations', async () =>
     .poll(() => frameOf('view=violations'), { timeout: 60_000 })
     .toMatchObject({
       notices: [
-        expect.stringMatching(/^Not confirmed: the cluster has no agent/),
+        expect.stringMatching(/^The states on this page are not confirmed: the cluster has no agent/),
         expect.stringContaining('"web"'),
       ],
       view: { reporting: 'unreadable' },

@@ -72,7 +72,8 @@ function selectNamespaces({ namespaces = [] }: ClusterSnapshot, route: Route): r
 
 function* noticesOf({ namespaces, clusterPolicies, forbidden, outage }: ClusterSnapshot): Generator<string> {
   if (namespaces === undefined) return;
-  if (outage !== undefined) yield `Not confirmed: ${outage}. Run ${pluginPrefix()} doctor.`;
+  if (outage !== undefined)
+    yield `The states on this page are not confirmed: ${outage}. To find the cause, run ${pluginPrefix()} doctor.`;
   if (forbidden.length > 0) yield `You may not watch ${forbidden.join(', ')}, so this page is incomplete.`;
   const unreadable = [
     ...clusterPolicies.filter((each) => each instanceof Error),
@@ -80,7 +81,7 @@ function* noticesOf({ namespaces, clusterPolicies, forbidden, outage }: ClusterS
   ];
   for (const { message } of unreadable.slice(0, SHOWN_ERRORS)) yield message;
   if (unreadable.length > SHOWN_ERRORS)
-    yield `${counted(unreadable.length - SHOWN_ERRORS, 'more object')} cannot be read; ${pluginPrefix()} workloads -A names them.`;
+    yield `${counted(unreadable.length - SHOWN_ERRORS, 'more object')} cannot be read. To list them, run ${pluginPrefix()} workloads -A.`;
 }
 
 function noticesOfDisplaced(models: readonly NamespaceModel[]): string[] {
@@ -88,7 +89,7 @@ function noticesOfDisplaced(models: readonly NamespaceModel[]): string[] {
   const notices = gaps.slice(0, SHOWN_ERRORS).map((gap) => `Incomplete: ${gap}`);
   if (gaps.length > SHOWN_ERRORS)
     notices.push(
-      `The same holds for ${gaps.length - SHOWN_ERRORS} more; ${pluginPrefix()} workloads -A names them.`,
+      `This page leaves out ${counted(gaps.length - SHOWN_ERRORS, 'more notice')} about lost violations. To see them all, run ${pluginPrefix()} workloads -A.`,
     );
   return notices;
 }

@@ -24,7 +24,7 @@ function violated(name: string, executables: object, ...records: object[]) {
 describe('allowing a violation', () => {
   it.each([
     [{}, {}, 'offered'],
-    [{}, { allowed: ['/x'] }, 'allows it now'],
+    [{}, { allowed: ['/x'] }, 'now allows this exec'],
     [CHANGED, { imageFiles: 'All' }, 'may have written this file'],
     [{ ...CHANGED, loadedAs: 'Library' }, { drift: 'Deny' }, 'may have written this file'],
     [{ fileState: 'Volume' }, { imageFiles: 'All' }, 'may have written this file'],
@@ -56,7 +56,7 @@ it('names a command that leads to the change, also after the pod was deleted', a
   const groupOf = () => groupViolations([policyOf(cluster.get(POLICIES, 'web') ?? object)])[0];
   const [command = ''] = groupOf()?.branches.at(-1)?.advice.at(-1)?.commands ?? [];
   expect((await cluster.run(command.replace('kubectl runtime-enforcer ', ''))).code).toBe(0);
-  expect(groupOf()?.notAllowable).toContain('The policy allows it now.');
+  expect(groupOf()?.notAllowable).toContain('The policy now allows this exec.');
 });
 
 it('joins pods, but keeps a session apart from the execs of the application', () => {

@@ -91,7 +91,7 @@ function toGroup(
   const blocked = open.find((step) => findBlockedWorkload(step) !== undefined);
   if (blocked !== undefined)
     need.push({
-      text: 'If the denials began with a release, this shows how to see all of its shell commands at once:',
+      text: 'If the denials began with a new release of the workload, this command explains how to collect all its shell commands at once:',
       commands: [explainCommand(blocked.policy.metadata.namespace, blocked.exec)],
     });
   const isConfirmed = objections.every(({ policy }) => rolloutOf(policy) === 'ready');
@@ -149,7 +149,7 @@ function toGroup(
     /** Why `allow` would not resolve it. */
     notAllowable:
       open.length === 0
-        ? `${isConfirmed ? '' : 'Not confirmed by all nodes yet. '}The policy allows it now.`
+        ? `${isConfirmed ? '' : 'Not all nodes have confirmed the current rules yet. '}The policy now allows this exec.`
         : open.map(findObstacle).find(Boolean),
   };
 }
@@ -194,10 +194,11 @@ function describeReach({ policy, exec, scope }: Advice): string {
 function findObstacle({ options, suspicion }: Advice): string | undefined {
   if (findApplied(options, 'page') !== undefined) return undefined;
   const [option] = options.filter(({ kind }) => kind !== 'shellPath' && kind !== 'lastResort');
-  if (option?.kind === 'record') return 'A narrow change needs the arguments.';
+  if (option?.kind === 'record')
+    return 'The arguments of this exec were not recorded, so the page cannot write a rule that allows only this command.';
   const isOfSuspicion = suspicion?.kind === 'injection' || option?.kind === 'writtenFile';
   const why = isOfSuspicion ? suspicion?.why : option && `then ${option.costs.join(' and ')}`;
   return why === undefined
-    ? 'No change of the policy allows it.'
+    ? 'No change of the policy can allow this exec.'
     : `The page does not allow this, because ${why}.`;
 }

@@ -46,3 +46,8 @@ export function parseUncheckedStart(
   const [fromMs, untilMs] = [Date.parse(from), Date.parse(until)];
   return fromMs <= untilMs ? { policyName, fromMs, untilMs } : undefined;
 }
+
+/** Replaces the times and the policy in each sentence of {@link describeUncheckedStart}, for a narrow table cell. */
+export function shortenUncheckedStarts(text: string): string {
+  return text.replaceAll(new RegExp(UNCHECKED_START, 'g'), 'ran unchecked at first');
+}

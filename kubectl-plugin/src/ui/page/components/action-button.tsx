@@ -22,7 +22,8 @@ export function ActionButton({ look, obstacle, ...intent }: ActionButtonProps) {
   const denial = useDenial(intent.action);
   // Both reasons are shown: the command that an obstacle suggests needs the missing permission too.
   const reasons = [denial, obstacle].filter((each) => each !== undefined);
-  if (reasons.length === 0 && isOffline) reasons.push('Unavailable while offline.');
+  if (reasons.length === 0 && isOffline)
+    reasons.push('This action is unavailable until the connection is restored.');
   const reason = reasons.length === 0 ? undefined : reasons.join(' ');
   const id = useId();
   return (

@@ -103,7 +103,7 @@ export function ActionDialog({ intent, onClose }: { intent: Intent; onClose: (ou
           <span class="muted" role="status">
             {isApplying && `Applying… ${progress}`}
             {isComplete && !isCurrent && 'Checking with the API server…'}
-            {canConfirm && 'Checked with a dry run.'}
+            {canConfirm && 'Checked with a dry run. Nothing has been changed yet.'}
           </span>
           <button type="button" onClick={() => (isApplying ? stopRun(run) : dialog.current?.close())}>
             {isApplying ? 'Stop' : 'Cancel'}

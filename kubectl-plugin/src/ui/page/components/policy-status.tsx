@@ -91,8 +91,8 @@ export function ModeSwitch({ namespace, name, mode: current, managedBy }: Policy
   const mode = current === 'protect' ? 'monitor' : 'protect';
   const effect =
     mode === 'protect'
-      ? 'Violations are denied from the next exec on. Running programs are not stopped, and no pod restarts.'
-      : 'Violations are reported, and no longer denied. No pod restarts.';
+      ? 'From now on, the policy denies every exec that it does not allow. Running programs are not stopped, and no pod restarts.'
+      : 'The policy still reports violations, but no longer denies them. No pod restarts.';
   return (
     <ActionButton
       {...(mode === 'protect' && { look: 'primary' })}
@@ -103,7 +103,11 @@ export function ModeSwitch({ namespace, name, mode: current, managedBy }: Policy
           ? { kind: 'protectCluster', name: managedBy, mode }
           : { kind: 'setMode', namespace, name, mode }
       }
-      explanation={managedBy ? `This changes every namespace of the cluster policy. ${effect}` : effect}
+      explanation={
+        managedBy
+          ? `This change applies to every namespace that the cluster policy selects. ${effect}`
+          : effect
+      }
     />
   );
 }
@@ -128,7 +132,7 @@ export function CommonPolicy(policy: PolicyRow) {
             label="Remove"
             subject={name}
             action={{ kind: 'unprotectNamespace', namespace }}
-            explanation="Each pod is left with its other policies. If the command protect created this policy, it is deleted with its violations."
+            explanation="This policy stops applying to all pods of the namespace. Other policies of these pods stay in force. If the protect command created this policy, the policy and its recorded violations are deleted."
           />
         )}
       </div>
@@ -147,10 +151,10 @@ export function Offer({ namespace }: { namespace?: string }) {
     <section class="offer spread">
       <img src="/icon.svg" alt="" width={52} height={52} />
       <div>
-        <h2>Run only what the images brought</h2>
+        <h2>Allow only the programs of each image</h2>
         <p>
-          One policy covers every pod of the {scope}, without learning or restarts. A program that was
-          downloaded or changed in a container is a violation.
+          One policy can cover every pod of the {scope}. It needs no learning, and restarts no pod. A program
+          that was downloaded or changed in a container is a violation.
         </p>
       </div>
       <div class="actions">
@@ -159,13 +163,13 @@ export function Offer({ namespace }: { namespace?: string }) {
           label={`Monitor ${scope}`}
           subject={namespace ?? 'only-images'}
           action={actionOf('monitor')}
-          explanation="Programs that are not from the image or a read-only volume are reported. Nothing is denied."
+          explanation="The policy reports each program that comes neither from the image nor from a read-only volume. Nothing is denied."
         />
         <ActionButton
           label={`Protect ${scope}`}
           subject={namespace ?? 'only-images'}
           action={actionOf('protect')}
-          explanation="Programs that are not from the image or a read-only volume are denied at once, also in running pods."
+          explanation="The policy denies each program that comes neither from the image nor from a read-only volume. This takes effect at once, also in running pods."
         />
       </div>
     </section>

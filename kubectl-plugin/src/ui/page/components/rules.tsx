@@ -5,19 +5,22 @@ import type { ContainerRulesView, PolicyRow } from '../../server/policy-view.ts'
 import { ActionButton } from './action-button.tsx';
 import { Badge, Badges, capitalize, Card, Item, Path } from './elements.tsx';
 
-const NARROWS = 'From the next exec on, it is a violation unless another rule allows it. No pod restarts.';
+const NARROWS =
+  'After you remove this rule, whatever it allowed is a violation, unless another rule allows that too. No pod restarts.';
 
 /** `removal` explains what removing an entry does. The page does not lift a denial. */
 const LISTS: Readonly<Record<ListName, { readonly title: string; readonly removal?: string }>> = {
   allowed: { title: 'Allowed paths', removal: NARROWS },
   allowedPatterns: { title: 'Allowed patterns', removal: NARROWS },
   allowedInScripts: {
-    title: 'Only as the first program, from another of these, or with a listed command',
-    removal: 'The other rules then decide. If one of them allows the program, every caller may start it.',
+    title:
+      'Allowed only as the first program of the container, when another program of this list is the caller, or as a listed command',
+    removal:
+      'After you remove this rule, the other rules decide about the program. If one of them allows the program, every caller may start it.',
   },
   allowedLibraries: { title: 'Allowed libraries', removal: NARROWS },
-  allowedDrift: { title: 'May be changed in the container', removal: NARROWS },
-  shellCallers: { title: 'May start shells', removal: NARROWS },
+  allowedDrift: { title: 'Files that may run even if they were changed in the container', removal: NARROWS },
+  shellCallers: { title: 'Programs that may start a shell', removal: NARROWS },
   denied: { title: 'Denied' },
 };
 
@@ -66,7 +69,7 @@ export function RulesCard({ policy, rules }: { policy: PolicyRow; rules: Contain
       )}
       {shellCommands.length > 0 && (
         <>
-          <h3 class="band">Shell commands of the application, in which {'{}'} stands for one value</h3>
+          <h3 class="band">Shell commands that the application may run ({'{}'} stands for one value)</h3>
           <ul class="rows dense">
             {shellCommands.map((entry) => (
               <Item key={entry} title={<code>{entry}</code>} />

@@ -6,7 +6,7 @@ import { Badge, capitalize, type Tone } from './elements.tsx';
 
 const LOOKS: Readonly<Record<WorkloadState, { meaning: string; tone: Tone; isRare?: true }>> = {
   notEnforceable: { meaning: 'Policy is not in force', tone: 'red' },
-  unknown: { meaning: 'No current report', tone: 'gray', isRare: true },
+  unknown: { meaning: 'Node has not reported', tone: 'gray', isRare: true },
   withoutPolicy: { meaning: 'Anything may run', tone: 'amber' },
   learning: { meaning: 'Proposal to review', tone: 'violet', isRare: true },
   monitored: { meaning: 'Violations are reported', tone: 'blue' },

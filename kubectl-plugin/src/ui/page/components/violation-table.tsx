@@ -15,7 +15,8 @@ import { groupsOf } from '../../../base/groups.ts';
 import type { Reporting } from '../../server/violation-view.ts';
 import { toHref } from '../routing.ts';
 
-const MATCH = 'had a session in this container at that time. This is a match, not proof.';
+const MATCH =
+  'used kubectl exec or kubectl debug in this container at that time. That does not prove who started the program.';
 const SIGNS: Readonly<Record<AlarmSign, string>> = {
   changedFile: REASON_NAMES.Changed,
   writableFile: 'writable file',
@@ -71,7 +72,7 @@ export function ViolationTable({ paged, reporting, isOfOneWorkload = false }: Vi
           'Last seen': ({ record }) => <Ago time={record.lastObservedTimestamp} />,
         }}
       />
-      {hasUsers && <p class="more muted">≈ A likely user {MATCH}</p>}
+      {hasUsers && <p class="more muted">A user who is marked with ≈ {MATCH}</p>}
       <SelectionBar selection={selection}>
         <Acknowledge groups={selection.rows} subject={counted(selection.rows.length, 'row')} look="primary" />
       </SelectionBar>
@@ -156,7 +157,7 @@ function Details({ group }: { group: ViolationGroup }) {
         />
         {group.nearby.length > 0 && (
           <div class="branch">
-            <strong>Also tried at that time</strong>
+            <strong>Other programs that were tried at that time</strong>
             {group.nearby.map((line) => (
               <code>{line}</code>
             ))}
@@ -172,7 +173,7 @@ function Details({ group }: { group: ViolationGroup }) {
           subject={executable}
           action={group.allow}
           obstacle={group.notAllowable}
-          explanation={['This lets the exec pass.', ...group.reach].join(' ')}
+          explanation={['This changes the policy so that it allows this exec.', ...group.reach].join(' ')}
         />
         <Acknowledge groups={[group]} subject={executable} />
       </div>
@@ -239,7 +240,8 @@ export function NoViolations({ reporting }: { reporting: Reporting }) {
   if (reporting === 'noPolicy')
     return (
       <>
-        Without a policy, nothing is reported. <a href={toHref({ view: 'policies' })}>Add one</a>
+        No policy applies here, so no violations are reported.{' '}
+        <a href={toHref({ view: 'policies' })}>Add a policy</a>
       </>
     );
   return <>No active violations. New ones usually appear within seconds.</>;

@@ -1,4 +1,5 @@
 import { describeError } from '@runtime-enforcer/api/base/errors';
+import { shortenUncheckedStarts } from '@runtime-enforcer/api/resources/container-event';
 import { useState } from 'preact/hooks';
 import { formatRelative } from '../../../base/duration.ts';
 import { counted } from '../../../output/named.ts';
@@ -67,7 +68,7 @@ export function WorkloadCard({ paged }: { paged: Paged<ShownWorkload> }) {
       <WorkloadTable
         paged={paged}
         selection={selection}
-        empty="No workload runs here. Deploy one, and the agents start to learn what it executes."
+        empty="No workload runs here. When you deploy a workload, the agents start to learn which programs it runs."
       />
       <SelectionBar selection={selection}>
         {paged.pages > 1 && (
@@ -105,7 +106,7 @@ export function WorkloadTable(props: {
           <>
             <State state={workload.state} /> <Opening {...workload} /> <Readiness {...workload} />{' '}
             <div>
-              <small>{describeNote(workload)}</small>
+              <small>{shortenUncheckedStarts(describeNote(workload))}</small>
             </div>
           </>
         ),
@@ -115,7 +116,7 @@ export function WorkloadTable(props: {
               {violations === null ? 'Unknown' : `${violations} active`}
             </WorkloadLink>
           ),
-        'Common policies': hasCommon ? CommonPolicies : undefined,
+        'Cluster and namespace policies': hasCommon ? CommonPolicies : undefined,
         'Own allow-list': AllowList,
         Shell: ({ shell, state }) => state !== 'exempt' && capitalize(describeShell(shell)),
       }}
@@ -123,12 +124,12 @@ export function WorkloadTable(props: {
   );
 }
 
-/** Marks a workload that `unprotect --for` has opened. */
+/** Marks a workload that `unprotect --for` has switched to monitor mode for a limited time. */
 export function Opening({ openUntil, openings }: ShownWorkload) {
   if (openUntil === undefined) return null;
   return (
     <>
-      <Badge tone="amber">{`Opening ends ${formatRelative(openUntil, clusterNowMs())}`}</Badge>{' '}
+      <Badge tone="amber">{`Monitor mode ends ${formatRelative(openUntil, clusterNowMs())}`}</Badge>{' '}
       {openings.map((opening) => (
         <CloseButton {...opening} />
       ))}
@@ -143,13 +144,13 @@ export function Readiness({ readiness }: ShownWorkload) {
   return <Badge tone={tone}>{capitalize(describeReadiness(readiness))}</Badge>;
 }
 
-/** The reason of its verdict, and its note unless that only repeats the end of its opening. */
+/** The reason for a workload's readiness, and its note unless that only repeats when temporary monitor mode ends. */
 export function describeNote({ note, openUntil, readiness }: ShownWorkload): string {
   const isRepeat = openUntil !== undefined && note.startsWith('opened until ');
   return toSentence([readiness?.reason ?? '', isRepeat ? '' : note].filter(Boolean).join('; '));
 }
 
-/** Closes an opening in every policy that has an entry of it. */
+/** A button that ends a temporary monitor mode in every policy that it affects. */
 export function CloseButton({ namespace, workload, isManaged }: ShownOpening) {
   const scope = workload ? `${workload.kind} ${namespace}/${workload.name}` : `namespace ${namespace}`;
   const action = { kind: 'closeOpening', namespace, isManaged } as const;
@@ -157,9 +158,9 @@ export function CloseButton({ namespace, workload, isManaged }: ShownOpening) {
     <ActionButton
       look="quiet"
       label="End"
-      subject={`the opening of ${scope}`}
+      subject={`temporary monitor mode for ${scope}`}
       action={workload ? { ...action, workload } : action}
-      explanation={`Every policy that was opened for ${scope} denies again. Programs that already run are not stopped.`}
+      explanation={`This ends the temporary monitor mode of ${scope}, so its policies deny violations again. Programs that already run are not stopped.`}
       isPreviewFolded
     />
   );
@@ -212,13 +213,13 @@ export function ProtectWorkloads({ workloads: rows }: { workloads: readonly Work
         label="Try own allow-list"
         subject={subject}
         action={{ kind: 'protectWorkloads', workloads, mode: 'monitor' }}
-        explanation="Proposals become policies in monitor mode, and workloads are bound to them, which replaces their pods. The new policies deny nothing, and the policies of the cluster and the namespace stay as they are."
+        explanation="This promotes the proposal of each workload to a policy in monitor mode, and binds the workload to that policy, which replaces its pods. The new policies deny nothing. The policies of the cluster and the namespace stay as they are."
       />
       <ActionButton
         label="Enforce own allow-list"
         subject={subject}
         action={{ kind: 'protectWorkloads', workloads, mode: 'protect' }}
-        explanation="What the own allow-list lacks is denied from then on. Workloads whose violations would be denied are left out."
+        explanation="This switches the policy of each workload to protect mode, which denies every program that is not on its allow-list. A workload is left out if it has violations that protect mode would deny."
       />
     </>
   );

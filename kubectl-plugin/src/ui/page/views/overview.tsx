@@ -44,7 +44,10 @@ export function Overview({ view, namespace }: { view: ViewOf<'overview'>; namesp
           <NodeProblems nodes={nodes.rows}>
             <More paged={nodes} />
           </NodeProblems>
-          <Card title="Worst violations" lead="Bars span the first and the last occurrence">
+          <Card
+            title="Worst violations"
+            lead="Each bar runs from the first to the last time that the violation occurred"
+          >
             {worst.total === 0 ? (
               <p class="empty">
                 <NoViolations reporting={view.reporting} />
@@ -56,7 +59,7 @@ export function Overview({ view, namespace }: { view: ViewOf<'overview'>; namesp
           </Card>
           <AbsentWaiting lines={view.absentWaiting} />
           {namespace === '' && (
-            <Card title="Namespaces" lead="Open one to protect all its pods">
+            <Card title="Namespaces" lead="Open a namespace to protect all its pods">
               <ul class="rows">
                 {namespaces.rows.map(({ name, counts }) => (
                   <li key={name}>
@@ -98,7 +101,7 @@ export function Overview({ view, namespace }: { view: ViewOf<'overview'>; namesp
 
 function describeProgress({ waiting, allowLists, counts }: ViewOf<'overview'>): string | undefined {
   if (waiting > 0)
-    return `${counted(waiting, 'workload')} ${waiting === 1 ? 'waits' : 'wait'} in monitor mode, which neither denies nor pages`;
+    return `${counted(waiting, 'workload')} ${waiting === 1 ? 'stays' : 'stay'} in monitor mode until ready for protect mode. Until then, violations are not denied, and raise no paging alert.`;
   return allowLists && `Own allow-lists in protect mode: ${allowLists.protect} of ${totalOf(counts)}`;
 }
 
@@ -106,12 +109,17 @@ function describeProgress({ waiting, allowLists, counts }: ViewOf<'overview'>): 
 function AbsentWaiting({ lines: { rows, total } }: { lines: ViewOf<'overview'>['absentWaiting'] }) {
   if (total === 0) return null;
   return (
-    <Card title="Also waiting" lead="Their next pods start in monitor mode">
+    <Card
+      title="Other workloads that stay in monitor mode"
+      lead="These workloads are not in the table, but their next pods will start in monitor mode"
+    >
       <ul class="rows">
         {rows.map((line) => (
           <li key={line}>{line}</li>
         ))}
-        {total > rows.length && <li>{`${total - rows.length} more: see ${pluginPrefix()} workloads -A`}</li>}
+        {total > rows.length && (
+          <li>{`To see ${total - rows.length} more, run ${pluginPrefix()} workloads -A`}</li>
+        )}
       </ul>
     </Card>
   );

@@ -71,8 +71,8 @@ export function Policy({ view }: { view: ViewOf<'policy'> }) {
               paged={view.workloads}
               empty={
                 policy.role === 'named'
-                  ? `No workload uses this policy. Bind one with: ${pluginPrefix()} bind KIND/NAME ${policy.name} -n ${policy.namespace}`
-                  : 'It applies to no workload yet. New pods of the namespace get it without a label.'
+                  ? `No workload uses this policy. To bind a workload, run: ${pluginPrefix()} bind KIND/NAME ${policy.name} -n ${policy.namespace}`
+                  : 'This policy applies to no workload yet. It will apply to new pods of the namespace, which need no label for that.'
               }
             />
           </Card>
@@ -117,15 +117,19 @@ function PolicyHeading({ view }: { view: ViewOf<'policy'> }) {
 function DeniedPrograms({ view: { policy, denied } }: { view: ViewOf<'policy'> }) {
   return (
     <Card
-      title={policy.mode === 'protect' ? 'Denied at the next start' : 'Protect mode would deny'}
-      lead="Programs that were started or found running"
+      title={
+        policy.mode === 'protect'
+          ? 'Programs that will be denied when they next start'
+          : 'Programs that protect mode would deny'
+      }
+      lead="These programs were started in a container, or were already running there"
       tools={<POLICY_COLUMNS.Violations {...policy} />}
     >
       {denied.length === 0 && (
         <p class="empty">
           {policy.violations === null
-            ? 'Its status cannot be read.'
-            : 'Nothing that the nodes have reported.'}
+            ? 'The status of this policy cannot be read.'
+            : 'The nodes have reported no such program.'}
         </p>
       )}
       <ul class="rows">
@@ -171,7 +175,7 @@ function Unbound({ workload: { namespace, kind, name }, policy }: { workload: Wo
         label="Bind"
         subject={workload}
         action={{ kind: 'bind', namespace, name: policy, workload }}
-        explanation="The pod template gets the label of the policy."
+        explanation="This adds a label that names the policy to the pod template of the workload."
       />
     </div>
   );
@@ -191,7 +195,10 @@ export function ClusterPolicy({ view }: { view: ViewOf<'cluster'> }) {
           <div class="stack">
             <RulesCard policy={policy} rules={{ ...rules, title: 'Rules of every container' }} />
             {trial && (
-              <RulesCard policy={policy} rules={{ ...trial.rules, title: 'On trial, and only reported' }} />
+              <RulesCard
+                policy={policy}
+                rules={{ ...trial.rules, title: 'Rules of the trial, which only report violations' }}
+              />
             )}
           </div>
         </div>
@@ -202,11 +209,14 @@ export function ClusterPolicy({ view }: { view: ViewOf<'cluster'> }) {
         </p>
       )}
       {trial && <TrialViolations name={policy.name} trial={trial} />}
-      <Card title="Namespaces" lead="Open one for its rules with the exceptions applied, and for its nodes">
+      <Card
+        title="Namespaces"
+        lead="Open a namespace to see its nodes, and the rules that apply there with its exceptions"
+      >
         <Table
           paged={view.managed}
           keyOf={({ namespace, name }) => `${namespace}/${name}`}
-          empty="It applies to no namespace that this page shows."
+          empty="This cluster policy applies to no namespace that this page shows."
           columns={{
             Namespace: ({ namespace, name }) => (
               <a href={toHref({ view: 'policy', namespace, name })}>{namespace}</a>
@@ -224,14 +234,14 @@ function TrialViolations({ name, trial }: { name: string; trial: NonNullable<Vie
   return (
     <Card
       title="Violations of the trial"
-      lead="Adoption denies these execs"
+      lead="If you adopt the trial, these execs will be denied"
       tools={
         <ActionButton
           look="primary"
           label="Adopt"
           subject={`the trial of ${name}`}
           action={{ kind: 'protectCluster', name, mode: 'protect' }}
-          explanation="The rules on trial join the other rules, and all deny in every namespace of the cluster policy. The violations of the trial are deleted. No pod restarts."
+          explanation="The rules of the trial become part of the cluster policy, which then denies violations in every namespace that it selects. The violations of the trial are deleted. No pod restarts."
         />
       }
     >
@@ -251,11 +261,11 @@ function TrialViolations({ name, trial }: { name: string; trial: NonNullable<Vie
 
 export function Exceptions({ rows }: { rows: readonly ExceptionRow[] }) {
   return (
-    <Card title="Exceptions" lead="Each changes the policy for the containers that it names">
+    <Card title="Exceptions" lead="An exception changes the policy only for the containers that it names">
       <Table
         paged={{ rows, total: rows.length, page: 0, pages: 1 }}
         keyOf={(row) => String(rows.indexOf(row))}
-        empty="None. Allowing a violation of the cluster policy adds one."
+        empty="There are no exceptions. When you allow a violation of the cluster policy, an exception is added."
         columns={{
           Namespace: ({ namespace, hasEffect }) => (
             <>
@@ -264,7 +274,7 @@ export function Exceptions({ rows }: { rows: readonly ExceptionRow[] }) {
               ) : (
                 <NamespaceLink namespace={namespace} />
               )}{' '}
-              {!hasEffect && <Badge tone="amber">No effect: not covered</Badge>}
+              {!hasEffect && <Badge tone="amber">No effect: the policy does not apply here</Badge>}
             </>
           ),
           Container: ({ container, workload, image, containers, isBetweenRuns, hasEffect, hasEnded }) => (
@@ -277,7 +287,7 @@ export function Exceptions({ rows }: { rows: readonly ExceptionRow[] }) {
           ),
           Change: ({ changes, trial, isOpening, hasEnded }) => (
             <div class={hasEnded ? 'links ended' : 'links'}>
-              {isOpening && <Badge tone={hasEnded ? 'gray' : 'amber'}>Opening</Badge>}
+              {isOpening && <Badge tone={hasEnded ? 'gray' : 'amber'}>Temporary monitor mode</Badge>}
               {trial && <Badge tone="blue">On trial</Badge>}
               {changes.map((change) => (
                 <code>{change}</code>
@@ -287,7 +297,7 @@ export function Exceptions({ rows }: { rows: readonly ExceptionRow[] }) {
           Reason: ({ reason, grantedBy, until, ends, hasEnded }) => (
             <>
               <span class={reason === undefined ? 'muted' : undefined}>{reason ?? 'None given'}</span>
-              {grantedBy !== undefined && <small>{`Granted by ${grantedBy}`}</small>}
+              {grantedBy !== undefined && <small>{`Added by ${grantedBy}`}</small>}
               {ends === undefined && (
                 <div>
                   <Badge tone="amber">Never ends</Badge>
@@ -305,7 +315,7 @@ export function Exceptions({ rows }: { rows: readonly ExceptionRow[] }) {
 }
 
 function Coverage({ containers, isBetweenRuns }: Pick<ExceptionRow, 'containers' | 'isBetweenRuns'>) {
-  if (isBetweenRuns) return <small>No pod runs now. The next one may need it</small>;
+  if (isBetweenRuns) return <small>No pod runs now, but the next pod may need this exception</small>;
   if (containers === undefined) return null;
   if (containers > 0) return <small>{`Covers ${counted(containers, 'container')}`}</small>;
   return (
@@ -331,7 +341,7 @@ function WithdrawButton({ row }: { row: ExceptionRow }) {
       label="Withdraw"
       subject={`${what} for ${row.workload?.name ?? row.image ?? row.container ?? 'every container'}`}
       action={{ kind: 'withdrawException', ...place, key, trial }}
-      explanation="Removes this exception. Programs that already run are not stopped."
+      explanation="This removes the exception. Programs that already run are not stopped."
       isPreviewFolded
     />
   );

@@ -30,7 +30,7 @@ type Edit = Extract<Action, { kind: 'editProposal' }>;
 const RESTRICT = {
   field: 'restrict',
   label:
-    'Restrict: keep the programs of start-up, probes and hooks from the application and from kubectl exec',
+    'Restrict: do not let the application or kubectl exec start the programs that only start-up, probes and hooks need',
 } as const;
 
 export function Proposal({ view }: { view: ViewOf<'proposal'> }) {
@@ -58,20 +58,20 @@ export function Proposal({ view }: { view: ViewOf<'proposal'> }) {
         title={proposal.name}
         above="Proposal in"
         namespace={proposal.namespace}
-        lead={`${counted(all.length, 'program')}, ${flagged.length || 'none'} with warnings. What you keep becomes the allow-list.`}
+        lead={`${counted(all.length, 'program')}, ${flagged.length || 'none'} with warnings. The programs that you keep become the allow-list.`}
       >
         <ActionButton
           look="primary"
           label="Promote to monitor"
           {...promotion}
           action={{ kind: 'promote', ...proposal, mode: 'monitor' }}
-          explanation="After you bind the workload, other programs are reported. Nothing is denied."
+          explanation="This creates a policy in monitor mode. After you bind the workload, the policy reports every program that is not on the allow-list. Nothing is denied."
         />
         <ActionButton
           label="Promote to protect"
           {...promotion}
           action={{ kind: 'promote', ...proposal, mode: 'protect' }}
-          explanation="After you bind the workload, other programs are denied, also those that learning missed."
+          explanation="This creates a policy in protect mode. After you bind the workload, the policy denies every program that is not on the allow-list, including programs that learning missed."
         />
         <NextProposal next={view.next} />
       </Heading>
@@ -164,7 +164,7 @@ function Entries({ entries, edit }: { entries: readonly LearnedEntry[]; edit: Ed
               label="Remove"
               subject={executable}
               action={{ ...edit, verb: 'deny', executable, isPattern }}
-              explanation="The policy will not list it. Learning can add a path again if it runs before the promotion."
+              explanation="This removes the path from the proposal. If the program runs again before you promote the proposal, learning can add the path again."
             />
           </div>
         </li>
@@ -192,7 +192,7 @@ function ProgramTree({ container: { tree, closed } }: { container: LearnedContai
         <div role="group" aria-label={title}>
           <h3>{title}</h3>
           {programs.length === 0 ? (
-            <p class="muted">Nothing was seen.</p>
+            <p class="muted">No program was learned for this container.</p>
           ) : (
             <Programs programs={programs} showsRestricted={closed !== undefined} />
           )}
@@ -233,7 +233,7 @@ export function Proposals({ view: { proposals, total, toReview } }: { view: View
     <>
       <Heading
         title="Proposals"
-        lead="Review those that need a look. Select the others, and protect them together."
+        lead="Review the proposals that need a look. You can select the other proposals and protect their workloads together."
       >
         <Search label="Find a proposal" />
         <Filters
@@ -250,8 +250,8 @@ export function Proposals({ view: { proposals, total, toReview } }: { view: View
           keyOf={({ namespace, name }) => `${namespace}/${name}`}
           empty={
             <>
-              No proposal awaits review. Agents learn from pods without a policy of their own; if none
-              appears, run <code>{pluginPrefix()} doctor</code>.
+              No proposal awaits review. The agents learn from pods that have no policy of their own. If no
+              proposal appears, run <code>{pluginPrefix()} doctor</code>.
             </>
           }
           columns={{

@@ -16,7 +16,7 @@ export function Violations({ view }: { view: ViewOf<'violations'> }) {
         lead={
           <>
             {denied + reported > 0 &&
-              `${counted(groups.total, 'row')}. A row joins the pods of a workload. Open it to allow or acknowledge. `}
+              `${counted(groups.total, 'row')}. Each row combines all pods of a workload. Open a row to allow or acknowledge the violation. `}
             {scope !== '' && <a href={toHref({ view: 'violations' })}>Show all violations</a>}
           </>
         }

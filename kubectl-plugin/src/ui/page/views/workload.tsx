@@ -34,11 +34,17 @@ export function Workload({ view: { workload, violations, pods } }: { view: ViewO
       {workload.readiness?.step !== undefined && (
         <Card title="Next step">
           <div class="padded">
-            <NextSteps title="It waits in monitor mode" advice={workload.readiness.step.advice} />
+            <NextSteps
+              title="This workload stays in monitor mode until it is ready"
+              advice={workload.readiness.step.advice}
+            />
           </div>
         </Card>
       )}
-      <Card title="Violations" lead={violations.total > 0 && 'Open a row to allow or acknowledge it'}>
+      <Card
+        title="Violations"
+        lead={violations.total > 0 && 'Open a row to allow or acknowledge the violation'}
+      >
         <ViolationTable
           isOfOneWorkload
           paged={violations}
@@ -55,7 +61,11 @@ export function Workload({ view: { workload, violations, pods } }: { view: ViewO
           </div>
         </Card>
         <Card title="Pods">
-          {pods.total === 0 && <p class="empty">No pod is known. The state is that of the pod template.</p>}
+          {pods.total === 0 && (
+            <p class="empty">
+              No pod of this workload was found. The state above is derived from its pod template.
+            </p>
+          )}
           <ul class="rows">
             {pods.rows.map((pod) => (
               <Item
