@@ -1,6 +1,7 @@
 // Logs why a pod is not learned, and the learner's API errors. Repeats are suppressed.
 
 import { describeError } from '@runtime-enforcer/api/base/errors';
+import { RepeatFilter } from '@runtime-enforcer/api/base/repeat-filter';
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
 import type { PodIdentity } from '../pods/workload-lookup.ts';
 import type { Track } from './container-tracks.ts';
@@ -21,15 +22,13 @@ export interface RejectionLog {
 
 export function createRejectionLog(log: Logger): RejectionLog {
   const logged = new Set<string>();
-  const kinds = new Set<string>();
-  const failures = new Map<string, { readonly text: string; readonly atMs: number }>();
-  let deletedLoggedMs = Number.NEGATIVE_INFINITY;
-  let deletedSuppressed = 0;
+  const kinds = new RepeatFilter({ maxKeys: MAX_KINDS });
+  const failures = new RepeatFilter({ intervalMs: REPEAT_MS });
+  const deletions = new RepeatFilter({ intervalMs: DELETED_REPEAT_MS });
   return {
     rejected({ podKey, namespace, podName, pending }, { reason, detail }) {
       if (reason === 'unsupported') {
-        if (kinds.has(detail) || kinds.size >= MAX_KINDS) return;
-        kinds.add(detail);
+        if (kinds.admit(detail, performance.now()) === undefined) return;
         log.warn(
           { controller: detail, namespace, podName },
           'pods of this kind of controller are not learned; add the kind to the chart value workloadKinds',
@@ -39,17 +38,12 @@ export function createRejectionLog(log: Logger): RejectionLog {
       if (logged.has(podKey)) return;
       logged.add(podKey);
       if (reason === 'deleted') {
-        const nowMs = performance.now();
-        if (nowMs - deletedLoggedMs < DELETED_REPEAT_MS) {
-          deletedSuppressed++;
-          return;
-        }
+        const admitted = deletions.admit(reason, performance.now());
+        if (admitted === undefined) return;
         log.warn(
-          { namespace, podName, executables: pending.size, otherPods: deletedSuppressed },
+          { namespace, podName, executables: pending.size, otherPods: admitted.repeats },
           'pod was deleted before its workload was found; its executables are not learned',
         );
-        deletedLoggedMs = nowMs;
-        deletedSuppressed = 0;
         return;
       }
       if (reason === 'forged' || reason === 'orphaned')
@@ -57,11 +51,7 @@ export function createRejectionLog(log: Logger): RejectionLog {
       else log.debug({ namespace, podName, reason, problem: detail }, 'pod is not learned');
     },
     failed(what, error) {
-      const text = describeError(error);
-      const known = failures.get(what);
-      const nowMs = performance.now();
-      if (known?.text === text && nowMs - known.atMs < REPEAT_MS) return;
-      failures.set(what, { text, atMs: nowMs });
+      if (failures.admit(what, performance.now(), describeError(error)) === undefined) return;
       log.warn({ err: error, what }, 'learning cannot read from the API server; will retry');
     },
     retain(pods) {

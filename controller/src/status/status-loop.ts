@@ -4,7 +4,7 @@
 // The loop is `starting` until the caches are synced and the agents have reported once. It writes nothing before that.
 
 import { setTimeout as sleep } from 'node:timers/promises';
-import { deleteExpired } from '@runtime-enforcer/api/base/bounded-map';
+import { RepeatFilter } from '@runtime-enforcer/api/base/repeat-filter';
 import type { AgentPlacement, ExclusionReason } from '@runtime-enforcer/api/status/nodes/agent-placement';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import type { EventRecorder } from '@runtime-enforcer/kube/event-recorder';
@@ -82,7 +82,7 @@ export interface StatusLoop extends LeaderTask {
 export function createStatusLoop(options: StatusLoopOptions): StatusLoop {
   const { client, log, namespace, agentSelector, intervalMs, metrics, timings = {} } = options;
   const completeness = createCacheCompleteness();
-  const loggedAtMs = new Map<string, number>();
+  const rejectionRepeats = new RepeatFilter({ intervalMs: LOG_INTERVAL_MS });
   const policyReports = createPolicyReports();
   /** Whether the state of a node changed during the current debounce. */
   let isNodeChanged = false;
@@ -236,10 +236,7 @@ export function createStatusLoop(options: StatusLoopOptions): StatusLoop {
 
   function onRejected(node: string, rejection: Rejection, entries: number, fields: object): void {
     metrics?.rejected(rejection, entries);
-    const key = `${node}/${rejection}`;
-    deleteExpired(loggedAtMs, (atMs) => performance.now() - atMs >= LOG_INTERVAL_MS);
-    if (loggedAtMs.has(key)) return;
-    loggedAtMs.set(key, performance.now());
+    if (rejectionRepeats.admit(`${node}/${rejection}`, performance.now()) === undefined) return;
     log.warn({ node, refusal: rejection, entries, ...fields }, 'entries of an agent were rejected');
   }
 

@@ -1,3 +1,5 @@
+import { RepeatFilter } from '@runtime-enforcer/api/base/repeat-filter';
+
 /** The logger of both ends of a connection. */
 export interface RpcLog {
   info(fields: object, message: string): void;
@@ -16,33 +18,28 @@ export interface RefusalLog {
   stop(): void;
 }
 
-export function createRefusalLog(log: RpcLog, intervalMs = INTERVAL_MS): RefusalLog {
-  const silent = new Map<string, { count: number; timer: NodeJS.Timeout }>();
+export function createRefusalLog(log: RpcLog): RefusalLog {
+  const filter = new RepeatFilter({ maxKeys: MAX_MESSAGES });
+  const timers = new Map<string, NodeJS.Timeout>();
 
-  const suppress = (message: string): void => {
-    const timer = setTimeout(() => {
-      const count = silent.get(message)?.count ?? 0;
-      silent.delete(message);
-      if (count > 0) log.warn({ times: count }, `${message} (repeated)`);
-    }, intervalMs);
-    timer.unref();
-    silent.set(message, { count: 0, timer });
-  };
+  function endInterval(message: string): number {
+    clearTimeout(timers.get(message));
+    timers.delete(message);
+    return filter.forget(message);
+  }
 
   return {
     refused(fields, message) {
-      const known = silent.get(message);
-      if (known !== undefined) {
-        known.count++;
-        return;
-      }
-      if (silent.size >= MAX_MESSAGES) return;
+      if (filter.admit(message, performance.now()) === undefined) return;
       log.warn(fields, message);
-      suppress(message);
+      const timer = setTimeout(() => {
+        const times = endInterval(message);
+        if (times > 0) log.warn({ times }, `${message} (repeated)`);
+      }, INTERVAL_MS);
+      timers.set(message, timer.unref());
     },
     stop() {
-      for (const { timer } of silent.values()) clearTimeout(timer);
-      silent.clear();
+      for (const message of timers.keys()) endInterval(message);
     },
   };
 }
