@@ -13,7 +13,7 @@ import type { LeaderTask } from './leadership/leadership.ts';
 import type { ControllerMetrics } from './metrics.ts';
 import { createPromotion, type Promotion } from './promotion/promotion-loop.ts';
 import { createStartupTaintRemover, type StartupTaintRemover } from './startup-taint.ts';
-import { createStatusLoop, type StatusLoop, type StatusLoopOptions } from './status/status-loop.ts';
+import { StatusLoop, type StatusLoopOptions } from './status/status-loop.ts';
 import type { StatusGauges } from './status/metrics/status-metrics.ts';
 
 const FLUSH_MS = 1_000;
@@ -63,8 +63,8 @@ export function createLeaderTasks(context: LeaderTasksContext): LeaderTasks {
     });
   }
 
-  function createTaintTask(client: ApiClient, key: string, { agentOn, exclusionOf }: StatusLoop): LeaderTask {
-    const remover = createStartupTaintRemover({ client, key, agentOn, exclusionOf, log });
+  function createTaintTask(client: ApiClient, key: string, nodes: StatusLoop): LeaderTask {
+    const remover = createStartupTaintRemover({ client, key, nodes, log });
     taintRemover = remover;
     return beforeStop(remover, () => {
       if (taintRemover === remover) taintRemover = undefined;
@@ -82,7 +82,7 @@ export function createLeaderTasks(context: LeaderTasksContext): LeaderTasks {
         observe: (outcome, durationMs) => metrics.promotion(outcome, durationMs),
       });
       promotion = created;
-      const loop = createStatusLoop({ ...status, client, events, log });
+      const loop = new StatusLoop({ ...status, client, events, log });
       statusLoop = loop;
       const managing = new ClusterPolicyLoop({ client, log, exemptNamespaces });
       clusterPolicies = managing;

@@ -18,6 +18,7 @@ import type { Logger } from '@runtime-enforcer/telemetry/logger';
 import type { LeaderTask } from './leadership/leadership.ts';
 import { AGENT_GRACE_MS } from './status/agents/agent-fleet.ts';
 import type { AgentStream } from './status/agents/agent-stream.ts';
+import type { StatusLoop } from './status/status-loop.ts';
 
 /** Interval at which the last report of a tainted node's agent is read. That needs no request. */
 const POLL_MS = 500;
@@ -61,13 +62,12 @@ export interface StartupTaintRemover extends LeaderTask {
 export interface StartupTaintOptions {
   readonly client: ApiClient;
   readonly key: string;
-  readonly agentOn: (nodeName: string) => AgentStream | undefined;
-  readonly exclusionOf: (nodeName: string) => ExclusionReason | undefined;
+  readonly nodes: Pick<StatusLoop, 'agentOn' | 'exclusionOf'>;
   readonly log: Logger;
 }
 
 export function createStartupTaintRemover(options: StartupTaintOptions): StartupTaintRemover {
-  const { client, key, agentOn, exclusionOf, log } = options;
+  const { client, key, nodes, log } = options;
 
   function toTaintedNode({ metadata, spec }: KubeObject): TaintedNode | undefined {
     const taints: readonly unknown[] =
@@ -117,7 +117,8 @@ export function createStartupTaintRemover(options: StartupTaintOptions): Startup
         const waitMs = remainingBackOffMs(name, previous);
         if (waitMs > 0) return waitMs;
       }
-      if (!isEnforcing(agentOn(name)) && !staysWithoutAgent(node, exclusionOf(name))) return POLL_MS;
+      if (!isEnforcing(nodes.agentOn(name)) && !staysWithoutAgent(node, nodes.exclusionOf(name)))
+        return POLL_MS;
       try {
         // The patch replaces the list, so the resource version protects taints that others add or remove meanwhile.
         await client.request({

@@ -6,9 +6,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { RepeatFilter } from '@runtime-enforcer/api/base/repeat-filter';
 import type { AgentPlacement, ExclusionReason } from '@runtime-enforcer/api/status/nodes/agent-placement';
-import type { ApiClient } from '@runtime-enforcer/kube/api-client';
-import type { EventRecorder } from '@runtime-enforcer/kube/event-recorder';
-import type { ReflectorTimings } from '@runtime-enforcer/kube/reflector';
+import type { Reflector, ReflectorTimings } from '@runtime-enforcer/kube/reflector';
 import { createWorkQueue, type WorkQueue } from '@runtime-enforcer/kube/work-queue';
 import {
   createAgentClient,
@@ -16,10 +14,8 @@ import {
   type AgentClientOptions,
 } from '@runtime-enforcer/rpc/agent-client';
 import { createPolicyEntryPool } from '@runtime-enforcer/rpc/policy-entry-pool';
-import type { ExportedEvent } from '@runtime-enforcer/telemetry/log-export';
-import type { Logger } from '@runtime-enforcer/telemetry/logger';
 import type { LeaderTask } from '../leadership/leadership.ts';
-import { type AgentFleet, createAgentFleet } from './agents/agent-fleet.ts';
+import { createAgentFleet } from './agents/agent-fleet.ts';
 import type { AgentStream } from './agents/agent-stream.ts';
 import { createCacheCompleteness } from './agents/entry-validation.ts';
 import { statusOf } from './known-policy.ts';
@@ -30,9 +26,9 @@ import { PolicyReconciler } from './writing/policy-reconciler.ts';
 import { createPolicyReports } from './agents/policy-reports.ts';
 import { createProposalReconciler } from './writing/proposal-reconciler.ts';
 import { createReportWriter, type ReportSettings, type ReportWriter } from './writing/report-writer.ts';
-import type { SessionStore } from './pods/session-store.ts';
-import type { StatusGauges, StatusMetrics } from './metrics/status-metrics.ts';
-import { createWorkloadIndex } from './pods/workload-index.ts';
+import type { StatusGauges } from './metrics/status-metrics.ts';
+import { createWorkloadIndex, type WorkloadIndex } from './pods/workload-index.ts';
+import type { StatusContext, StatusSettings } from './writing/status-writer.ts';
 
 /** Longest time that a new leader waits for the first reports of all agents. */
 const FIRST_REPORTS_MS = 30_000;
@@ -44,11 +40,7 @@ const MAX_ACKNOWLEDGE_INTERVAL_MS = 5_000;
 const LOG_INTERVAL_MS = 60_000;
 const EXPIRY_INTERVAL_MS = 60_000;
 
-export interface StatusLoopOptions {
-  /** Writes only while this process leads. */
-  readonly client: ApiClient;
-  readonly events: EventRecorder;
-  readonly log: Logger;
+export interface StatusLoopOptions extends StatusSettings {
   /** Namespace of the controller and the agents. */
   readonly namespace: string;
   readonly agentSelector: string;
@@ -57,250 +49,256 @@ export interface StatusLoopOptions {
   readonly agentPort: number;
   /** Server name in the certificate of every agent; undefined: each certificate names its own pod. */
   readonly agentServerName?: string | undefined;
-  readonly intervalMs: number;
   /** Client certificates for agents; undefined: agents are not read, and every node is missing. */
   readonly certificates?: AgentClientOptions['certificates'] | undefined;
-  readonly metrics?: StatusMetrics;
-  /** Sends an event to a collector. Must not throw or block. */
-  readonly emit?: ((event: ExportedEvent) => void) | undefined;
   /** Undefined: no reports are written. */
   readonly reports?: ReportSettings | undefined;
-  readonly sessionsOf?: SessionStore['sessionsOf'] | undefined;
   readonly timings?: Partial<ReflectorTimings>;
   /** For tests. */
   readonly connect?: (pod: AgentPod, address: string) => AgentClient;
 }
 
-export interface StatusLoop extends LeaderTask {
-  gauges(): StatusGauges;
-  /** The agent that reports for a node. */
-  readonly agentOn: (nodeName: string) => AgentStream | undefined;
-  /** Why a node cannot have an agent. */
-  readonly exclusionOf: (nodeName: string) => ExclusionReason | undefined;
-}
+export class StatusLoop implements LeaderTask {
+  readonly name = 'status';
+  readonly #options: StatusLoopOptions;
+  readonly #context: StatusContext;
+  readonly #policies: PolicyReconciler;
+  readonly #proposals: ReturnType<typeof createProposalReconciler>;
+  readonly #workloads: WorkloadIndex;
+  readonly #reportWriter: ReportWriter | undefined;
+  readonly #nodeChangeQueue: WorkQueue;
+  readonly #rejectionRepeats = new RepeatFilter({ intervalMs: LOG_INTERVAL_MS });
+  readonly #timers: NodeJS.Timeout[] = [];
+  /** The nodes that became excluded, or ceased to be, since `#nodeChangeQueue` last ran. */
+  readonly #changedExclusions = new Set<string>();
+  /** Whether a change since `#nodeChangeQueue` last ran can affect every status, such as an agent that went down. */
+  #areAllPoliciesAffected = false;
+  #hasHadExclusion = false;
+  #state: 'starting' | 'running' | 'stopped' = 'starting';
 
-export function createStatusLoop(options: StatusLoopOptions): StatusLoop {
-  const { client, log, namespace, agentSelector, intervalMs, metrics, timings = {} } = options;
-  const completeness = createCacheCompleteness();
-  const rejectionRepeats = new RepeatFilter({ intervalMs: LOG_INTERVAL_MS });
-  const policyReports = createPolicyReports();
-  /** Whether the state of a node changed during the current debounce. */
-  let isNodeChanged = false;
-  /** The nodes that became excluded, or ceased to be, during the current debounce. */
-  const changedExclusions = new Set<string>();
-  let hasHadExclusion = false;
-  let state: 'starting' | 'running' | 'stopped' = 'starting';
-  let acknowledgeTimer: NodeJS.Timeout | undefined;
-  let expiryTimer: NodeJS.Timeout | undefined;
+  constructor(options: StatusLoopOptions) {
+    const { client, log, intervalMs, reports } = options;
+    const onChange = (namespace: string): void => this.#onNamespaceChange(namespace);
+    this.#options = options;
+    this.#context = this.#createContext();
+    this.#policies = new PolicyReconciler(this.#context, onChange);
+    this.#proposals = createProposalReconciler(this.#context);
+    this.#workloads = createWorkloadIndex(this.#context, this.#policies, onChange);
+    if (reports !== undefined) {
+      const policiesIn = (namespace: string) => this.#policies.cache.violatedIn(namespace);
+      const { workloadsIn } = this.#workloads;
+      this.#reportWriter = createReportWriter({
+        ...reports,
+        client,
+        log,
+        intervalMs,
+        policiesIn,
+        workloadsIn,
+      });
+    }
+    this.#nodeChangeQueue = createWorkQueue({
+      process: () => this.#enqueueAffectedPolicies(),
+      onFailure: (_, err) => log.error({ err }, 'scheduling status updates failed; will retry'),
+    });
+  }
 
-  const pods = createPodIndex({
-    client,
-    timings,
-    productNamespace: namespace,
-    onChange: onPodChange,
-    onOwnerRead: onNamespaceChange,
-    onOwnerError: (err, retryMs) =>
-      options.log.warn({ err, retryMs }, "failed to read a pod's owner; will retry"),
-    onWatchError: (error, retryMs) => onWatchError('pods', error, retryMs),
-  });
-  const exclusions = new NodeExclusions({
-    client,
-    log,
-    timings,
-    placement: options.agentPlacement,
-    hasAgentPod: (nodeName) => fleet.nodes().byName.has(nodeName),
-    onChange: onExclusionChange,
-    onReachabilityChange: () => onReported('all'),
-  });
-  const context = {
-    ...options,
-    timings,
-    fleet: () => fleet,
-    exclusions,
-    policyReports,
-    pods,
-    completeness,
-    onRejected,
-    onWatchError,
-  };
-  const policies = new PolicyReconciler({ ...context, onPolicyChange: onNamespaceChange });
-  const policiesIn = (name: string) => policies.cache.policiesIn(name);
-  const workloads = createWorkloadIndex({
-    ...context,
-    policiesIn,
-    formerIn: (name) => policies.cache.formerIn(name),
-    verdictOn: (policy, nodeName) => policies.verdictOn(policy, nodeName),
-    onEvent: onNamespaceChange,
-  });
-  const reportWriter: ReportWriter | undefined =
-    options.reports &&
-    createReportWriter({
-      ...options.reports,
+  start(): void {
+    for (const watch of [...this.#watches(), this.#context.exclusions]) watch.start();
+    void this.#startWriting();
+  }
+
+  async stop(): Promise<void> {
+    const { fleet, exclusions } = this.#context;
+    this.#state = 'stopped';
+    for (const timer of this.#timers) clearInterval(timer);
+    await Promise.all(this.#queues().map((queue) => queue.stop()));
+    await Promise.all([...this.#watches(), fleet, exclusions].map((watch) => watch.stop()));
+  }
+
+  /** Returns the connection to the agent that reports for a node. */
+  agentOn(nodeName: string): AgentStream | undefined {
+    return this.#context.fleet.nodes().byName.get(nodeName);
+  }
+
+  /**
+   * Returns why a node cannot have an agent, for example because it runs Windows. Returns undefined while the loop
+   * starts, because a node would then seem to have no agent only because the agents' pods are not known yet.
+   */
+  exclusionOf(nodeName: string): ExclusionReason | undefined {
+    return this.#state === 'running' ? this.#context.exclusions.reasonOf(nodeName) : undefined;
+  }
+
+  gauges(): StatusGauges {
+    const { fleet, exclusions, pods } = this.#context;
+    const { cache, writer } = this.#policies;
+    return {
+      agents: fleet.counts(),
+      silentNodes: () =>
+        fleet.nodes().others.flatMap(({ nodeName, agent }) => (agent?.isReporting() ? [] : [nodeName])),
+      excludedNodes: () => exclusions.all(),
+      knownPolicies: () => (this.#state === 'running' ? Array.from(cache.store.values()) : undefined),
+      activeViolations: () =>
+        Array.from(cache.store.entries(), ([key, { object }]) => [key, statusOf(object).violations.length]),
+      workloads: this.#workloads.counts,
+      policies: () => Array.from(pods.namespaces()).flatMap((namespace) => cache.policiesIn(namespace)),
+      pending: this.#countPending(),
+      oldestPendingMs: Math.max(0, performance.now() - this.#oldestPendingMs()),
+      waitingPolicies: writer.queue.depth().waiting,
+    };
+  }
+
+  /** Creates the parts that read agents, nodes and pods. They call none of their handlers before they are started. */
+  #createContext(): StatusContext {
+    const {
       client,
       log,
+      events,
+      namespace,
       intervalMs,
-      policiesIn: (name) => policies.cache.violatedIn(name),
-      workloadsIn: workloads.workloadsIn,
-    });
-  const proposals = createProposalReconciler(context);
-  const fleet: AgentFleet = createAgentFleet({
-    client,
-    namespace,
-    selector: agentSelector,
-    connect: options.connect ?? createConnector(options),
-    intake: {
-      violation: (entry) => policies.add(entry),
-      observation: proposals.add,
-      rejected: onRejected,
-      pending: countPending,
-    },
-    reports: policyReports,
-    onChange: onReported,
-    log,
-    timings,
-  });
-  const reportQueue = createWorkQueue({
-    process: enqueueReported,
-    onFailure: (_, err) => log.error({ err }, 'scheduling status updates failed; will retry'),
-  });
-  const watches = [policies.writer.watch, proposals.watch, pods];
-  const queues: Pick<WorkQueue, 'start' | 'stop'>[] = [
-    policies.writer.queue,
-    policies.podCountQueue,
-    policies.earlyWrites,
-    proposals.queue,
-    reportQueue,
-    workloads,
-  ];
-  if (reportWriter !== undefined) queues.push(reportWriter);
-
-  /** Queues the statuses that the changes of the last debounce concern. */
-  function enqueueReported(): undefined {
-    if (changedExclusions.size > 0) {
-      for (const pod of pods.podsOn(changedExclusions)) onPodChange(pod);
-      changedExclusions.clear();
-    }
-    const changed = policyReports.takeChanged();
-    const keys = isNodeChanged ? Array.from(policies.cache.store.entries(), ([key]) => key) : changed;
-    isNodeChanged = false;
-    for (const key of keys) policies.nodesChanged(key);
-  }
-
-  function onPodChange(pod: Pick<IndexedPod, 'namespace' | 'policy' | 'nodeName'>): void {
-    policies.podChanged(pod, state);
-    onNamespaceChange(pod.namespace);
-  }
-
-  function onExclusionChange(nodeName: string): void {
-    if (state !== 'running') return;
-    changedExclusions.add(nodeName);
-    // From the first excluded node on, every status names the nodes of its pods.
-    if (!hasHadExclusion) isNodeChanged = true;
-    hasHadExclusion = true;
-    reportQueue.addDebounced('reports', REPORT_DEBOUNCE);
-  }
-
-  function onNamespaceChange(changed: string): void {
-    workloads.invalidate(changed);
-    reportWriter?.enqueue(changed);
-  }
-
-  function countPending(): number {
-    return policies.writer.pending.size() + proposals.pending.size();
-  }
-
-  function oldestPendingMs(): number {
-    return Math.min(policies.writer.pending.oldestMs(), proposals.pending.oldestMs());
-  }
-
-  /** Forgets what is known of pods, policies and nodes that have ended. */
-  function expire(): void {
-    const { byName } = fleet.nodes();
-    pods.expire({
-      oldestPendingMs: oldestPendingMs(),
-      isUnread(nodeName) {
-        const agent = byName.get(nodeName);
-        return agent !== undefined && (!agent.isReporting() || agent.isHeldBack());
+      metrics,
+      emit,
+      sessionsOf,
+      timings = {},
+    } = this.#options;
+    const completeness = createCacheCompleteness();
+    const policyReports = createPolicyReports();
+    const onRejected = this.#onRejected.bind(this);
+    const onWatchError = this.#onWatchError.bind(this);
+    const fleet = createAgentFleet({
+      client,
+      namespace,
+      selector: this.#options.agentSelector,
+      connect: this.#options.connect ?? createConnector(this.#options),
+      intake: {
+        violation: (entry) => this.#policies.add(entry),
+        observation: (entry) => this.#proposals.add(entry),
+        rejected: onRejected,
+        pending: () => this.#countPending(),
       },
+      reports: policyReports,
+      onChange: (what) => this.#onNodeChange(what),
+      log,
+      timings,
     });
+    const exclusions = new NodeExclusions({
+      client,
+      log,
+      timings,
+      placement: this.#options.agentPlacement,
+      hasAgentPod: (nodeName) => fleet.nodes().byName.has(nodeName),
+      onChange: (nodeName) => this.#onExclusionChange(nodeName),
+      onReachabilityChange: () => this.#onNodeChange('all'),
+    });
+    const pods = createPodIndex({
+      client,
+      timings,
+      productNamespace: namespace,
+      onChange: (pod) => this.#onPodChange(pod),
+      onOwnerRead: (changed) => this.#onNamespaceChange(changed),
+      onOwnerError: (err, retryMs) => log.warn({ err, retryMs }, "failed to read a pod's owner; will retry"),
+      onWatchError: (error, retryMs) => onWatchError('pods', error, retryMs),
+    });
+    const settings = { client, log, events, intervalMs, metrics, emit, sessionsOf, timings };
+    return { ...settings, fleet, exclusions, policyReports, pods, completeness, onRejected, onWatchError };
+  }
+
+  #watches(): Pick<Reflector, 'start' | 'stop' | 'synced'>[] {
+    return [this.#policies.writer.watch, this.#proposals.watch, this.#context.pods];
+  }
+
+  #queues(): Pick<WorkQueue, 'start' | 'stop'>[] {
+    const { writer, podCountQueue, earlyWrites } = this.#policies;
+    const others = [this.#proposals.queue, this.#nodeChangeQueue, this.#workloads, this.#reportWriter];
+    return [writer.queue, podCountQueue, earlyWrites, ...others].filter((queue) => queue !== undefined);
+  }
+
+  async #startWriting(): Promise<void> {
+    const { fleet, exclusions, policyReports, intervalMs } = this.#context;
+    // An agent reports one hash of all its policies, which the controller recognizes only when it knows every policy.
+    await this.#policies.writer.watch.synced;
+    if (this.#state !== 'stopped') fleet.start();
+    await Promise.all([...this.#watches(), fleet].map(({ synced }) => synced));
+    // A status that is written too early would list a node as missing only because its agent or labels are not read yet.
+    const deadlineMs = performance.now() + FIRST_REPORTS_MS;
+    const isReading = () => this.#state === 'starting' && (fleet.isConnecting() || exclusions.isLoading());
+    while (isReading() && performance.now() < deadlineMs) await sleep(FIRST_REPORTS_POLL_MS);
+    if (this.#state === 'stopped') return;
+    this.#state = 'running';
+    policyReports.takeChanged();
+    for (const queue of this.#queues()) queue.start();
+    const acknowledgeMs = Math.min(intervalMs, MAX_ACKNOWLEDGE_INTERVAL_MS);
+    this.#timers.push(setInterval(() => fleet.acknowledge(), acknowledgeMs));
+    this.#timers.push(setInterval(() => this.#expire(), EXPIRY_INTERVAL_MS));
+  }
+
+  #onNodeChange(what: 'policies' | 'all'): void {
+    // While the loop starts, every policy is already queued for its first reconcile.
+    if (this.#state !== 'running') return;
+    this.#areAllPoliciesAffected ||= what === 'all';
+    this.#nodeChangeQueue.addDebounced('reports', REPORT_DEBOUNCE);
+  }
+
+  #onExclusionChange(nodeName: string): void {
+    if (this.#state !== 'running') return;
+    this.#changedExclusions.add(nodeName);
+    // Once the cluster has an excluded node, every status needs the field `podNodes`, so all of them are written.
+    this.#onNodeChange(this.#hasHadExclusion ? 'policies' : 'all');
+    this.#hasHadExclusion = true;
+  }
+
+  /** Queues a reconcile for each policy whose status the recent changes of nodes can affect. */
+  #enqueueAffectedPolicies(): undefined {
+    const { pods, policyReports } = this.#context;
+    if (this.#changedExclusions.size > 0) {
+      for (const pod of pods.podsOn(this.#changedExclusions)) this.#onPodChange(pod);
+      this.#changedExclusions.clear();
+    }
+    let keys: Iterable<string> = policyReports.takeChanged();
+    if (this.#areAllPoliciesAffected) keys = Array.from(this.#policies.cache.store.entries(), ([key]) => key);
+    this.#areAllPoliciesAffected = false;
+    for (const key of keys) this.#policies.nodesChanged(key);
+  }
+
+  #onPodChange(pod: Pick<IndexedPod, 'namespace' | 'policy' | 'nodeName'>): void {
+    this.#policies.podChanged(pod, this.#state);
+    this.#onNamespaceChange(pod.namespace);
+  }
+
+  #onNamespaceChange(namespace: string): void {
+    this.#workloads.invalidate(namespace);
+    this.#reportWriter?.enqueue(namespace);
+  }
+
+  #onRejected(node: string, refusal: Rejection, entries: number, fields: object): void {
+    this.#options.metrics?.rejected(refusal, entries);
+    if (this.#rejectionRepeats.admit(`${node}/${refusal}`, performance.now()) === undefined) return;
+    this.#options.log.warn({ node, refusal, entries, ...fields }, 'entries of an agent were rejected');
+  }
+
+  #onWatchError(resource: string, err: unknown, waitMs: number): void {
+    this.#context.completeness.watchFailed(waitMs);
+    this.#options.log.warn({ err, waitMs }, `watching ${resource} failed; will retry`);
+  }
+
+  #countPending(): number {
+    return this.#policies.writer.pending.size() + this.#proposals.pending.size();
+  }
+
+  #oldestPendingMs(): number {
+    return Math.min(this.#policies.writer.pending.oldestMs(), this.#proposals.pending.oldestMs());
+  }
+
+  /** Frees the memory that is kept for deleted pods, deleted policies and nodes that have left the cluster. */
+  #expire(): void {
+    const { fleet, pods, policyReports } = this.#context;
+    const isUnread = (nodeName: string): boolean => {
+      const agent = this.agentOn(nodeName);
+      return agent !== undefined && (!agent.isReporting() || agent.isHeldBack());
+    };
+    pods.expire({ oldestPendingMs: this.#oldestPendingMs(), isUnread });
     policyReports.expire();
     fleet.forgetDeparted((nodeNames) => pods.podsOn(nodeNames).map(({ nodeName }) => nodeName));
   }
-
-  function onReported(what: 'policies' | 'all'): void {
-    // Until the queues start, every policy is queued already.
-    if (state !== 'running') return;
-    isNodeChanged ||= what === 'all';
-    reportQueue.addDebounced('reports', REPORT_DEBOUNCE);
-  }
-
-  function onRejected(node: string, rejection: Rejection, entries: number, fields: object): void {
-    metrics?.rejected(rejection, entries);
-    if (rejectionRepeats.admit(`${node}/${rejection}`, performance.now()) === undefined) return;
-    log.warn({ node, refusal: rejection, entries, ...fields }, 'entries of an agent were rejected');
-  }
-
-  function onWatchError(resource: string, err: unknown, waitMs: number): void {
-    completeness.watchFailed(waitMs);
-    log.warn({ err, waitMs }, `watching ${resource} failed; will retry`);
-  }
-
-  async function startQueues(): Promise<void> {
-    // Agents summarize their policies as a version, which only a synced cache recognizes.
-    await policies.writer.watch.synced;
-    if (state !== 'stopped') fleet.start();
-    await Promise.all([...watches, fleet].map(({ synced }) => synced));
-    // A status that is written earlier would list nodes as missing whose agents or labels have not been read yet.
-    const deadlineMs = performance.now() + FIRST_REPORTS_MS;
-    const isReading = () => state === 'starting' && (fleet.isConnecting() || exclusions.isLoading());
-    while (isReading() && performance.now() < deadlineMs) await sleep(FIRST_REPORTS_POLL_MS);
-    if (state === 'stopped') return;
-    state = 'running';
-    policyReports.takeChanged();
-    for (const queue of queues) queue.start();
-    acknowledgeTimer = setInterval(
-      () => fleet.acknowledge(),
-      Math.min(intervalMs, MAX_ACKNOWLEDGE_INTERVAL_MS),
-    );
-    expiryTimer = setInterval(expire, EXPIRY_INTERVAL_MS);
-  }
-
-  return {
-    name: 'status',
-    agentOn: (nodeName) => fleet.nodes().byName.get(nodeName),
-    // Before the pods of the agents are known, a node can seem to have none.
-    exclusionOf: (nodeName) => (state === 'running' ? exclusions.reasonOf(nodeName) : undefined),
-    start() {
-      for (const watch of [...watches, exclusions]) watch.start();
-      void startQueues();
-    },
-    async stop() {
-      state = 'stopped';
-      clearInterval(acknowledgeTimer);
-      clearInterval(expiryTimer);
-      await Promise.all(queues.map((queue) => queue.stop()));
-      await Promise.all([...watches, fleet, exclusions].map((watch) => watch.stop()));
-    },
-    gauges() {
-      return {
-        agents: fleet.counts(),
-        silentNodes: () =>
-          fleet.nodes().others.flatMap(({ nodeName, agent }) => (agent?.isReporting() ? [] : [nodeName])),
-        excludedNodes: () => exclusions.all(),
-        knownPolicies: () => (state === 'running' ? Array.from(policies.cache.store.values()) : undefined),
-        activeViolations: () =>
-          Array.from(policies.cache.store.entries(), ([key, { object }]) => [
-            key,
-            statusOf(object).violations.length,
-          ]),
-        workloads: workloads.counts,
-        policies: () => Array.from(context.pods.namespaces()).flatMap(policiesIn),
-        pending: countPending(),
-        oldestPendingMs: Math.max(0, performance.now() - oldestPendingMs()),
-        waitingPolicies: policies.writer.queue.depth().waiting,
-      };
-    },
-  };
 }
 
 /** Undefined without certificates. The clients share one pool, because most agents report the same policy states. */

@@ -5,7 +5,7 @@ import { type MemoryApi, createMemoryApi } from '@runtime-enforcer/kube/testing/
 import type { ExportedEvent } from '@runtime-enforcer/telemetry/log-export';
 import { onTestFinished, vi } from 'vitest';
 import { statusOf } from '../status/known-policy.ts';
-import { createStatusLoop, type StatusLoop } from '../status/status-loop.ts';
+import { StatusLoop } from '../status/status-loop.ts';
 import { type FakeAgent, createFakeAgent } from './fake-agent.ts';
 import { createEventCollector, SILENT_LOG } from './silent.ts';
 
@@ -49,7 +49,7 @@ export function createCluster(nodeNames: readonly string[], agentPlacement?: str
       return agent;
     },
     start(intervalMs = INTERVAL_MS, log = SILENT_LOG): StatusLoop {
-      const loop = createStatusLoop({
+      const loop = new StatusLoop({
         client: api.client,
         events: events.recorder,
         log,

@@ -57,7 +57,7 @@ export function judgeNodes(
   { pods, podNodes, before }: PolicyUse,
 ): Pick<StatusInput, 'verdicts' | 'readyNodes' | 'weaknesses' | 'excluded'> {
   const { reading } = policy.known;
-  const fleet = context.fleet();
+  const { fleet } = context;
   const verdicts: NamedVerdict[] = [];
   const weaknesses = new Map<string, string>();
   const { byName, healthy, others } = fleet.nodes();
@@ -122,7 +122,7 @@ export function judgeNode(context: StatusContext, policy: JudgedPolicy, nodeName
   const { reading, object } = policy.known;
   if (!reading.ok) return { code: 'Failed', message: reading.problem };
   const judge = new NodeJudge(context, policy, reading.spec, () => statusOf(object));
-  return judge.verdictOn(nodeName, context.fleet().nodes().byName.get(nodeName));
+  return judge.verdictOn(nodeName, context.fleet.nodes().byName.get(nodeName));
 }
 
 /** Whether a ready agent has yet to confirm the policy. A node without one may take minutes, and does not count. */
@@ -130,7 +130,7 @@ export function isBeingLoaded(context: StatusContext, policy: JudgedPolicy): boo
   const { reading, object } = policy.known;
   if (!reading.ok) return false;
   const judge = new NodeJudge(context, policy, reading.spec, () => statusOf(object));
-  for (const [nodeName, agent] of context.fleet().nodes().byName) {
+  for (const [nodeName, agent] of context.fleet.nodes().byName) {
     if (agent?.isReady() === true && judge.verdictOn(nodeName, agent).code === 'Transitioning') return true;
   }
   return false;
@@ -159,7 +159,7 @@ class NodeJudge {
     storedStatus: () => WorkloadPolicyStatus,
   ) {
     const { key, known, roles, isNew } = policy;
-    this.#fleet = context.fleet();
+    this.#fleet = context.fleet;
     this.#stateOn = context.policyReports.of(key);
     this.#roles = roles;
     this.#storedStatus = storedStatus;

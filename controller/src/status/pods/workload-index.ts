@@ -9,7 +9,6 @@ import { AGENT_COMPONENT } from '@runtime-enforcer/api/resources/container-event
 import { toPolicyKey } from '@runtime-enforcer/api/resources/policy-key';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { type ExclusionReason, losesProtection } from '@runtime-enforcer/api/status/nodes/agent-placement';
-import type { NodeVerdict } from '@runtime-enforcer/api/status/nodes/node-status';
 import {
   type AgentEvent,
   eventsOfPod,
@@ -35,6 +34,7 @@ import { createReflector } from '@runtime-enforcer/kube/reflector';
 import { EVENTS } from '@runtime-enforcer/kube/resource-path';
 import { nextEnd } from '@runtime-enforcer/api/policy/exceptions/exceptions';
 import type { IndexedPod } from './pod-index.ts';
+import type { PolicyReconciler } from '../writing/policy-reconciler.ts';
 import type { StatusContext } from '../writing/status-writer.ts';
 import type { StateCounts } from '../metrics/status-metrics.ts';
 
@@ -60,18 +60,12 @@ export interface WorkloadIndex {
   readonly counts: () => Promise<ReadonlyMap<string, StateCounts>>;
 }
 
+/** @param onEvent called when an agent's Event about a container in the namespace has changed */
 export function createWorkloadIndex(
-  context: Pick<StatusContext, 'client' | 'log' | 'timings' | 'pods' | 'fleet' | 'exclusions'> & {
-    /** The valid policies of a namespace. */
-    readonly policiesIn: (namespace: string) => readonly WorkloadPolicy[];
-    /** Those that may have applied to all its pods in a version that some node still has. */
-    readonly formerIn: (namespace: string) => readonly WorkloadPolicy[];
-    readonly verdictOn: (policy: string, nodeName: string) => NodeVerdict;
-    /** Called when an agent's Event about a container of the namespace has changed. */
-    readonly onEvent: (namespace: string) => void;
-  },
+  { client, log, timings, pods, fleet, exclusions }: StatusContext,
+  reconciler: Pick<PolicyReconciler, 'cache' | 'verdictOn'>,
+  onEvent: (namespace: string) => void,
 ): WorkloadIndex {
-  const { client, log, timings, pods, fleet, exclusions, policiesIn, formerIn, verdictOn, onEvent } = context;
   /** By namespace. Counts also expire when a monitor window or an exception ends. */
   const cache = new Map<string, { readonly counts: Promise<StateCounts>; readonly untilMs: number }>();
   let isStarted = false;
@@ -97,10 +91,10 @@ export function createWorkloadIndex(
   });
 
   function createJudge(namespace: string): (pod: IndexedPod) => PodVerdict {
-    const policies = policiesIn(namespace);
+    const policies = reconciler.cache.policiesIn(namespace);
     const byKey = new Map<string, WorkloadPolicy>(policies.map((each) => [toPolicyKey(each.metadata), each]));
     const implicit = summarizePolicies(policies);
-    const former = formerIn(namespace);
+    const former = reconciler.cache.formerIn(namespace);
     const nowMs = Date.now();
     return (pod) => {
       const { name, nodeName, traits } = pod;
@@ -111,10 +105,10 @@ export function createWorkloadIndex(
       );
       const node = {
         name: nodeName,
-        hasReadyAgent: fleet().nodes().byName.get(nodeName)?.isReady() === true,
-        isAgentDown: fleet().nodes().byName.get(nodeName)?.isReady() === false,
+        hasReadyAgent: fleet.nodes().byName.get(nodeName)?.isReady() === true,
+        isAgentDown: fleet.nodes().byName.get(nodeName)?.isReady() === false,
         exclusion: exclusions.reasonOf(nodeName),
-        verdictOf: ({ metadata }: WorkloadPolicy) => verdictOn(toPolicyKey(metadata), nodeName),
+        verdictOf: ({ metadata }: WorkloadPolicy) => reconciler.verdictOn(toPolicyKey(metadata), nodeName),
       };
       const { labels, isProductPod, containers } = traits;
       const workload = pods.workloadOf(pod);
@@ -153,10 +147,9 @@ export function createWorkloadIndex(
     const nowMs = Date.now();
     const cached = cache.get(namespace);
     if (cached !== undefined && cached.untilMs > nowMs) return cached.counts;
-    const windowEnds = policiesIn(namespace).flatMap(({ spec }) => [
-      Date.parse(monitorWindowOf(spec) ?? ''),
-      nextEnd(spec.exceptions, nowMs),
-    ]);
+    const windowEnds = reconciler.cache
+      .policiesIn(namespace)
+      .flatMap(({ spec }) => [Date.parse(monitorWindowOf(spec) ?? ''), nextEnd(spec.exceptions, nowMs)]);
     const counts = workloadsIn(namespace).then((workloads) => ({
       state: countEach(workloads.map(({ state }) => state)),
       shell: countEach(workloads.map(({ shell }) => shell)),

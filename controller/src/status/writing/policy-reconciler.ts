@@ -26,11 +26,9 @@ import type {
 import { TEMPORARY_EXCEPTIONS_KEY } from '@runtime-enforcer/api/resources/api-names';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { ignoreOutdated } from '@runtime-enforcer/kube/api-error';
-import type { EventRecorder } from '@runtime-enforcer/kube/event-recorder';
 import { type KubeObject, objectKey } from '@runtime-enforcer/kube/kube-object';
 import { objectPath } from '@runtime-enforcer/kube/resource-path';
 import type { ReportedViolation } from '@runtime-enforcer/rpc/reported';
-import type { ExportedEvent } from '@runtime-enforcer/telemetry/log-export';
 import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
 import { EarlyWrites, hasOpenRequest, isStored } from './early-writes.ts';
 import { toStatusEntry, validateViolation } from '../agents/entry-validation.ts';
@@ -48,19 +46,10 @@ import { createPodCountQueue, type PodCountQueue } from '../pods/pod-count-queue
 import type { IndexedPod, PodIndex } from '../pods/pod-index.ts';
 import { PolicyCache } from '../policy-cache.ts';
 import { recordNotStored, recordPolicyEvents, toAcknowledgedEvent } from './policy-events.ts';
-import type { SessionStore } from '../pods/session-store.ts';
 import { createStatusWriter, type StatusContext, type StatusWriter } from './status-writer.ts';
 
 /** Time that nodes have to receive a new policy. */
 const NEW_POLICY_MS = 10_000;
-
-interface ReconcilerContext extends StatusContext {
-  readonly events: EventRecorder;
-  readonly emit?: ((event: ExportedEvent) => void) | undefined;
-  readonly sessionsOf?: SessionStore['sessionsOf'] | undefined;
-  /** A policy of the namespace, or its state on a node, may have changed. */
-  readonly onPolicyChange: (namespace: string) => void;
-}
 
 type StoredStatus = ReturnType<typeof readStoredStatus>;
 
@@ -86,16 +75,19 @@ export class PolicyReconciler {
   readonly podCountQueue: PodCountQueue;
   readonly earlyWrites: EarlyWrites;
 
-  readonly #context: ReconcilerContext;
+  readonly #context: StatusContext;
+  /** Called when a policy of the namespace, or the state of such a policy on a node, may have changed. */
+  readonly #onNamespaceChange: (namespace: string) => void;
   /** By policy, until when nodes may not have received it yet. On the monotonic clock. */
   readonly #newUntilMs = new Map<string, number>();
   /** By policy, whose violations were rejected because its status could not be written. The next write stores that. */
   readonly #rejected = new Map<string, readonly LostEvidence[]>();
   #isSynced = false;
 
-  constructor(context: ReconcilerContext) {
+  constructor(context: StatusContext, onNamespaceChange: (namespace: string) => void) {
     const { log, intervalMs, events } = context;
     this.#context = context;
+    this.#onNamespaceChange = onNamespaceChange;
     this.writer = createStatusWriter<KnownPolicy, ReportedViolation>(context, {
       kind: 'policy',
       resource: WORKLOAD_POLICIES,
@@ -144,7 +136,7 @@ export class PolicyReconciler {
     phase: 'starting' | 'running' | 'stopped',
   ): void {
     // Whether the status lists a node without a ready agent depends on its pods.
-    const hasAgent = this.#context.fleet().nodes().byName.get(nodeName)?.isReady() === true;
+    const hasAgent = this.#context.fleet.nodes().byName.get(nodeName)?.isReady() === true;
     for (const key of [...this.cache.implicitKeys(namespace), policy]) {
       const known = this.cache.store.get(key);
       if (known === undefined) continue;
@@ -187,7 +179,7 @@ export class PolicyReconciler {
     this.#updateWanted(key);
     // Pods can change during a write, and the default applies to the containers that a named policy leaves out.
     for (const each of [key, ...this.cache.implicitKeys(namespace)]) this.podCountQueue.add(each);
-    this.#context.onPolicyChange(namespace);
+    this.#onNamespaceChange(namespace);
   }
 
   /** A policy can gain or lose a role through the change of another one. */
@@ -235,7 +227,7 @@ export class PolicyReconciler {
 
   /** Whether the status has yet to name a node without an agent. Users who cannot list the agents depend on it. */
   #lacksNode({ object }: KnownPolicy, nodeName: string): boolean {
-    if (this.#context.fleet().nodes().byName.has(nodeName)) return false;
+    if (this.#context.fleet.nodes().byName.has(nodeName)) return false;
     const status = statusOf(object);
     const isNamed =
       listedExclusion(status, nodeName) !== undefined ||
@@ -267,7 +259,7 @@ export class PolicyReconciler {
     if (result === undefined) return undefined;
 
     this.#rejected.delete(key);
-    this.#context.onPolicyChange(namespace);
+    this.#onNamespaceChange(namespace);
     this.#report(object, result);
     await removeRequests(this.#context.client, policy, signal);
     // Node's timers can fire a millisecond early, and another reconcile would wait for a whole interval.
@@ -329,7 +321,7 @@ export class PolicyReconciler {
       podNodes: namesPodNodes ? podNodes : undefined,
       batches,
       unrecorded: [...(this.#rejected.get(key) ?? []), ...known.narrowings],
-      nodeNames: fleet().nodes().byName.keys(),
+      nodeNames: fleet.nodes().byName.keys(),
       recentNodes: pods.recentNodes(),
       requests: known.requests,
       now,

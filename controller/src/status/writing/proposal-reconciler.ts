@@ -49,7 +49,7 @@ export function createProposalReconciler(context: StatusContext): ProposalWriter
         }),
       );
       // Taken with the entries: an agent can deliver further ones, and end, before a conflicting write is repeated.
-      const { byName: agents } = context.fleet().nodes();
+      const { byName: agents } = context.fleet.nodes();
       const batches = validated.map((batch) => ({
         ...batch,
         entries: batch.entries.map((entry) => toObservationEntry(entry, pods)),
@@ -113,7 +113,7 @@ async function allowHostFiles(
   const { spec, status } = parseProposal(object);
   const containers = containersNeedingHostFiles(spec.rulesByContainer, status?.observations ?? []);
   if (containers.length === 0) return false;
-  if (!fleet().allSupport(FOREIGN_ROOT_FEATURE)) return true;
+  if (!fleet.allSupport(FOREIGN_ROOT_FEATURE)) return true;
   const rulesByContainer = Object.fromEntries(
     containers.map((each) => [each, { executables: { foreignRoot: 'Allow' } }]),
   );

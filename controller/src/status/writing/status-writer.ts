@@ -13,6 +13,8 @@ import { updateWithResult } from '@runtime-enforcer/kube/optimistic-update';
 import { createReflector, type Reflector, type ReflectorTimings } from '@runtime-enforcer/kube/reflector';
 import type { Resource } from '@runtime-enforcer/kube/resource-path';
 import { createWorkQueue, type WorkQueue } from '@runtime-enforcer/kube/work-queue';
+import type { EventRecorder } from '@runtime-enforcer/kube/event-recorder';
+import type { ExportedEvent } from '@runtime-enforcer/telemetry/log-export';
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
 import { NotLeaderError } from '../../leadership/leader-client.ts';
 import type { AgentFleet } from '../agents/agent-fleet.ts';
@@ -26,6 +28,7 @@ import {
   type ReportRejection,
   type ValidatedBatch,
 } from '../agents/pending-entries.ts';
+import type { SessionStore } from '../pods/session-store.ts';
 import type { PodIndex } from '../pods/pod-index.ts';
 import type { PolicyReports } from '../agents/policy-reports.ts';
 import type { StatusMetrics } from '../metrics/status-metrics.ts';
@@ -42,15 +45,24 @@ const TOO_LARGE = /too large|larger than max/;
 /** A missing permission of the controller. A webhook that rejects the object answers with the same code, 403. */
 const NO_PERMISSION = /cannot \w+ resource/;
 
-/** What the reconcilers of policies and proposals share. */
-export interface StatusContext {
+/** The options of the status loop that it passes on to its parts. */
+export interface StatusSettings {
+  /** A client that refuses to write once this process is no longer the leader. */
   readonly client: ApiClient;
+  readonly events: EventRecorder;
   readonly log: Logger;
+  /** The least time between two regular writes of one status. */
   readonly intervalMs: number;
+  readonly metrics?: StatusMetrics | undefined;
+  /** Sends an event to the OpenTelemetry collector. The function must neither throw nor block. */
+  readonly emit?: ((event: ExportedEvent) => void) | undefined;
+  readonly sessionsOf?: SessionStore['sessionsOf'] | undefined;
+}
+
+/** What the reconcilers of policies and proposals share. */
+export interface StatusContext extends StatusSettings {
   readonly timings: Partial<ReflectorTimings>;
-  readonly metrics?: StatusMetrics;
-  /** Available after construction: the fleet passes its entries to the writers. */
-  readonly fleet: () => AgentFleet;
+  readonly fleet: AgentFleet;
   readonly exclusions: NodeExclusions;
   readonly policyReports: PolicyReports;
   readonly pods: PodIndex;
@@ -151,7 +163,7 @@ export function createStatusWriter<Cached extends { readonly object: KubeObject 
       metrics?.write(kind, 'failed', 0);
       log.warn({ err, [kind]: key }, `updating the status of the ${kind} failed; will retry`);
       const cached = store.get(key);
-      if (cached !== undefined && failures.add(key, err, fleet().hasHeldBack())) {
+      if (cached !== undefined && failures.add(key, err, fleet.hasHeldBack())) {
         const rejected = pending.values(key);
         pending.rejectAll(key, 'NotStored');
         onPermanentFailure?.(cached, err, rejected);
