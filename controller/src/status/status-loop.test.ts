@@ -450,6 +450,48 @@ describe('a storm in one policy', () => {
   });
 });
 
+describe('a violation is counted once if its agent starts two further logs', () => {
+  /** Reports 1, 10 and 100 occurrences, each in a new log, and checks the count when nothing is pending any more. */
+  async function play(intercept: (moment: string, reportNext: () => boolean) => void): Promise<void> {
+    useFakeClock();
+    cluster = createCluster(['n1']);
+    putPolicy(cluster.api);
+    const loop = cluster.start(1_000);
+    while (cluster.outcomes.length === 0) await advance(10);
+    const remaining = [1, 10, 100];
+    const reportNext = (): boolean => {
+      const times = remaining.shift();
+      if (times === undefined) return false;
+      cluster.agent('n1').restart();
+      cluster.agent('n1').violate(violation('n1'), times);
+      return true;
+    };
+    cluster.api.intercept = (moment, { method }) => {
+      if (method === 'PUT') intercept(moment, reportNext);
+    };
+    reportNext();
+    await advance(10_000);
+    expect([cluster.status().violationCount, loop.gauges().pending]).toEqual([111, 0]);
+  }
+
+  it('while the responses to three writes are lost', async () => {
+    let lost = 0;
+    await play((moment, reportNext) => {
+      if (moment !== 'after' || ++lost > 3) return;
+      reportNext();
+      throw new Error('lost');
+    });
+  });
+
+  it('while writes are refused, and the response to the next write is lost', async () => {
+    let lost = 0;
+    await play((moment, reportNext) => {
+      if (moment === 'before' && reportNext()) throw new Error('refused');
+      if (moment === 'after' && ++lost === 1) throw new Error('lost');
+    });
+  });
+});
+
 /** A step of the random fault scenario. */
 type Step =
   | { readonly kind: 'violation'; readonly node: number; readonly path: number; readonly times: number }

@@ -1,6 +1,7 @@
 // Holds the entries that were read from agents until a status has stored them, or they are rejected. Only then may they
 // be acknowledged.
 
+import { MAX_INCARNATIONS } from '@runtime-enforcer/api/resources/merge-position';
 import type { Cursor, ReportedEntry } from '@runtime-enforcer/rpc/reported';
 
 /** One write takes the entries of further sources up to this number, because merging them holds the event loop. */
@@ -87,6 +88,24 @@ interface SourceQueue<T> extends EntrySource {
   readonly entries: Map<number, PendingEntry<T>>;
   /** The highest is written first; 0 unless the source is preferred. */
   rank: number;
+  /** Whether entries were given to a write that has not succeeded. The status may have counted them nevertheless. */
+  isUnconfirmed: boolean;
+}
+
+/**
+ * Returns the logs whose entries the next write may store. A status remembers how far it has counted only for the two
+ * latest logs of a node. If the response to a write is lost and a third log then displaces one of those positions, the
+ * retry counts the entries of the displaced log again. So a write takes at most two logs of a node, and takes no
+ * further log of that node until the write is known to have succeeded.
+ */
+function selectWritable<T>(queues: readonly SourceQueue<T>[]): SourceQueue<T>[] {
+  const writable = new Set<SourceQueue<T>>();
+  for (const ofNode of Map.groupBy(queues, ({ nodeName }) => nodeName).values()) {
+    const unconfirmed = ofNode.filter(({ isUnconfirmed }) => isUnconfirmed);
+    const selected = unconfirmed.length > 0 ? unconfirmed : ofNode.slice(0, MAX_INCARNATIONS);
+    for (const queue of selected) writable.add(queue);
+  }
+  return queues.filter((queue) => writable.has(queue));
 }
 
 export function createPendingEntries<T>(onRejected: ReportRejection): PendingEntries<T> {
@@ -112,6 +131,7 @@ export function createPendingEntries<T>(onRejected: ReportRejection): PendingEnt
       duplicates.delete(entry);
     }
     queue.rank = 0;
+    queue.isUnconfirmed = false;
     queues.delete(toSourceKey(source));
     if (entries.size > 0) queues.set(toSourceKey(source), queue);
     if (queues.size === 0) byKey.delete(key);
@@ -127,6 +147,7 @@ export function createPendingEntries<T>(onRejected: ReportRejection): PendingEnt
         incarnation,
         entries: new Map(),
         rank: 0,
+        isUnconfirmed: false,
       };
       byKey.set(key, queues.set(source, queue));
       const first = queue.entries.get(sequence);
@@ -147,7 +168,8 @@ export function createPendingEntries<T>(onRejected: ReportRejection): PendingEnt
       const batches: ValidatedBatch<T>[] = [];
       let taken = 0;
       const queues = queuesOf(key).sort((one, other) => other.rank - one.rank);
-      for (const { nodeName, incarnation, entries } of queues) {
+      for (const queue of selectWritable(queues)) {
+        const { nodeName, incarnation, entries } = queue;
         if (taken >= ENTRIES_PER_WRITE) break;
         const batch: ValidatedBatch<T> = { nodeName, incarnation, entries: [], rejected: new Map() };
         // Two readers of one sequence can deliver out of order.
@@ -157,6 +179,7 @@ export function createPendingEntries<T>(onRejected: ReportRejection): PendingEnt
           if (result === 'accepted') batch.entries.push(entry);
           else batch.rejected.set(entry, result);
         }
+        if (batch.entries.length > 0) queue.isUnconfirmed = true;
         batches.push(batch);
         taken += sizeOf(batch);
       }

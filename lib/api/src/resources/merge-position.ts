@@ -2,7 +2,7 @@ import { MAX_INCARNATION_CHARACTERS, MAX_MERGE_POSITIONS } from './limits.ts';
 import { list, object, text, wholeNumber, type Check, type ValueOf } from '../schema/validators.ts';
 
 /** Incarnations kept per node: during a handover, both agents are read. */
-const MAX_INCARNATIONS = 2;
+export const MAX_INCARNATIONS = 2;
 
 /** The last entry of an agent's log that a status counts. Written together with the counts. */
 export type MergePosition = ValueOf<typeof position>;
