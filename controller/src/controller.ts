@@ -1,5 +1,5 @@
-// Assembles one replica of the controller. Every replica answers webhooks and has metrics. Only the leader runs the loops
-// of `leader-tasks.ts`. `program.ts` adds the servers and the certificates.
+// Assembles one replica of the controller. Every replica answers webhooks and has metrics, but only the leader runs the
+// tasks of leader-tasks.ts. The servers and the certificates are added by program.ts.
 
 import { randomBytes } from 'node:crypto';
 import { hostname } from 'node:os';
@@ -25,13 +25,13 @@ import { createStatusMetrics } from './status/metrics/status-metrics.ts';
 
 export interface Controller {
   readonly metrics: ControllerMetrics;
-  /** By path. */
+  /** The handler of each admission webhook, by its URL path. */
   readonly webhooks: ReadonlyMap<string, Admit>;
-  /** The caller starts it when the webhooks are served, and stops it first. */
+  /** The leader election. The caller starts it once the webhooks are served, and stops it before the other parts. */
   readonly leadership: Leadership;
   /** Resolves when the webhooks' cache of policies is synced. */
   readonly synced: Promise<void>;
-  /** Starts what the webhooks need. */
+  /** Starts the watches that the webhooks need. It does not start the leader election. */
   start(): void;
   stop(): Promise<void>;
 }
@@ -39,10 +39,12 @@ export interface Controller {
 interface ControllerParts {
   readonly options: ControllerOptions;
   readonly client: ApiClient;
-  /** Of the controller and the agents. */
+  /** The namespace in which the controller and the agents run. */
   readonly namespace: string;
   readonly log: Logger;
-  /** How the leader reaches the agents. */
+  /**
+   * The client certificates with which the leader connects to the agents, or a test's replacement for the connection.
+   */
   readonly agents: Pick<StatusLoopOptions, 'certificates' | 'connect'>;
   readonly emit: StatusLoopOptions['emit'];
 }

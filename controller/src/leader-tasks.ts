@@ -1,4 +1,5 @@
-// Creates the tasks that only the leader runs, once for each term, and lets the metrics read those of the current term.
+// Creates the tasks that only the leader runs. They are created anew each time this replica becomes the leader, and the
+// metrics always read from the current ones.
 
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { ClusterPolicyStatus } from '@runtime-enforcer/api/resources/cluster-policy-status';
@@ -20,28 +21,28 @@ const FLUSH_MS = 1_000;
 const COMPONENT = 'runtime-enforcer-controller';
 
 export interface LeaderTasksContext {
-  /** The pod, for Events. */
+  /** The name of the controller's pod, which appears as the source of Events. */
   readonly host: string;
   readonly log: Logger;
   readonly metrics: ControllerMetrics;
   readonly reportsMissingDriver: boolean;
-  /** The key of the taint. Undefined: no taint is removed. */
+  /** The key of the taint that is removed from a node once its agent is ready. Without a key, no taint is removed. */
   readonly startupTaint: string | undefined;
   readonly exemptNamespaces: readonly string[];
   readonly status: Omit<StatusLoopOptions, 'client' | 'events' | 'log'>;
 }
 
 export interface LeaderTasks {
-  /** @param client writes only while this process leads */
+  /** Creates new tasks. `client` must refuse to write once this process is no longer the leader. */
   create(client: ApiClient): readonly LeaderTask[];
   promotionDepth(): number;
-  /** Undefined if this process is not the leader. */
+  /** Returns the status loop's values for the metrics, or undefined if this process is not the leader. */
   statusGauges(): StatusGauges | undefined;
-  /** Empty if this process is not the leader. */
+  /** Returns the status of each cluster policy by its name. The map is empty if this process is not the leader. */
   clusterPolicyStatuses(): ReadonlyMap<string, ClusterPolicyStatus>;
-  /** Empty if this process is not the leader. */
+  /** Returns the valid cluster policies. The list is empty if this process is not the leader. */
   clusterPolicies(): readonly ClusterWorkloadPolicy[];
-  /** The nodes with the startup taint. Empty if this process is not the leader. */
+  /** Returns the nodes that still have the startup taint. The list is empty if this process is not the leader. */
   taintedNodes(): readonly string[];
 }
 
@@ -112,7 +113,7 @@ export function createLeaderTasks(context: LeaderTasksContext): LeaderTasks {
   };
 }
 
-/** The task, with an action that runs when it is asked to stop. */
+/** Wraps a task so that `action` runs just before the task is stopped. */
 function beforeStop(task: LeaderTask, action: () => void): LeaderTask {
   return {
     name: task.name,
@@ -129,7 +130,7 @@ function createEventTask(recorders: readonly EventRecorder[]): LeaderTask {
     name: 'events',
     start: () => undefined,
     async stop() {
-      // Events that were just recorded should still be written.
+      // Events are written in the background, so those that were just recorded get a moment to reach the API server.
       const flushed = Promise.all(recorders.map((recorder) => recorder.flush()));
       await Promise.race([flushed, sleep(FLUSH_MS, undefined, { ref: false })]);
       await Promise.all(recorders.map((recorder) => recorder.stop()));

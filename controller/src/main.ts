@@ -7,17 +7,24 @@ import { FLAGS, readControllerOptions } from './options.ts';
 import { startController } from './program.ts';
 
 const COMPONENT = 'controller';
-/** Kubernetes kills the pod ten seconds after the webhooks' shutdown delay; the lease must be released before. */
+/**
+ * The time that the controller may take to stop after the webhooks' shutdown delay, before it exits by force.
+ * Kubernetes would kill the pod after ten seconds.
+ */
 const STOP_BUDGET_MS = 9_000;
-/** Log output that is buffered for a slow reader. */
+/** The amount of log output that is buffered if stdout is read slowly. Further lines are dropped. */
 const MAX_WAITING_BYTES = 1024 * 1024;
 const EXIT_FAILED = 1;
 /**
- * These flags collect the heap before it grows much, and the young generation with one thread. They must be set before
- * much is allocated. `--optimize-for-size` would save little more, and spend a third of the processor time on collections.
+ * V8 flags that keep the controller's memory small. They make the garbage collector run before the heap has grown much,
+ * and use one thread for young objects. They must be set before much is allocated. `--optimize-for-size` would save
+ * little more, and would spend a third of the processor time on garbage collection.
  */
 const HEAP_FLAGS = '--semi-space-growth-factor=1 --heap-growing-percent=30 --no-parallel-scavenge';
-/** Each connection holds small buffers, and with each of them the whole pool that it was allocated from. */
+/**
+ * The size of the pools from which Node.js allocates small buffers. It is kept small because every connection holds
+ * some small buffers, and each of them keeps its whole pool in memory.
+ */
 const BUFFER_POOL_BYTES = 8 * 1024;
 const STOP_SIGNALS = ['SIGTERM', 'SIGINT'] as const;
 

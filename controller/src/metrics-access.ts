@@ -1,4 +1,4 @@
-// Decides who may read the metrics, by asking the API server. Granted access is cached.
+// Decides who may read the metrics, by asking the API server about the client's token.
 
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { isJsonObject } from '@runtime-enforcer/kube/kube-object';
@@ -7,16 +7,16 @@ import { isAllowed } from './admission/access-review.ts';
 import { userOf } from './admission/admission-review.ts';
 
 const REVIEWS = '/apis/authentication.k8s.io/v1/tokenreviews';
-/** A granted access is cached this long, because Prometheus scrapes about every 15 s. */
+/** The time for which an accepted token is remembered, so that not every scrape causes requests to the API server. */
 const CACHE_MS = 60_000;
 const MAX_CACHED = 64;
 const MAX_TOKEN_CHARACTERS = 16_384;
 const REVIEW_TIMEOUT_MS = 5_000;
 
 /**
- * Lets clients read the metrics that have a token of the cluster and may `get` the path `/metrics`.
- *
- * @returns a function that checks an `Authorization` header; it rejects if the API server does not answer
+ * Creates the access check for the metrics. A client needs a token that the cluster accepts, and the permission to
+ * `get` the path `/metrics`.
+ * @returns a function that checks an `Authorization` header, and rejects if the API server does not answer
  */
 export function createMetricsAccess(
   client: ApiClient,

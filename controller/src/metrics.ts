@@ -8,9 +8,9 @@ import type { PromotionOutcome } from './promotion/promotion-step.ts';
 const SECONDS = [0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10];
 const MS_PER_SECOND = 1_000;
 
-/** Prometheus metrics of the controller. */
+/** The controller's Prometheus registry, and the functions that update its general metrics. */
 export interface ControllerMetrics {
-  /** Other parts register their metrics here. */
+  /** The registry in which all parts of the controller register their metrics. */
   readonly registry: Registry;
   admission(route: string, result: AdmissionResult, durationMs: number): void;
   promotion(outcome: PromotionOutcome | 'error', durationMs: number): void;
@@ -19,7 +19,7 @@ export interface ControllerMetrics {
 
 export interface MetricsSources {
   readonly isLeader: () => boolean;
-  /** Number of queued proposals; 0 if this process is not the leader. */
+  /** Returns the number of proposals in the promotion queue, or 0 if this process is not the leader. */
   readonly promotionDepth: () => number;
 }
 

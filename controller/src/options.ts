@@ -33,7 +33,10 @@ import {
 } from '@runtime-enforcer/flags/command-line';
 import { UNKNOWN_POLICY_ACTIONS, type UnknownPolicyAction } from './admission/policy-label.ts';
 
-/** The authority must outlive the last certificate that it issues. */
+/**
+ * A generated CA must be valid at least this many times as long as a certificate, so that it outlives the last
+ * certificate that it issues.
+ */
 const MIN_CERTIFICATES_PER_AUTHORITY = 4;
 const MAX_LIFETIME_MS = 100 * 365 * 24 * 3_600_000;
 const TAINT_KEY = /^([a-z\d]([a-z\d.-]*[a-z\d])?\/)?[A-Za-z\d]([\w.-]{0,61}[A-Za-z\d])?$/;
@@ -199,7 +202,7 @@ export const FLAGS = {
 type ControllerFlags = Flags<keyof typeof FLAGS>;
 
 export interface ControllerOptions {
-  /** Absent: the service account of the pod. */
+  /** The path of a kubeconfig file. Without it, the controller uses its pod's service account. */
   readonly kubeconfig?: string;
   readonly logLevel: LogLevel;
   readonly health: Address | undefined;
@@ -208,7 +211,7 @@ export interface ControllerOptions {
     readonly secure: boolean;
     readonly certificates: CertificateLocation;
   };
-  /** Absent: leader election is disabled. */
+  /** The timings of the leader election, or undefined if the election is turned off. */
   readonly election: LeaseTimings | undefined;
   readonly webhook: {
     readonly address: Address;
@@ -217,34 +220,38 @@ export interface ControllerOptions {
     readonly customWorkloads: readonly WorkloadType[];
     readonly shutdownDelayMs: number;
   };
-  /** In the controller's namespace. Absent: sessions are not recorded. */
+  /**
+   * The ConfigMap in the controller's namespace that records who runs `kubectl exec`. Without it, no user is recorded.
+   */
   readonly sessionConfigMap?: string;
   readonly reportsMissingDriver: boolean;
-  /** Absent: every node needs an agent. */
+  /** The node selector and affinity of the agents. Without it, every node needs an agent. */
   readonly agentPlacement?: AgentPlacement;
-  /** The key of the taint. Absent: no taint is removed. */
+  /** The key of the taint that is removed from a node once its agent is ready. Without a key, no taint is removed. */
   readonly startupTaint?: string;
   readonly exemptNamespaces: readonly string[];
   readonly status: {
     readonly intervalMs: number;
     readonly agentPort: number;
     readonly agentSelector: string;
-    /** Absent: calls to agents are disabled. */
+    /** The directory with the client certificate for calls to the agents. Without it, the agents are not called. */
     readonly agentCertificateDirectory?: string;
-    /** Absent: each certificate names its own pod. */
+    /** The DNS name that every agent's certificate must have. Without it, each certificate must name its own pod. */
     readonly agentServerName?: string;
   };
-  /** Absent: certificates are managed externally. */
+  /**
+   * The settings for certificates that the controller issues itself. Without them, something else must provide them.
+   */
   readonly generatedCertificates?: {
     readonly release: string;
     readonly clusterDomain: string;
     readonly authorityLifetimeMs: number;
     readonly lifetimeMs: number;
   };
-  /** Absent: no reports are written. */
+  /** The value of the label `app.kubernetes.io/managed-by` on OpenReports reports. Without it, none are written. */
   readonly reportsManagedBy?: string;
   readonly otlp?: OtlpOptions | InvalidOtlpOptions;
-  /** The controller's own pod. */
+  /** The name of the controller's own pod. */
   readonly podName?: string;
   readonly podNamespace?: string;
 }
@@ -254,7 +261,10 @@ export interface CertificateLocation {
   readonly names: CertificateFileNames;
 }
 
-/** Reads the command line and the environment. @throws UsageError */
+/**
+ * Reads the controller's options from the command line and the environment.
+ * @throws UsageError if a flag is unknown or has an invalid value
+ */
 export function readControllerOptions(
   args: readonly string[],
   environment: Readonly<NodeJS.ProcessEnv>,

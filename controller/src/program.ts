@@ -1,5 +1,5 @@
-// Connects the controller to the network: certificates, the collector, and the servers of webhooks, metrics and health
-// probes. It starts them in order, and stops them in reverse order.
+// Starts the controller as a process: its certificates, the export to the OpenTelemetry collector, and the servers for
+// webhooks, metrics and health probes. The parts are stopped in the reverse order of their start.
 
 import type { Writable } from '@runtime-enforcer/api/base/writable';
 import { PRODUCT_VERSION } from '@runtime-enforcer/api/platform/version';
@@ -24,16 +24,14 @@ const EXPORT_STOP_MS = 700;
 
 type Stop = () => Promise<void> | void;
 
-/** A running controller. */
 export interface RunningController {
   /** Releases the lease and stops all parts in reverse order. */
   stop(): Promise<void>;
 }
 
 /**
- * Starts webhooks, metrics and health endpoints, and the leader election.
- *
- * @throws Error that names the part that could not be started; all other parts are stopped
+ * Starts the servers for webhooks, metrics and health probes, and then the leader election.
+ * @throws Error if a part cannot be started. The parts that were already started are stopped first.
  */
 export async function startController(options: ControllerOptions, log: Logger): Promise<RunningController> {
   const stops: Stop[] = [];
@@ -55,11 +53,11 @@ export async function startController(options: ControllerOptions, log: Logger): 
   }
 }
 
-/** What each step of the start needs. A step adds a stop for everything that it has started. */
+/** What each step of the startup needs. A step appends to `stops` a function that stops whatever it has started. */
 interface Startup {
   readonly options: ControllerOptions;
   readonly client: ApiClient;
-  /** Of the controller. */
+  /** The namespace in which the controller runs. */
   readonly namespace: string;
   readonly log: Logger;
   readonly stops: Stop[];
@@ -107,7 +105,8 @@ async function start(options: ControllerOptions, log: Logger, stops: Stop[]): Pr
   const server = await serveWebhooks(startup, controller, certificates);
   readiness.webhooks = true;
 
-  // The API server sends requests until the removal of this pod's endpoint has reached it.
+  // On shutdown the lease is released at once, but the webhooks keep answering for a while. The API server continues to
+  // send requests until it learns that this pod's endpoint was removed.
   stops.push(async () => {
     await Promise.all([leadership.stop(), server.drain(options.webhook.shutdownDelayMs)]);
   });
@@ -170,7 +169,7 @@ async function openAgentCertificates(startup: Startup): Promise<CertificateStore
   return undefined;
 }
 
-/** Undefined without a collector. */
+/** Starts the export to the OpenTelemetry collector. Returns undefined if no collector is configured. */
 async function openCollector({ options, log, stops }: Startup): Promise<CollectorExport | undefined> {
   if (options.otlp === undefined) return undefined;
   const resource = { 'service.name': 'runtime-enforcer-controller', 'service.version': PRODUCT_VERSION };

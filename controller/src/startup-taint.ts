@@ -1,5 +1,6 @@
-// Removes the startup taint from each node whose agent enforces, or that cannot have an agent. Never adds the taint,
-// and backs off if something else does.
+// Removes the startup taint, which keeps workloads off a new node, once the node's agent enforces the policies. It also
+// removes the taint from nodes that cannot have an agent. It never adds the taint, and waits longer each time if
+// something else adds it again.
 
 import {
   type ExclusionReason,
@@ -20,29 +21,31 @@ import { AGENT_GRACE_MS } from './status/agents/agent-fleet.ts';
 import type { AgentStream } from './status/agents/agent-stream.ts';
 import type { StatusLoop } from './status/status-loop.ts';
 
-/** Interval at which the last report of a tainted node's agent is read. That needs no request. */
+/** How often a tainted node is checked. The check reads the agent's last report from memory, and sends no request. */
 const POLL_MS = 500;
 const CONCURRENCY = 8;
-/** The wait before a taint that has returned is removed again. */
+/** The backoff before the taint is removed again from a node to which something has added it back. */
 const RETURN_BACK_OFF: BackOffSettings = { baseMs: 1_000, maxMs: 300_000, jitter: 0 };
-/** A taint that returns after this time starts a new series of waits. */
+/** If the taint comes back later than this after its removal, the backoff starts again from its shortest delay. */
 const FORGET_MS = 900_000;
-/** The largest cluster that Kubernetes supports. */
+/**
+ * The number of nodes whose last removal is remembered. It is the size of the largest cluster that Kubernetes supports.
+ */
 const MAX_REMOVALS = 5_000;
 const RETURN_WARNING =
   "the startup taint was added again after its removal; will retry with backoff. Set it with the kubelet's registerWithTaints, not in a Machine or node pool whose controller restores taints";
 
-/** The last removal of the taint from a node. */
+/** What is remembered about the last time that the taint was removed from a node. */
 interface Removal {
-  /** Another node can get the same name. */
+  /** The node's UID, which distinguishes it from a later node with the same name. */
   readonly uid: string | undefined;
-  /** The version of the node that had the taint. */
+  /** The resource version that the node had just before the taint was removed. */
   readonly resourceVersion: string | undefined;
-  /** Monotonic, as is `nextMs`. */
+  /** The `performance.now()` time of the removal. */
   readonly atMs: number;
-  /** How often the taint has returned in this series. */
+  /** How often the taint has come back since the backoff started. */
   returns: number;
-  /** The earliest time of the next removal. It is set when the taint returns. */
+  /** The earliest `performance.now()` time for the next removal. It is set when the taint comes back. */
   nextMs?: number;
 }
 
@@ -50,12 +53,12 @@ interface TaintedNode {
   readonly uid: string | undefined;
   readonly resourceVersion: string | undefined;
   readonly otherTaints: readonly unknown[];
-  /** Milliseconds since 1970. */
+  /** The node's creation time, in milliseconds since 1970. */
   readonly createdAt: number;
 }
 
 export interface StartupTaintRemover extends LeaderTask {
-  /** The names of the nodes that have the taint. */
+  /** Returns the names of the nodes that still have the taint. */
   taintedNodes(): readonly string[];
 }
 
@@ -85,14 +88,16 @@ export function createStartupTaintRemover(options: StartupTaintOptions): Startup
 
   const removals = new Map<string, Removal>();
 
-  /** The removal after which the taint has returned to this node, if any. */
+  /** Returns the last removal of the taint from this node, if it was recent enough to count for the backoff. */
   function previousRemoval(name: string, node: TaintedNode): Removal | undefined {
     const removal = removals.get(name);
     if (removal === undefined || removal.uid !== node.uid) return undefined;
     return performance.now() - removal.atMs < FORGET_MS ? removal : undefined;
   }
 
-  /** Milliseconds until a taint that has returned may be removed. Warns once for each return. */
+  /**
+   * Returns the milliseconds until a taint that has come back may be removed again. Logs one warning for each comeback.
+   */
   function remainingBackOffMs(name: string, removal: Removal): number {
     if (removal.nextMs === undefined) {
       removal.returns++;
@@ -112,7 +117,7 @@ export function createStartupTaintRemover(options: StartupTaintOptions): Startup
       if (node === undefined) return undefined;
       const previous = previousRemoval(name, node);
       if (previous !== undefined) {
-        // The watch has not delivered the removal yet.
+        // The taint has not really come back. The cache still shows the node as it was before the removal.
         if (previous.resourceVersion === node.resourceVersion) return undefined;
         const waitMs = remainingBackOffMs(name, previous);
         if (waitMs > 0) return waitMs;
@@ -120,7 +125,8 @@ export function createStartupTaintRemover(options: StartupTaintOptions): Startup
       if (!isEnforcing(nodes.agentOn(name)) && !staysWithoutAgent(node, nodes.exclusionOf(name)))
         return POLL_MS;
       try {
-        // The patch replaces the list, so the resource version protects taints that others add or remove meanwhile.
+        // The patch replaces the whole list of taints. With the resource version it fails instead of undoing a taint
+        // that someone else has added or removed meanwhile.
         await client.request({
           method: 'PATCH',
           path: objectPath({ resource: NODES, name }),
@@ -134,7 +140,7 @@ export function createStartupTaintRemover(options: StartupTaintOptions): Startup
         setNewest(removals, name, removal, MAX_REMOVALS);
         log.info({ node: name, taint: key }, 'removed the startup taint');
       } catch (error) {
-        // The watch delivers the change.
+        // If the node was changed or deleted meanwhile, the watch delivers that and triggers another attempt.
         ignoreOutdated(error);
       }
       return undefined;
@@ -161,13 +167,19 @@ export function createStartupTaintRemover(options: StartupTaintOptions): Startup
   };
 }
 
-/** The label by which the agent selects a node can arrive after the node has joined. */
+/**
+ * Returns whether a node will never get an agent, so that its taint can be removed. A node that only lacks a label of
+ * the agents' selector gets a grace period, because labels can be added after a node has joined.
+ */
 function staysWithoutAgent(node: TaintedNode, exclusion: ExclusionReason | undefined): boolean {
   if (exclusion === undefined) return false;
   return isPlatformExclusion(exclusion) || Date.now() - node.createdAt >= AGENT_GRACE_MS;
 }
 
-/** A degraded node counts as enforcing, because that state is permanent. An agent whose connection was just lost does not. */
+/**
+ * Returns whether a node's agent is ready and has its eBPF program attached. A node whose checks are degraded counts,
+ * because waiting would not change that. An agent whose connection has just been lost does not count.
+ */
 function isEnforcing(agent: AgentStream | undefined): boolean {
   return agent?.isReady() === true && !agent.hasFailed() && agent.node?.attached === true;
 }

@@ -5,7 +5,7 @@ import type { RequestUser, AdmissionRequest } from './admission-review.ts';
 
 const PATH = '/apis/authorization.k8s.io/v1/subjectaccessreviews';
 
-/** The attributes of a resource request or a non-resource request. */
+/** The action whose permission a SubjectAccessReview checks: a verb on a resource, or a verb on a URL path. */
 export type AccessAttributes =
   | {
       readonly resourceAttributes: {
@@ -18,9 +18,8 @@ export type AccessAttributes =
   | { readonly nonResourceAttributes: { readonly verb: string; readonly path: string } };
 
 /**
- * Whether the API server authorizes a user's request.
- *
- * @throws ApiError, ConnectionError if the review fails
+ * Asks the API server whether a user may perform an action.
+ * @throws ApiError or ConnectionError if the API server does not answer the question
  */
 export async function isAllowed(
   client: ApiClient,
@@ -42,7 +41,7 @@ export async function isAllowed(
   return status['allowed'] === true && status['denied'] !== true;
 }
 
-/** Whether the user of a request may create policies in its namespace. Agents may not. */
+/** Returns whether the user who sent a request may create policies in its namespace. The agents may not. */
 export async function mayCreatePolicies(
   client: ApiClient,
   { user, namespace }: AdmissionRequest,

@@ -1,8 +1,13 @@
+// Parses the AdmissionReview that the API server sends to a webhook, and builds the answer.
+
 import type { Writable } from '@runtime-enforcer/api/base/writable';
 import { isJsonObject, isKubeObject, type KubeObject } from '@runtime-enforcer/kube/kube-object';
 
 const REVIEW_VERSION = 'admission.k8s.io/v1';
-/** The API server truncates longer warnings, and drops warnings beyond 4 KiB in total. */
+/**
+ * The length to which a warning is cut. The API server may truncate longer ones, and drops warnings beyond 4 KiB in
+ * all.
+ */
 const MAX_WARNING_CHARACTERS = 256;
 export const MAX_WARNINGS = 10;
 
@@ -11,19 +16,19 @@ export interface AdmissionRequest {
   readonly operation: 'CREATE' | 'UPDATE' | 'DELETE' | 'CONNECT';
   readonly kind: string;
   readonly namespace: string;
-  /** Empty if the server generates the name. */
+  /** The object's name. It is empty if the API server has yet to generate the name. */
   readonly name: string;
   readonly user: RequestUser;
   readonly isDryRun?: boolean;
-  /** As the client states it. */
+  /** The name that the client gives itself for the write, such as `kubectl-edit`. It is not authenticated. */
   readonly fieldManager?: string;
   readonly object: KubeObject | undefined;
   readonly oldObject: KubeObject | undefined;
-  /** The parameters of a CONNECT, such as PodExecOptions. */
+  /** The parameters of a CONNECT request, such as the PodExecOptions of `kubectl exec`. */
   readonly connectOptions?: Readonly<Record<string, unknown>>;
 }
 
-/** The authenticated user. */
+/** The user who sent a request, as the API server has authenticated them. */
 export interface RequestUser {
   readonly username: string;
   readonly uid: string;
@@ -37,7 +42,7 @@ export interface JsonPatchOperation {
   readonly value: unknown;
 }
 
-/** The result of a review. Warnings are shown to the user; audit annotations go to the audit log. */
+/** A webhook's answer to a request. The user sees the warnings, and the audit annotations go to the audit log. */
 export type AdmissionVerdict = {
   readonly warnings?: readonly string[];
   readonly auditAnnotations?: Readonly<Record<string, string>>;
@@ -49,11 +54,11 @@ export type AdmissionVerdict = {
 export interface Refusal {
   readonly code: 403 | 410 | 422;
   readonly message: string;
-  /** The invalid field. */
+  /** The path of the invalid field, such as `metadata.ownerReferences`. */
   readonly field?: string;
 }
 
-/** Reviews one request. If it throws, the webhook's failure policy applies. */
+/** The handler of one webhook, which answers one request. If it throws, the webhook's `failurePolicy` decides. */
 export type Admit = (request: AdmissionRequest, signal: AbortSignal) => Promise<AdmissionVerdict>;
 
 export const ALLOWED: AdmissionVerdict = { allowed: true };
@@ -64,12 +69,15 @@ const REASONS = { 403: 'Forbidden', 410: 'Gone', 422: 'Invalid' } as const satis
 >;
 const OPERATIONS = ['CREATE', 'UPDATE', 'DELETE', 'CONNECT'] as const;
 
-/** The request body is not an AdmissionReview. */
+/** The error for a request whose body is not a valid AdmissionReview. */
 export class ReviewError extends Error {
   override readonly name = 'ReviewError';
 }
 
-/** Reads an AdmissionReview from the text of a request. @throws ReviewError */
+/**
+ * Parses the body of a webhook request.
+ * @throws ReviewError if the body is not a valid AdmissionReview
+ */
 export function parseReview(text: string): AdmissionRequest {
   let json: unknown;
   try {
@@ -109,7 +117,7 @@ export function parseReview(text: string): AdmissionRequest {
   return parsed;
 }
 
-/** The AdmissionReview that answers a request. */
+/** Builds the AdmissionReview with which a webhook answers the request `uid`. */
 export function reviewAnswer(uid: string, verdict: AdmissionVerdict): unknown {
   const { warnings = [], auditAnnotations } = verdict;
   const response: Record<string, unknown> = { uid, allowed: verdict.allowed };
@@ -123,7 +131,7 @@ export function reviewAnswer(uid: string, verdict: AdmissionVerdict): unknown {
   return { apiVersion: REVIEW_VERSION, kind: 'AdmissionReview', response };
 }
 
-/** A verdict that denies the request. */
+/** Returns an answer that refuses the request with this HTTP status code and message. */
 export function refused(
   code: Refusal['code'],
   message: string,
@@ -132,7 +140,7 @@ export function refused(
   return { allowed: false, refusal: { code, message, ...more } };
 }
 
-/** A verdict that sets an annotation of the object, or removes it if `value` is undefined. */
+/** Returns an answer that admits the object and sets one annotation, or removes it if `value` is undefined. */
 export function annotated(object: KubeObject, key: string, value: string | undefined): AdmissionVerdict {
   const { annotations = {} } = object.metadata;
   if (annotations[key] === value) return ALLOWED;
@@ -153,14 +161,14 @@ function statusOf({ code, message, field }: Refusal): object {
   return { ...status, details: { causes: [{ reason: 'FieldValueInvalid', field, message }] } };
 }
 
-/** An object with `generateName` has no name yet. */
+/** Returns the object of a request. One with `generateName` has no name yet, and gets an empty name. */
 function objectOf(json: unknown): KubeObject | undefined {
   if (isKubeObject(json)) return json;
   if (!isJsonObject(json) || !isJsonObject(json['metadata'])) return undefined;
   return { ...json, metadata: { ...json['metadata'], name: '' } };
 }
 
-/** The user of a review. Missing fields are empty. */
+/** Parses the user in an AdmissionReview or a TokenReview. A missing field becomes an empty value. */
 export function userOf(json: unknown): RequestUser {
   const { username, uid, groups, extra } = isJsonObject(json) ? json : {};
   return {

@@ -1,5 +1,5 @@
-// The HTTPS server of the webhooks. It answers AdmissionReviews over TLS 1.3, with the newest certificate of the store,
-// and within the API server's deadline.
+// The HTTPS server of the admission webhooks. It uses TLS 1.3, switches to a renewed certificate without a restart, and
+// gives each handler a deadline that ends before the API server's timeout.
 
 import { once } from 'node:events';
 import type { IncomingMessage, ServerResponse } from 'node:http';
@@ -17,45 +17,48 @@ import {
   type AdmissionVerdict,
 } from './admission-review.ts';
 
-/** Two objects of etcd's maximum size, plus the envelope. */
+/** The largest request body. It has room for an old and a new object of etcd's maximum size. */
 const MAX_BODY_BYTES = 3 * 1024 * 1024;
-/** Further concurrent requests fail immediately, and the failure policy applies. */
+/** The number of requests that are handled at once. A further one fails at once, and its `failurePolicy` decides. */
 const MAX_CONCURRENT = 128;
-/** The response is sent this long before the API server's timeout. */
+/** A handler is aborted this long before the API server's timeout, so that the response still arrives in time. */
 const ANSWER_MARGIN_MS = 500;
-/** The API server's maximum timeout. */
+/** The longest timeout that Kubernetes allows for a webhook. */
 const MAX_BUDGET_MS = 30_000;
 const DEFAULT_BUDGET_MS = 10_000;
 const HEADERS_TIMEOUT_MS = 5_000;
 const REQUEST_TIMEOUT_MS = 30_000;
 const MAX_CONNECTIONS = 512;
-/** The API server keeps idle connections for 90 s. A request fails with EOF if this side closes one as it is reused. */
+/**
+ * The time for which an idle connection stays open. It exceeds the API server's 90 seconds, because a request fails
+ * with EOF if this side closes a connection just as the API server reuses it.
+ */
 const KEEP_ALIVE_MS = 120_000;
 
 export interface AdmissionServerOptions {
-  /** By path. */
+  /** The handler of each webhook, by its URL path. */
   readonly routes: ReadonlyMap<string, Admit>;
   readonly certificates: CertificateStore;
   readonly host: string;
-  /** 0 selects a free port. */
+  /** The port on which to listen. With 0, the system chooses a free port. */
   readonly port: number;
   readonly log: Logger;
   readonly observe?: (route: string, result: AdmissionResult, durationMs: number) => void;
 }
 
-/** `error`: no verdict, so that the failure policy of the webhook decides. */
+/** The outcome of a webhook request, for the metrics. After an `error`, the webhook's `failurePolicy` decides. */
 export type AdmissionResult = 'allowed' | 'warned' | 'denied' | 'error';
 
 export interface AdmissionServer {
-  /** @returns the port that it listens on @throws the listening error */
+  /** Starts listening, and resolves with the port. Rejects if the server cannot listen. */
   start(): Promise<number>;
-  /** Continues to serve for `delayMs`, and asks clients to close each connection after its next response. */
+  /** Keeps serving for `delayMs` before a shutdown, and closes each connection after its next response. */
   drain(delayMs: number): Promise<void>;
   /** Stops accepting requests and waits for those in progress. */
   stop(): Promise<void>;
 }
 
-/** An invalid HTTP request. */
+/** The error for an HTTP request that is refused before a webhook sees it, with the status code of the response. */
 class HttpError extends Error {
   readonly status: number;
 
@@ -69,7 +72,7 @@ export function createAdmissionServer(options: AdmissionServerOptions): Admissio
   const { routes, certificates, log, observe } = options;
   let underWay = 0;
   let isDraining = false;
-  /** The connections that were opened with the current certificate. */
+  /** The connections that were opened with the current certificate. Older ones are closed after their next response. */
   let current = new WeakSet<Socket>();
   const sockets = new Set<Socket>();
 
@@ -111,7 +114,7 @@ export function createAdmissionServer(options: AdmissionServerOptions): Admissio
         (review) => send(response, 200, review),
         (error: unknown) => {
           if (!isRequestFault(error)) log.warn({ err: error, path: message.url }, 'review not answered');
-          // The rest of the body is not read.
+          // The rest of the request's body will not be read, so the connection cannot be used for another request.
           if (!message.complete) response.setHeader('connection', 'close');
           send(response, httpStatusOf(error), { message: toError(error).message });
         },
@@ -124,7 +127,7 @@ export function createAdmissionServer(options: AdmissionServerOptions): Admissio
   server.headersTimeout = HEADERS_TIMEOUT_MS;
   server.keepAliveTimeout = KEEP_ALIVE_MS;
   server.maxConnections = MAX_CONNECTIONS;
-  // Scanners and TCP probes fail the handshake routinely.
+  // A failed handshake is not logged, because port scanners and TCP probes cause them all the time.
   server.on('tlsClientError', (_, socket) => socket.destroy());
   server.on('secureConnection', (socket) => {
     current.add(socket);
@@ -132,7 +135,8 @@ export function createAdmissionServer(options: AdmissionServerOptions): Admissio
     socket.once('close', () => sockets.delete(socket));
   });
   server.on('clientError', ({ code }: NodeJS.ErrnoException, socket) => {
-    // The API server also pools spare connections on which it has sent nothing yet.
+    // The API server opens spare connections, and sends nothing on them until it needs them. They are kept like idle
+    // connections instead of being closed for a missing request.
     const isUnused = socket instanceof Socket && socket.bytesRead === 0;
     if (isUnused && code === 'ERR_HTTP_REQUEST_TIMEOUT') socket.setTimeout(KEEP_ALIVE_MS);
     else socket.destroy();
@@ -163,7 +167,7 @@ export function createAdmissionServer(options: AdmissionServerOptions): Admissio
       unfollow?.();
       if (!server.listening) return;
       server.close();
-      // `close` ends idle connections only if they have had a request.
+      // `server.close` ends an idle connection only if it has had a request, so the unused ones are ended here.
       for (const socket of sockets) if (socket.bytesRead === 0) socket.destroy();
       await once(server, 'close');
     },
@@ -174,7 +178,10 @@ function isRequestFault(error: unknown): boolean {
   return error instanceof HttpError || error instanceof ReviewError;
 }
 
-/** Go writes the API server's own deadline as `10s`. */
+/**
+ * Returns how long a handler may take. `timeout` is the query parameter in which the API server sends its own limit,
+ * such as `10s`.
+ */
 function budgetMs(timeout: string | null): number {
   const seconds = /^(\d{1,3})s$/.exec(timeout ?? '')?.[1];
   const askedMs = seconds === undefined ? DEFAULT_BUDGET_MS : Number(seconds) * 1_000;

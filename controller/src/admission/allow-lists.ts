@@ -19,7 +19,10 @@ import {
   refused,
 } from './admission-review.ts';
 
-/** The schema of the CRD checks `allowed` completely. */
+/**
+ * The lists in a container's rules whose errors refuse a write. `allowed` is left out, because the CRD's schema checks
+ * it.
+ */
 const CHECKED_FIELDS = [
   ...LIST_NAMES.filter((name) => name !== 'allowed'),
   'allowedCommands',
@@ -32,8 +35,8 @@ const allRules = objectOf(
 );
 
 /**
- * Denies invalid patterns and commands in a policy or proposal, and warns about paths that probably name no file. Their
- * limits exceed what the API server lets a schema check.
+ * Refuses a policy or a proposal with an invalid pattern or command, and warns about paths that probably name no file.
+ * These checks are too complex for the schema of a CRD.
  */
 export function* reviewAllowLists({
   object,
@@ -43,7 +46,7 @@ export function* reviewAllowLists({
   if (!isObject(written.rulesByContainer)) return ALLOWED;
   const parsed = yield* parseInSteps(allRules, written);
   if (!parsed.ok) {
-    // Other errors are reported in the policy's status.
+    // Only errors in patterns, commands and exceptions refuse the write. The policy's status reports any other error.
     const checked = yield* parseInSteps(checkedFields, object);
     return toVerdict(checked.ok ? undefined : checked.errors[0]);
   }
@@ -51,7 +54,7 @@ export function* reviewAllowLists({
   if (error !== undefined) return toVerdict(error);
   const warnings = yield* findPathWarnings(parsed.value, MAX_WARNINGS);
   if (warnings.length === 0 || oldObject === undefined) return { allowed: true, warnings };
-  // An unrelated write repeats no warning.
+  // Warnings that already applied to the old object are left out, so that an unrelated edit does not repeat them.
   const previous = yield* parseInSteps(allRules, rulesIn(oldObject));
   const known = new Set(previous.ok ? yield* findPathWarnings(previous.value, Infinity) : []);
   return { allowed: true, warnings: yield* findPathWarnings(parsed.value, MAX_WARNINGS, known) };

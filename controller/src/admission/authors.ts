@@ -20,8 +20,9 @@ import { type AdmissionRequest, type AdmissionVerdict, ALLOWED } from './admissi
 import { exceptionsOf } from './exceptions.ts';
 
 /**
- * Records in annotations who changes the spec of a policy, who grants each exception and when, and who asks for each acknowledgement. Values that the
- * client has set are discarded.
+ * The mutating webhook that records in a policy's annotations who changed its spec, who added each exception and when,
+ * and who asked to acknowledge each violation. It discards any values that the client has put into those annotations,
+ * so that they cannot be forged.
  */
 export function* recordAuthors(
   { object, oldObject, user }: AdmissionRequest,
@@ -38,7 +39,7 @@ export function* recordAuthors(
     const key = authorAnnotation(annotation);
     annotations.set(key, previous[annotation] === given[annotation] ? previous[key] : name);
   }
-  // The API server increments the generation after admission.
+  // The API server increments the generation only after admission, so the new generation is computed here.
   const generation = Number(oldObject?.metadata['generation'] ?? 0) + 1;
   const change: SpecChange = { user: name, time: now.toISOString(), generation };
   const isChanged = !isDeepStrictEqual(object['spec'], oldObject?.['spec']);
@@ -49,7 +50,7 @@ export function* recordAuthors(
   const granted = yield* grantedIn(object);
   const before = { exceptions: yield* grantedIn(oldObject), annotation: previous[GRANTED_BY_ANNOTATION] };
   annotations.set(GRANTED_BY_ANNOTATION, recordGrants(before, granted, name));
-  // A temporary exception has its own `since`.
+  // A time is recorded only for an exception that ends and has no `since`, because `since` already says when it began.
   const ending = granted.filter(({ since, until }) => until !== undefined && since === undefined);
   const times = { ...before, annotation: previous[GRANTED_AT_ANNOTATION] };
   annotations.set(GRANTED_AT_ANNOTATION, recordGrants(times, ending, change.time));
@@ -59,7 +60,10 @@ export function* recordAuthors(
   };
 }
 
-/** Invalid ones are refused later. The exceptions of a managed policy have their users in the cluster policy. */
+/**
+ * Returns the exceptions of a policy whose authors must be recorded. Invalid exceptions are left out, because another
+ * webhook refuses them. A cluster policy's copy has none, because the cluster policy records the authors.
+ */
 function* grantedIn(object: KubeObject | undefined): Steps<readonly PolicyException[]> {
   if (object?.metadata.labels?.[CLUSTER_POLICY_LABEL] !== undefined) return [];
   const exceptions = yield* exceptionsOf(object);

@@ -7,8 +7,9 @@ import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { type PolicySource, readTemplatePolicies, type ReviewedTemplate } from './template-policies.ts';
 
 /**
- * Warnings about the exec probes and hooks that the conditions of a policy deny.
- * @throws ApiError, ConnectionError
+ * Returns a warning for each exec probe or lifecycle hook of a pod template that a policy would deny through its rules
+ * on callers and arguments.
+ * @throws ApiError or ConnectionError if a policy cannot be read
  */
 export async function describeDeniedHandlers(
   known: PolicySource,

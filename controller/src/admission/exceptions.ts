@@ -23,13 +23,16 @@ import {
   findTemporaryChanges,
 } from '@runtime-enforcer/api/policy/changes/temporary-changes';
 
-/** Leaves room for the other warnings of a write. */
+/**
+ * The number of changed temporary exceptions that get a warning each. It leaves room for the write's other warnings.
+ */
 const SHOWN_CHANGES = 5;
 
 /**
- * Refuses temporary exceptions that would have no effect. Warns if a file changes them, and of a new exception that
- * names no possible workload.
- * @param reviewSpec called only if the spec changes, so that an opening gets no warning about the rules
+ * Creates the webhook that checks the exceptions of a policy. It refuses temporary exceptions that would have no
+ * effect. It warns if applying a file changes temporary exceptions, and if a new exception can match no workload.
+ * @param reviewSpec checks the rules. It is skipped if only the temporary exceptions change, so that switching to
+ * monitor mode for a while causes no warning about the rules.
  */
 export function createExceptionAdmission(reviewSpec: Admit): Admit {
   return async (request, signal) => {
@@ -39,7 +42,8 @@ export function createExceptionAdmission(reviewSpec: Admit): Admit {
     const stored = storedExceptionsOf(object.metadata);
     const isChanged = !isDeepStrictEqual(stored, oldObject && storedExceptionsOf(oldObject.metadata));
     const { problem } = await runInSlices(readStoredInSteps(object.metadata));
-    // Without the label, the annotation has no effect and is about to be removed.
+    // An empty digest means that the label is missing. The annotation then has no effect and is about to be removed, so
+    // it is not refused.
     if (isChanged && problem !== undefined && stored?.digest !== '') return refused(422, problem);
     const isOnlyTemporary = isChanged && isDeepStrictEqual(object['spec'], oldObject?.['spec']);
     const verdict = isOnlyTemporary ? ALLOWED : await reviewSpec(request, signal);
@@ -56,7 +60,11 @@ export function createExceptionAdmission(reviewSpec: Admit): Admit {
   };
 }
 
-/** A command states such a change itself. A file has one by accident, if it was saved during an opening. */
+/**
+ * Returns warnings about the temporary exceptions that a write adds, changes or removes. A file that was exported while
+ * such an exception existed changes them by accident. The plugin's writes get no warning, because the plugin describes
+ * its changes itself.
+ */
 function* describeTemporaryChanges({
   object,
   oldObject,
@@ -77,7 +85,10 @@ function* describeTemporaryChanges({
   return warnings;
 }
 
-/** The valid exceptions of a policy or cluster policy: of its spec, of its trial, and the temporary ones. */
+/**
+ * Returns the valid exceptions of a policy or a cluster policy: those in its spec and its trial, and the temporary
+ * ones.
+ */
 export function* exceptionsOf(policy: KubeObject | undefined): Steps<readonly PolicyException[]> {
   if (policy === undefined) return [];
   const { spec, kind } = policy;

@@ -1,4 +1,5 @@
-// Warns of a pod that names a node without an agent, and so leaves its policy. It never refuses the pod.
+// Warns if a pod's `nodeName` is a node that cannot have an agent, because the pod's policy is not enforced there. The
+// pod is never refused.
 
 import { containersOf } from '@runtime-enforcer/api/learning/hook-command';
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
@@ -20,17 +21,20 @@ import { collectionPath, NODES } from '@runtime-enforcer/kube/resource-path';
 import type { Admit } from './admission-review.ts';
 import { type PolicySource, readTemplatePolicies, type ReviewedTemplate } from './template-policies.ts';
 
-/** A slow answer must not use up the time of the webhook, which has other results to return. */
+/** The time limit for reading the policy and the node. The webhook has other results to return before its deadline. */
 const LOOKUP_MS = 1_000;
 
 interface ExclusionSources {
   readonly client: ApiClient;
   readonly policies: PolicySource;
-  /** Undefined: no node is excluded. */
+  /** The node selector and affinity of the agents. Without it, every node needs an agent, and no pod gets a warning. */
   readonly placement: AgentPlacement | undefined;
 }
 
-/** Adds the warning for a pod without a policy label. The webhook of that label warns of the others. */
+/**
+ * Wraps a webhook so that it also warns if a pod without a policy label is placed on a node that cannot have an agent.
+ * Pods with the label get that warning from the webhook in policy-label.ts.
+ */
 export function withExclusionWarning(sources: ExclusionSources, admit: Admit): Admit {
   return async (request, signal) => {
     const verdict = await admit(request, signal);
@@ -43,7 +47,10 @@ export function withExclusionWarning(sources: ExclusionSources, admit: Admit): A
   };
 }
 
-/** At most one warning. There is none if the policy or the node cannot be read: the alert still follows. */
+/**
+ * Returns a warning if the pod has a policy in protect mode, but names a node that cannot have an agent. If the policy
+ * or the node cannot be read, there is no warning, and an alert reports the pod later.
+ */
 export async function describeExcludedNode(
   sources: ExclusionSources,
   template: ReviewedTemplate,
@@ -56,7 +63,8 @@ export async function describeExcludedNode(
   try {
     const policy = await findProtectingPolicy(sources, template, limited);
     if (policy === undefined) return [];
-    // Only the leader watches nodes, and the controller may list them but not get them.
+    // The node is fetched because only the leader caches nodes. A list is used because the controller may not `get`
+    // nodes.
     const { objects } = await listAllPages(client, {
       path: collectionPath(NODES),
       query: { fieldSelector: `metadata.name=${nodeName}` },
@@ -76,7 +84,7 @@ export async function describeExcludedNode(
   }
 }
 
-/** The name of a policy that denies in one of the containers. */
+/** Returns the name of a policy that is in protect mode for a container of the pod. Pods of DaemonSets are ignored. */
 async function findProtectingPolicy(
   { policies }: ExclusionSources,
   template: ReviewedTemplate,

@@ -1,6 +1,5 @@
-// Records who starts `kubectl exec` and `kubectl debug`.
-// The sessions go to the ConfigMap `runtime-enforcer-sessions`, without their commands. The webhook never
-// refuses or changes a request, and ignores pods and containers that do not exist.
+// The webhook that records who runs `kubectl exec` or `kubectl debug` in which pod, so that a violation can name the
+// user. Each such call is named a session here, and is stored in a ConfigMap by status/pods/session-store.ts.
 
 import { toUserName } from '@runtime-enforcer/api/resources/authors';
 import { isDnsLabel, isDnsSubdomain } from '@runtime-enforcer/api/schema/kubernetes-name';
@@ -11,13 +10,13 @@ import { collectionPath, PODS } from '@runtime-enforcer/kube/resource-path';
 import type { SessionStore } from '../status/pods/session-store.ts';
 import { type AdmissionRequest, type Admit, ALLOWED } from './admission-review.ts';
 
-/** Leaves time to store the session before the webhook's deadline. */
+/** The time limit for looking up the pod. It leaves time to store the record before the webhook's deadline. */
 const LOOKUP_MS = 500;
 const CONTAINER_LISTS = ['containers', 'initContainers', 'ephemeralContainers'] as const;
 
 /**
- * Records who runs `kubectl exec` or adds a debug container, before the command starts. It never refuses or changes a
- * request, and does not record the command, which can hold secrets.
+ * Creates the webhook that records who runs `kubectl exec` or adds a debug container, before the command starts. It
+ * never refuses or changes a request. It does not record the command, which can contain secrets.
  */
 export function createSessionAdmission(
   client: ApiClient,
@@ -35,21 +34,21 @@ export function createSessionAdmission(
       return ALLOWED;
     const common = { namespace, pod, user: toUserName(user.username), firstStart: now, lastStart: now };
     if (await store.record(targets.map((target) => ({ ...common, ...target })))) return ALLOWED;
-    // Counts the failure. The webhook's failure policy admits the request.
+    // The error makes the failure visible in the metrics. The webhook's `failurePolicy` still admits the request.
     throw new Error('the session is not stored yet');
   };
 }
 
 /**
- * The API server looks for the pod and the container of an exec only after admission. Requests for missing ones must not
- * use up the limits. In doubt, the session is recorded.
+ * Returns whether the pod or the container of a `kubectl exec` is known not to exist. The API server checks that only
+ * after admission, and such requests must not use up the space for records. Returns false if the lookup fails.
  */
 async function isMissing(
   client: ApiClient,
   { namespace, pod, container = '' }: { namespace: string; pod: string; container?: string },
   signal: AbortSignal,
 ): Promise<boolean> {
-  // The controller may list pods, but not get them.
+  // A list is used because the controller has the permission to `list` pods, but not to `get` them.
   const query = { fieldSelector: `metadata.name=${pod}` };
   const list = await client
     .request({ path: collectionPath(PODS, namespace), query, signal, timeoutMs: LOOKUP_MS })

@@ -18,15 +18,20 @@ import {
 } from '../cluster-policies/known-cluster-policies.ts';
 import { asksToBeImplicit, readAhead, readPolicy, toPolicy } from '../status/known-policy.ts';
 
-/** A cache of the names of all policies, and of the policies that apply without being named. */
+/**
+ * The cache of policies that the webhooks use on every replica. It knows the names of all policies, but keeps the rules
+ * only of cluster policies and of the policies that apply to pods without being named in their label.
+ */
 export interface KnownPolicies {
   start(): void;
   stop(): Promise<void>;
-  /** Does not wait for cluster policies: their CustomResourceDefinition may not be installed. */
+  /** Resolves when the WorkloadPolicies are cached. It does not wait for cluster policies, whose CRD may be missing. */
   readonly synced: Promise<void>;
-  /** The valid policies of a namespace with `namespaceDefault` or `allPods`. */
+  /** Returns the valid policies of a namespace that have `binding.namespaceDefault` or `binding.allPods`. */
   readonly implicitIn: (namespace: string) => readonly WorkloadPolicy[];
-  /** The name of the policy that binds a workload automatically. */
+  /**
+   * Returns the name of the policy that binds this workload automatically through `binding.autoBind`, if there is one.
+   */
   readonly autoBinderOf: (
     namespace: string,
     workload: Parameters<typeof isAutoBound>[1],
@@ -34,13 +39,13 @@ export interface KnownPolicies {
   readonly managedPolicyOf: (namespace: string) => string | undefined;
   readonly clusterPolicies: () => readonly ClusterWorkloadPolicy[];
   /**
-   * Queries the API server on a cache miss: the policy may be newer than the cache.
-   * @throws ApiError, ConnectionError
+   * Returns whether a policy exists. If the cache lacks it, the API server is asked, because the policy may be new.
+   * @throws ApiError or ConnectionError
    */
   readonly exists: (namespace: string, name: string, signal: AbortSignal) => Promise<boolean>;
   /**
-   * Queries the API server. Undefined if the policy is missing or invalid.
-   * @throws ApiError, ConnectionError
+   * Reads a policy from the API server. Returns undefined if the policy is missing or invalid.
+   * @throws ApiError or ConnectionError
    */
   readonly read: (
     namespace: string,
@@ -54,7 +59,7 @@ interface CachedPolicy {
   readonly autoBinder: WorkloadPolicy | undefined;
 }
 
-/** A policy with `autoBind`, without its rules. */
+/** Returns the mode and the binding of a policy that has `binding.autoBind`, and undefined for any other policy. */
 function toAutoBinder(object: KubeObject): WorkloadPolicy | undefined {
   const { mode, binding } = isJsonObject(object['spec']) ? object['spec'] : {};
   const asks = isJsonObject(binding) && binding['autoBind'] === true;

@@ -12,8 +12,9 @@ export interface ManagedPolicyOptions {
 }
 
 /**
- * Covers the first pod of a new namespace. Creates the namespace's managed policy before the pod is stored, because the
- * leader may be behind, and names it in an annotation, because the agent's watch may be behind too.
+ * Creates the webhook that makes a cluster policy apply even to the first pod of a new namespace. The leader may not
+ * have copied the cluster policy into the namespace yet, so the webhook does that before the pod is stored. It also
+ * names the copy in an annotation of the pod, because the agent's watch may not have delivered the copy yet.
  */
 export function createManagedPolicyAdmission(options: ManagedPolicyOptions): Admit {
   const { client, policies, exemptNamespaces } = options;

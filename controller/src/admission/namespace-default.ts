@@ -12,13 +12,13 @@ import { type Admit, ALLOWED, annotated } from './admission-review.ts';
 
 export interface ImplicitPolicies {
   readonly implicitIn: (namespace: string) => readonly WorkloadPolicy[];
-  /** The product's pods in this namespace are never bound. */
+  /** The namespace of Runtime Enforcer. Its own pods there are exempt from all policies. */
   readonly ownNamespace: string;
 }
 
 /**
- * The names of the policies that restrict a container of a pod without being named. A cluster policy is left out: it
- * must not lift a requirement that the namespace's owner has set.
+ * Returns the names of the policies that restrict a container of a pod although the pod does not name them. Cluster
+ * policies are left out, because they must not satisfy a namespace's requirement that every pod has a policy.
  */
 export function findCoveringPolicies(
   { metadata, spec }: KubeObject,
@@ -34,8 +34,9 @@ export function findCoveringPolicies(
 }
 
 /**
- * Annotates a new pod that its namespace's default or `allPods` policy covers, and removes the annotation from any other.
- * The admission policy `require-policy` reads it, because CEL cannot look up policies. Agents ignore it.
+ * Creates the webhook that annotates a new pod if its namespace's default policy, or a policy for all pods, covers it.
+ * It removes the annotation from any other pod. The admission policy `require-policy` needs the annotation, because CEL
+ * cannot look up policies. Agents ignore it.
  */
 export function createNamespaceDefaultAdmission({ implicitIn, ownNamespace }: ImplicitPolicies): Admit {
   return ({ namespace, object }) => {

@@ -16,9 +16,9 @@ const REFERENCES = '/metadata/ownerReferences';
 const ONE_OWNER = `${FIELD} must name exactly one owner, the workload that the proposal is for`;
 
 /**
- * Completes the owner reference of a new proposal, so that it is garbage-collected with its workload. A proposal
- * from a backup has no reference, or the uid of a previous workload. It is completed by name, if the user may create
- * policies. An agent must name an existing workload.
+ * Creates the webhook that completes the owner reference of a new proposal, so that the proposal is deleted with its
+ * workload. An agent must name a workload that exists. A proposal that is restored from a backup has no reference, or
+ * an outdated UID. Its workload is then found by name, provided that the user may create policies.
  */
 export function createOwnerReferenceAdmission(client: ApiClient, types = BUILT_IN_TYPES): Admit {
   return async (request, signal) => {
@@ -34,7 +34,7 @@ export function createOwnerReferenceAdmission(client: ApiClient, types = BUILT_I
       (given === undefined || hasOtherUid) && (await mayCreatePolicies(client, request, signal));
     if (given === undefined && !isRestored) return invalid(ONE_OWNER);
     if (owner === undefined && isRestored) {
-      // With a stale reference, the garbage collector would delete the proposal.
+      // The workload has not been restored. With a reference to it, the garbage collector would delete the proposal.
       const warnings = [
         `${kind} ${quote(name)} does not exist, so the proposal has no owner. The workload becomes the owner when an agent learns from its pods again`,
       ];
@@ -51,7 +51,8 @@ export function createOwnerReferenceAdmission(client: ApiClient, types = BUILT_I
       );
     if (hasOtherUid && !isRestored) return mismatch('uid');
     if (contradicts(given?.['apiVersion'], apiVersion)) return mismatch('apiVersion');
-    // OpenShift refuses `blockOwnerDeletion` from a user who may not update the owner's finalizers, so it is not added.
+    // `blockOwnerDeletion` is not set, because OpenShift refuses it from a user who may not update the owner's
+    // finalizers.
     const complete = { ...given, apiVersion, kind, name, uid, controller: true };
     return {
       allowed: true,
@@ -61,7 +62,7 @@ export function createOwnerReferenceAdmission(client: ApiClient, types = BUILT_I
   };
 }
 
-/** A field of a reference may be left out or empty. */
+/** Returns whether a field of an owner reference is set to a wrong value. A missing or empty field is acceptable. */
 function contradicts(given: unknown, actual: string | undefined): boolean {
   return given !== undefined && given !== '' && given !== actual;
 }
@@ -69,11 +70,14 @@ function contradicts(given: unknown, actual: string | undefined): boolean {
 interface ClaimedOwner {
   readonly type: WorkloadType;
   readonly name: string;
-  /** Absent if the owner is derived from the proposal's name. */
+  /** The owner reference in the request. It is missing if the owner was derived from the proposal's name. */
   readonly given?: Readonly<Record<string, unknown>>;
 }
 
-/** Returns the only owner reference, or the reason why it is invalid. */
+/**
+ * Returns the workload that a proposal names as its owner, or a message that says why the reference is invalid. Without
+ * a reference, the name decides: `deploy-web` belongs to the Deployment `web`.
+ */
 function claimedOwner({ metadata }: KubeObject, types: readonly WorkloadType[]): ClaimedOwner | string {
   const references = metadata['ownerReferences'];
   const [given, ...others] = Array.isArray(references) ? (references as unknown[]) : [];
@@ -101,7 +105,10 @@ function isSame(given: Readonly<Record<string, unknown>>, complete: Readonly<Rec
   return [...names].every((name) => given[name] === complete[name]);
 }
 
-/** Automatic binding and learning find the policy of a workload by this name. */
+/**
+ * Returns a warning if a proposal does not have the usual name for its workload, such as `deploy-web`. Learning and
+ * automatic binding look only for that name.
+ */
 function nameWarning(
   { metadata }: KubeObject,
   { kind, prefix }: WorkloadType,

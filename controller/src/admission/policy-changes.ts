@@ -30,7 +30,10 @@ const ALLOWING: readonly SettingName[] = ['imageFiles', 'allowed', 'allowedPatte
 const ALLOWS_NOTHING =
   'spec.executables allows no executable, so no container can start in protect mode. To allow the files of each image, set imageFiles: All';
 
-/** Validates the rules of a policy, cluster policy or proposal, and warns if the change lowers protection. */
+/**
+ * Creates the webhook that validates the rules of a policy, a cluster policy or a proposal, and warns if a change
+ * lowers protection.
+ */
 export function createPolicyChangeAdmission(policies: Pick<KnownPolicies, 'implicitIn'>): Admit {
   return async (request) => {
     const { kind, namespace, object, oldObject } = request;
@@ -55,7 +58,7 @@ function* reviewClusterPolicy(
   object: KubeObject,
   oldObject: KubeObject | undefined,
 ): Steps<AdmissionVerdict> {
-  // The metadata has the temporary exceptions.
+  // The labels and annotations are passed on, because they hold the temporary exceptions.
   const toInput = ({ apiVersion, kind, metadata: { labels, annotations }, spec }: KubeObject) => ({
     apiVersion,
     kind,
@@ -76,14 +79,17 @@ function* reviewClusterPolicy(
   for (const loss of losses) warnings.add(toClusterLossWarning(loss));
   const edited = editedNamespaces(after.value, before);
   const present = yield* findClusterWarnings(after.value, edited);
-  // An unrelated write repeats no warning.
+  // Warnings that already applied to the old object are left out, so that an unrelated edit does not repeat them.
   const known = new Set(before && present.length > 0 ? yield* findClusterWarnings(before, edited) : []);
   for (const warning of present.filter((each) => !known.has(each)).slice(0, MAX_WARNINGS))
     warnings.add(warning);
   return { allowed: true, warnings: [...warnings] };
 }
 
-/** A bound pod leaves the namespace's default. */
+/**
+ * Returns warnings about what pods lose when a policy starts to bind them automatically. The namespace's default
+ * policy, which may be stricter, no longer applies where the pod's own policy does.
+ */
 async function autoBindLosses(
   policy: WorkloadPolicy,
   implicit: readonly WorkloadPolicy[],
@@ -102,7 +108,9 @@ async function autoBindLosses(
   );
 }
 
-/** The policy label of a pod or pod template. Undefined if it has none. */
+/**
+ * A change of the policy label on a pod or a pod template. `before` or `after` is undefined where there is no label.
+ */
 export interface LabelChange {
   readonly namespace: string;
   readonly before: string | undefined;
@@ -110,7 +118,10 @@ export interface LabelChange {
   readonly containers: readonly PodContainer[];
 }
 
-/** Warnings about what the containers lose by a change of their policy label. @throws ApiError, ConnectionError */
+/**
+ * Returns warnings about the protection that containers lose when their policy label changes.
+ * @throws ApiError or ConnectionError if a policy cannot be read
+ */
 export async function describeLabelLosses(
   known: Pick<KnownPolicies, 'implicitIn' | 'read'>,
   { namespace, before, after, containers }: LabelChange,

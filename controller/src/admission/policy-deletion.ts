@@ -17,24 +17,28 @@ import { readPolicy } from '../status/known-policy.ts';
 import { type Admit, ALLOWED, refused } from './admission-review.ts';
 import { findCoveringPolicies, type ImplicitPolicies } from './namespace-default.ts';
 
-/** Number of pods that a denial lists. */
+/** The number of pods that the message names when a deletion is refused. */
 const MAX_NAMES = 10;
 const PAGE_PODS = 250;
-/** Pods are counted only up to this number. */
+/** The search for pods that use a policy stops once it has found this many. */
 const MAX_COUNTED = 1_000;
-/** Finished pods start no more containers. */
+/** The field selector that leaves out finished pods. They start no more containers, so they need no policy. */
 const NOT_FINISHED = 'status.phase!=Succeeded,status.phase!=Failed';
-/** Argo CD shows no warnings, so each denial ends with its remedy. */
+/**
+ * The advice at the end of a refusal. It is part of the message instead of a warning, because Argo CD shows no
+ * warnings.
+ */
 const ORDER_REMEDY =
   'Without the policy, their containers could not restart, so delete or unbind the workload first. If one manifest contains the workload and the policy, put the policy last. With Argo CD, add the sync option PruneLast=true';
 const DEFAULT_REMEDY =
   "The policy is the namespace's default, so first remove its field spec.binding.namespaceDefault. If the policy is in git, remove the field in one commit and delete the policy in the next";
 
 /**
- * Denies the deletion of a policy that pods still use, because their containers could not restart. Policies in a
- * terminating namespace can be deleted. Pods that are being deleted, by themselves or with their workload, do not count:
- * agents retain a deleted policy until its last container has ended. Neither do the pods that a policy for all pods only
- * covers: they run and restart without it.
+ * Creates the webhook that refuses to delete a policy that pods still use, because their containers could not restart.
+ * A policy in a terminating namespace can always be deleted. Two kinds of pods do not count:
+ * - Pods that are being deleted, alone or with their workload. An agent keeps a deleted policy until its last container
+ *   has ended.
+ * - Pods that the policy covers only through `binding.allPods`. They can run and restart without it.
  */
 export function createPolicyDeletionAdmission(
   client: ApiClient,
@@ -121,12 +125,13 @@ async function isEnding(client: ApiClient, namespace: string, signal: AbortSigna
   return found === undefined || found.metadata['deletionTimestamp'] !== undefined;
 }
 
-/** The API server requires all of these fields. */
+/** The fields of an owner reference that are always present, because the API server requires them. */
 type OwnerReference = Readonly<Record<'apiVersion' | 'kind' | 'name' | 'uid', string>>;
 
 /**
- * Creates a predicate for one review: whether a pod is being deleted, or the garbage collector is about to delete it.
- * An owner of another type than `types` counts as existing. Call it for one pod at a time.
+ * Creates a function that says whether a pod is being deleted, or the garbage collector is about to delete it. An owner
+ * whose kind is not in `types` is assumed to exist. The function caches its answers, so use it for only one request,
+ * and for one pod at a time.
  */
 function createDeletionCheck(options: {
   readonly client: ApiClient;
@@ -143,7 +148,7 @@ function createDeletionCheck(options: {
     for (const reference of references) {
       const key = JSON.stringify(reference);
       if (!verdicts.has(key)) {
-        // Ends a cycle of owners.
+        // This provisional answer ends the recursion if objects own each other in a cycle.
         verdicts.set(key, false);
         verdicts.set(key, await deletesDependents(reference));
       }
@@ -161,12 +166,12 @@ function createDeletionCheck(options: {
       owner = await client.request({ path: objectPath({ resource, namespace, name }), signal });
     } catch (error) {
       if (!(error instanceof ApiError) || error.code !== 404) throw error;
-      // A version that is not served also causes a 404, without the object's name.
+      // A 404 can also mean that the API version is not served. The owner was deleted only if the message names it.
       return error.serverMessage.includes(`"${name}"`);
     }
     if (!isKubeObject(owner)) return false;
     if (owner.metadata.uid !== uid) return true;
-    // After `--cascade=orphan` the pods continue to run.
+    // An owner that is deleted with `--cascade=orphan` has the finalizer `orphan`, and its pods keep running.
     const finalizers = (owner.metadata['finalizers'] ?? []) as readonly string[];
     return !finalizers.includes('orphan') && (await isDeleted(owner));
   }

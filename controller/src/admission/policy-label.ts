@@ -8,12 +8,12 @@ import { type AdmissionRequest, type AdmissionVerdict, type Admit, ALLOWED } fro
 import type { ReviewedTemplate } from './template-policies.ts';
 import type { LabelChange } from './policy-changes.ts';
 
-/** How to handle a new pod whose policy does not exist. */
+/** What the webhook does with a new pod whose label names a policy that does not exist. */
 export type UnknownPolicyAction = 'warn' | 'deny';
 export const UNKNOWN_POLICY_ACTIONS = ['warn', 'deny'] as const satisfies readonly UnknownPolicyAction[];
 
 const AUDIT_KEY = 'unknown-policy';
-/** A static pod is already running when its mirror pod is reviewed. */
+/** The annotation of a static pod's mirror pod. Such a pod is not checked, because it is already running. */
 const MIRROR_ANNOTATION = 'kubernetes.io/config.mirror';
 
 export interface PolicyLabelOptions {
@@ -24,14 +24,19 @@ export interface PolicyLabelOptions {
 }
 
 /**
- * Warns if the policy label of a pod or workload names a missing policy, is set where it has no effect, or lowers
- * protection, and if a policy denies a probe or hook. Only pods with a missing policy are denied, and only if that is
- * configured. The agent does not start their containers in either case.
+ * Creates the webhook that checks the policy label of pods and workloads. It warns in these cases:
+ * - The label names a policy that does not exist.
+ * - The label is on the workload itself, where it has no effect.
+ * - A change of the label lowers protection.
+ * - A policy would deny a probe or a lifecycle hook, or cannot be enforced on the pod's node.
+ *
+ * Only a pod with a missing policy is refused, and only if `unknownPolicy` is `deny`. Even if such a pod is admitted,
+ * the agent does not let its containers start.
  */
 export function createPolicyLabelAdmission(options: PolicyLabelOptions): Admit {
   const { policyExists, unknownPolicy, describeLosses, describeDenials } = options;
 
-  /** Returns the policy that the label names, if that policy does not exist. */
+  /** Returns the label's value if it is invalid or names a policy that does not exist, and otherwise undefined. */
   async function missing(namespace: string, label: string, signal: AbortSignal): Promise<string | undefined> {
     const binding = readPolicyBinding(new Map([[POLICY_LABEL, label]]));
     if (binding.kind === 'invalid') return label;
@@ -69,7 +74,7 @@ export function createPolicyLabelAdmission(options: PolicyLabelOptions): Admit {
       if (label === undefined || isMirror) return ALLOWED;
       const policy = await missing(namespace, label, signal);
       if (policy !== undefined) return unknownPolicyOfPod(namespace, policy, unknownPolicy);
-      // The controller that creates a pod shows no warnings.
+      // A pod with an owner was created by a controller, which shows warnings to no one, so they are not computed.
       return object.metadata['ownerReferences'] === undefined
         ? await warnOfEffects(request, signal)
         : ALLOWED;
@@ -131,7 +136,9 @@ function templateLabels(kind: string, object: KubeObject): Record<string, unknow
   return labelsAt(object, TEMPLATE_PATHS.get(kind) ?? POD_TEMPLATE);
 }
 
-/** Whether the label is set on the workload itself or on a CronJob's job template. */
+/**
+ * Returns whether the policy label is on the workload itself or on a CronJob's job template, where it has no effect.
+ */
 function isLabelled(kind: string, object: KubeObject): boolean {
   const jobLabels = kind === 'CronJob' ? labelsAt(object, ['spec', 'jobTemplate']) : {};
   return POLICY_LABEL in labelsAt(object, []) || POLICY_LABEL in jobLabels;

@@ -7,8 +7,9 @@ import { mayCreatePolicies } from './access-review.ts';
 import { type AdmissionRequest, type Admit, ALLOWED, refused } from './admission-review.ts';
 
 /**
- * Promotion creates a policy. Setting or changing the promote label, or changing the spec of a labelled proposal,
- * therefore requires the permission to create policies. Agents do not have it.
+ * Creates the webhook that guards the promote label. Promotion creates a policy, so a user needs the permission to
+ * create policies in order to set or change the label, or to change the spec of a proposal that has it. The agents lack
+ * that permission, so a compromised node cannot promote.
  */
 export function createPromoteLabelAdmission(client: ApiClient): Admit {
   return async (request, signal) => {
@@ -30,7 +31,7 @@ export function createPromoteLabelAdmission(client: ApiClient): Admit {
   };
 }
 
-/** Whether the update changes the policy that promotion would create. */
+/** Returns whether a write changes the policy that promotion would create, through the label or the spec. */
 function asksForMore({ object, oldObject }: AdmissionRequest): boolean {
   if (oldObject === undefined) return true;
   const labelOf = (each: typeof object): string | undefined => each?.metadata.labels?.[PROMOTE_LABEL];

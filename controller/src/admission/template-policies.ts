@@ -3,11 +3,11 @@ import { readPolicyBinding } from '@runtime-enforcer/api/policy/binding';
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import type { KnownPolicies } from './known-policies.ts';
 
-/** A pod, or the pod template of a workload. */
+/** A pod, or the pod template of a workload, that a webhook is checking. */
 export interface ReviewedTemplate {
   readonly namespace: string;
   readonly workload: { readonly kind: string; readonly name: string };
-  /** Its policy label. */
+  /** The value of the policy label, or undefined if the pod or template has none. */
   readonly label: string | undefined;
   readonly podSpec: unknown;
 }
@@ -15,8 +15,8 @@ export interface ReviewedTemplate {
 export type PolicySource = Pick<KnownPolicies, 'implicitIn' | 'autoBinderOf' | 'read'>;
 
 /**
- * Returns a function that selects the policies of a container of the template.
- * @throws ApiError, ConnectionError
+ * Returns a function that says which policies would apply to a container of the pod or template.
+ * @throws ApiError or ConnectionError if the named policy cannot be read
  */
 export async function readTemplatePolicies(
   known: PolicySource,

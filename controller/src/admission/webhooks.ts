@@ -18,7 +18,7 @@ import { createPolicyDeletionAdmission } from './policy-deletion.ts';
 import { createPolicyLabelAdmission, type UnknownPolicyAction } from './policy-label.ts';
 import { createPromoteLabelAdmission } from './promote-label.ts';
 
-/** All webhooks by their path in the chart's webhook configurations. */
+/** Creates the handlers of all admission webhooks, by the URL path that the chart's webhook configurations call. */
 export function createWebhooks(options: {
   readonly client: ApiClient;
   readonly policies: KnownPolicies;
@@ -27,7 +27,7 @@ export function createWebhooks(options: {
   readonly ownNamespace: string;
   readonly unknownPolicy: UnknownPolicyAction;
   readonly types: readonly WorkloadType[];
-  /** Undefined: no node is excluded. */
+  /** The node selector and affinity of the agents. Without it, every node needs an agent. */
   readonly agentPlacement: AgentPlacement | undefined;
 }): ReadonlyMap<string, Admit> {
   const { client, policies, ownNamespace, exemptNamespaces, unknownPolicy, types } = options;

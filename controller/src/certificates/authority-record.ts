@@ -1,32 +1,37 @@
+// Decides when the built-in certificate authority (CA) is replaced. A new CA is first added to the trusted
+// certificates, and signs only after all components have had time to receive them.
+
 import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { type CertifiedKey, createAuthority } from '@runtime-enforcer/certs/authority';
 
 const PEM_CERTIFICATE = /-----BEGIN CERTIFICATE-----[^-]*-----END CERTIFICATE-----/g;
-/** The final fraction of an authority's lifetime, during which it has a successor. */
+/** The last part of a CA's lifetime, as a fraction. When it begins, the next CA is created. */
 const SUCCESSION = 1 / 4;
-/** Kubelet takes up to two minutes to replace the files of a mounted secret. */
+/**
+ * The longest time for which a new CA is only trusted, before it starts to sign. It must exceed the two minutes that
+ * the kubelet can take to update the files of a mounted Secret.
+ */
 const MAX_ANNOUNCEMENT_MS = 3_600_000;
-/** The announcement period of a short-lived authority. */
+/** The fraction of its lifetime for which a short-lived CA is only trusted, if that is less than the maximum above. */
 const ANNOUNCEMENT = 1 / 16;
 
-/** The stored state of a release's certificate authority. */
+/** The state of the built-in CA, as it is stored in a Secret. */
 export interface AuthorityRecord {
-  /** The signing authority. */
+  /** The CA that signs new certificates. */
   readonly current: CertifiedKey;
-  /** Already trusted. Starts signing when all components have received it. */
+  /** The CA that will replace the current one. It is already trusted, and starts to sign some time after `since`. */
   readonly next: { readonly pair: CertifiedKey; readonly since: Date } | undefined;
-  /** The trust bundle, as PEM. */
+  /** The certificates of all trusted CAs, in PEM format. */
   readonly trusted: string;
 }
 
-/** The keys of the Secret that stores the record. */
+/** The data of a Secret, with its values decoded from Base64. */
 export type SecretFields = Readonly<Record<string, string>>;
 
 /**
- * Returns the wanted record: creates the first authority, announces a successor before it signs, and removes expired
- * authorities from the trust bundle. The result equals the input if nothing has to change.
- *
- * @param fields data of the Secret; missing or invalid values are generated
+ * Returns the state that the CA's Secret should have now. It creates the first CA, adds a successor before the current
+ * CA expires, later lets the successor sign, and stops trusting expired CAs. Usually nothing has to change.
+ * @param fields the data of the Secret. A missing or invalid CA is replaced by a new one.
  */
 export async function renewedAuthority(
   fields: SecretFields,
@@ -60,7 +65,7 @@ export async function renewedAuthority(
   return { current, next, trusted: bundle([...trusted, ...all]) };
 }
 
-/** Converts a record to Secret data. */
+/** Converts the state of the CA to the data of its Secret. */
 export function recordFields({ current, next, trusted }: AuthorityRecord): SecretFields {
   const fields = { 'tls.crt': current.certificate, 'tls.key': current.key, 'ca.crt': trusted };
   if (next === undefined) return fields;
@@ -81,7 +86,7 @@ function readRecord(fields: SecretFields): Omit<AuthorityRecord, 'trusted'> | un
   return { current, next: isAnnounced ? { pair, since } : undefined };
 }
 
-/** Undefined unless the certificate is valid and matches the key. */
+/** Returns the certificate and the key if both can be parsed and belong together, and otherwise undefined. */
 function readPair(certificate: string | undefined, key: string | undefined): CertifiedKey | undefined {
   if (certificate === undefined || key === undefined) return undefined;
   try {
@@ -96,7 +101,7 @@ function endOf({ certificate }: CertifiedKey): Date {
   return new X509Certificate(certificate).validToDate;
 }
 
-/** The valid, unexpired certificates of a PEM text. */
+/** Returns the certificates in a PEM bundle that can be parsed and have not expired. */
 function living(text: string, now: Date): string[] {
   return (text.match(PEM_CERTIFICATE) ?? []).filter((block) => {
     try {

@@ -7,8 +7,9 @@ const VERSION_PREFIX = '..version-';
 const SECRET_MODE = 0o600;
 
 /**
- * Replaces all files of a directory at once, as kubelet does for a mounted secret: each name is a link into the version
- * to which `..data` points, and only that link is swapped. Previous versions are removed.
+ * Replaces all files of a directory at once, so that a reader never sees a new certificate with an old key. It works as
+ * the kubelet does for a mounted Secret: each file is a link through `..data`, and only that link is switched to a new
+ * subdirectory. The previous subdirectory is kept, and older ones are removed.
  */
 export async function writeVolume(directory: string, files: SecretFields): Promise<void> {
   await mkdir(directory, { recursive: true });

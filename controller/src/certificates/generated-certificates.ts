@@ -1,5 +1,5 @@
-// The built-in certificate authority. It keeps the authority and the certificates of all components in Secrets, renews
-// them, and makes the webhook configurations trust them.
+// The built-in certificate authority (CA). It keeps the CA and the certificates of all components in Secrets, renews
+// them, and puts the CA into the webhook configurations.
 
 import { setInterval, setTimeout as sleep } from 'node:timers/promises';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
@@ -20,12 +20,15 @@ import {
 } from './part-certificate.ts';
 import { renewedCertificate } from './renewed-certificate.ts';
 
-/** Interval between reconciles. */
+/** The usual interval at which the certificates are checked for renewal. */
 const MAX_INTERVAL_MS = 30_000;
-/** The interval for short-lived certificates. */
+/**
+ * The fraction of its lifetime after which a short-lived certificate is checked, if that is less than the usual
+ * interval.
+ */
 const INTERVAL = 1 / 20;
 const ATTEMPTS = 5;
-/** Time limit for the first certificates. */
+/** The time for which the controller tries to get its first certificates, before its start fails. */
 const FIRST_BUDGET_MS = 60_000;
 const FIRST_RETRY_MS = 1_000;
 
@@ -34,7 +37,7 @@ export interface GeneratedCertificatesOptions {
   readonly names: ReleaseNames;
   readonly authorityLifetimeMs: number;
   readonly lifetimeMs: number;
-  /** Directory for the certificates of this process. */
+  /** The directories to which the certificates that this process itself uses are written, by component. */
   readonly directories: Readonly<Partial<Record<CertifiedPart, string>>>;
   readonly log: Pick<Logger, 'info' | 'warn'>;
   readonly now?: () => Date;
@@ -42,9 +45,8 @@ export interface GeneratedCertificatesOptions {
 
 export interface GeneratedCertificates {
   /**
-   * Creates missing certificates and renews them before they expire. Every replica does this; optimistic locking
-   * resolves concurrent writes.
-   *
+   * Creates the missing certificates, and from then on renews them before they expire. Every replica does this. If two
+   * write the same Secret, one gets a conflict and reads the other's result.
    * @throws Error if the first certificates are not available within a minute
    */
   start(): Promise<void>;
@@ -64,7 +66,7 @@ export function createGeneratedCertificates(options: GeneratedCertificatesOption
   const intervalMs = Math.min(MAX_INTERVAL_MS, lifetimeMs * INTERVAL);
   const ending = new AbortController();
   const { signal } = ending;
-  /** The current contents of the directories. */
+  /** The files that were last written to each directory, as JSON, so that unchanged files are not written again. */
   const standing = new Map<CertifiedPart, string>();
   let working: Promise<void> = Promise.resolve();
   let lastError = '';
@@ -83,7 +85,7 @@ export function createGeneratedCertificates(options: GeneratedCertificatesOption
         return { fields: recordFields(record), value: record };
       },
     );
-    // A new authority must be trusted before a component presents one of its certificates.
+    // The API server must trust a new CA before the webhooks present a certificate from it, so this write comes first.
     await trustInWebhooks(client, names.release, authority.trusted, signal);
     for (const { part, secret, dnsNames } of partCertificates(names)) {
       const { value: files, isWritten } = await updateSecret(
@@ -138,7 +140,10 @@ export function createGeneratedCertificates(options: GeneratedCertificatesOption
   };
 }
 
-/** Updates a Secret if its data differs. */
+/**
+ * Gives a Secret the data that `wanted` computes from its current data, unless they are equal. Retries after a
+ * conflict.
+ */
 async function updateSecret<Value>(
   client: ApiClient,
   { names, name, signal }: { names: ReleaseNames; name: string; signal: AbortSignal },
@@ -190,10 +195,9 @@ function isSame(one: SecretFields, other: SecretFields): boolean {
 const KINDS = ['mutating', 'validating'] as const;
 
 /**
- * Sets the CA bundle of the release's webhooks.
- *
- * @param authority certificates as PEM
- * @throws ApiError, ConnectionError, ContendedError
+ * Sets the `caBundle` of every webhook in the Helm release's webhook configurations.
+ * @param authority the trusted CA certificates, in PEM format
+ * @throws ApiError, ConnectionError or ContendedError
  */
 async function trustInWebhooks(
   client: ApiClient,
@@ -219,7 +223,7 @@ async function trustInWebhooks(
   }
 }
 
-/** Undefined if every webhook already has this CA bundle. */
+/** Returns a webhook configuration with `caBundle` set on every webhook, or undefined if they all have it already. */
 function trusting(configuration: KubeObject, caBundle: string): KubeObject | undefined {
   const found = configuration['webhooks'];
   const webhooks = (Array.isArray(found) ? found : []).filter(isJsonObject);

@@ -10,10 +10,13 @@ import type { Logger } from '@runtime-enforcer/telemetry/logger';
 import type { LeaderTask } from '../leadership/leadership.ts';
 
 const INTERVAL_MS = 30_000;
-/** On a new node the agent and the driver start at the same time. */
+/** A younger agent pod is not reported, because on a new node the agent and the CSI driver start at the same time. */
 const MIN_AGE_MS = 30_000;
 
-/** Records an Event on each agent pod that waits for cert-manager's CSI driver. kubelet's own Event names no remedy. */
+/**
+ * Creates the task that records an Event on each agent pod that cannot start because its node lacks cert-manager's CSI
+ * driver. The kubelet's own Event for that does not say what to do.
+ */
 export function createMissingDriverReporter(options: {
   readonly client: ApiClient;
   readonly events: Pick<EventRecorder, 'record'>;
@@ -48,7 +51,7 @@ export function createMissingDriverReporter(options: {
         signal,
       });
       for (const pod of objects) {
-        // The node is joining or leaving the cluster.
+        // The Node or its CSINode is not found while the node joins or leaves the cluster, and that needs no Event.
         await report(pod, signal).catch(ignoreNotFound);
       }
       return INTERVAL_MS;

@@ -2,32 +2,32 @@ import type { Resource } from '@runtime-enforcer/kube/resource-path';
 
 export const SECRETS: Resource = { group: '', version: 'v1', plural: 'secrets' };
 
-/** The components that authenticate with a certificate. */
+/** The components for which the built-in CA issues a certificate. */
 const PARTS = ['agent', 'controller', 'webhook', 'debugger', 'otel-collector'] as const;
 export type CertifiedPart = (typeof PARTS)[number];
 
-/** The names that the chart gives to a release. */
+/** The names from which the Secrets and DNS names of one Helm release are derived. */
 export interface ReleaseNames {
-  /** The name prefix of all its objects. */
+  /** The prefix that the chart puts before the name of each object of the release. */
   readonly release: string;
   readonly namespace: string;
   readonly clusterDomain: string;
 }
 
-/** The certificate of one component. */
+/** Where the certificate of one component is stored, and for which DNS names it is issued. */
 export interface PartCertificate {
   readonly part: CertifiedPart;
-  /** The Secret that stores it. */
+  /** The name of the Secret that stores the certificate. */
   readonly secret: string;
   readonly dnsNames: readonly string[];
 }
 
-/** The secret of the authority itself. */
+/** Returns the name of the Secret that stores the CA itself. */
 export function authoritySecret({ release }: ReleaseNames): string {
   return `${release}-ca`;
 }
 
-/** The certificates of all components, with the DNS names that their peers verify. */
+/** Returns the Secret of each component's certificate, and the DNS names that the component's peers verify. */
 export function partCertificates(names: ReleaseNames): PartCertificate[] {
   return PARTS.map((part) => ({
     part,

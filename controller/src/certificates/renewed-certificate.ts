@@ -3,12 +3,12 @@ import { issueCertificate } from '@runtime-enforcer/certs/authority';
 import { type KeyPair, parseKeyPair } from '@runtime-enforcer/certs/key-pair';
 import type { AuthorityRecord, SecretFields } from './authority-record.ts';
 
-/** The final fraction of a certificate's lifetime, during which it is renewed. */
+/** The last part of a certificate's lifetime, as a fraction. When it begins, the certificate is renewed. */
 const RENEWAL = 1 / 3;
 
 /**
- * Returns the wanted data of a component's Secret. The certificate is kept if the current authority signed it for
- * these names and it is not about to expire. Otherwise a new key and certificate are issued.
+ * Returns the data that a component's Secret should have now. The certificate is kept if the current CA signed it for
+ * these names and it is not about to expire. Otherwise a new key and a new certificate are issued.
  */
 export async function renewedCertificate(
   fields: SecretFields,
@@ -51,7 +51,7 @@ function isGood(pair: KeyPair | undefined, options: Parameters<typeof renewedCer
   const names = new Set((certificate.subjectAltName ?? '').split(', '));
   if (names.size !== dnsNames.length || !dnsNames.every((name) => names.has(`DNS:${name}`))) return false;
   const end = pair.notAfter.getTime();
-  // A certificate that expires with its authority gains nothing from a renewal.
+  // No certificate is valid for longer than its CA, so renewing one that expires with the CA would gain nothing.
   const isLongest = end >= issuer.validToDate.getTime();
   return isLongest || end - now.getTime() > lifetimeMs * RENEWAL;
 }

@@ -1,8 +1,9 @@
-// Keeps one managed policy in each namespace that a cluster policy selects, and a second one for its trial. Sums up
-// their statuses in the status of the cluster policy.
+// Copies each cluster policy into the namespaces that it selects, as a WorkloadPolicy, and adds a second copy while the
+// cluster policy has a trial. It also sums up the statuses of the copies in the status of the cluster policy. The code
+// calls such a copy a managed policy.
 //
-// Managed policies have no owner reference: the garbage collector would delete one that the next cluster policy is
-// about to take over.
+// The copies have no owner reference. When their cluster policy is deleted, the garbage collector would otherwise
+// delete a copy that another cluster policy is about to take over.
 
 import { isDeepStrictEqual } from 'node:util';
 import { describeError } from '@runtime-enforcer/api/base/errors';
@@ -59,15 +60,17 @@ import {
 } from './managed-policies.ts';
 
 const CONCURRENCY = 16;
-/** No watch reports when a quota or another webhook stops rejecting a write. */
+/**
+ * Failed writes are retried for ever, because no watch event says when a quota or another webhook stops refusing them.
+ */
 const RETRIES = { maxFailures: Infinity, backOff: { baseMs: 100, maxMs: 30_000, jitter: 0.5 } };
 const STATUS_INTERVAL_MS = 1_000;
 const STATUS_DEBOUNCE = { quietMs: 200, maxMs: STATUS_INTERVAL_MS };
-/** Wait for a cache that is known to be behind the API server. */
+/** The delay before a namespace is reconciled again, when the cache has turned out to be behind the API server. */
 const STALE_CACHE_MS = 1_000;
 
 export interface ClusterPolicyLoopOptions {
-  /** Writes only while this process leads. */
+  /** A client that refuses to write once this process is no longer the leader. */
   readonly client: ApiClient;
   readonly log: Logger;
   readonly exemptNamespaces: readonly string[];
@@ -85,7 +88,7 @@ export class ClusterPolicyLoop implements LeaderTask {
     transform: (object) => toManagedCopy(object, this.#copies.get(objectKey(object))),
     indexes: { namespace: ({ namespace }) => [namespace] },
   });
-  /** The error of the last reconcile, by namespace. */
+  /** The error message for each namespace whose last reconcile failed. The cluster policy's status shows it. */
   readonly #failures = new Map<string, string>();
   readonly #namespaceQueue: WorkQueue;
   readonly #statusQueue: WorkQueue;
@@ -132,12 +135,12 @@ export class ClusterPolicyLoop implements LeaderTask {
     await Promise.all([...this.#watches, this.#namespaceQueue, this.#statusQueue].map((each) => each.stop()));
   }
 
-  /** The valid cluster policies. */
+  /** Returns the cluster policies whose spec is valid. */
   policies(): ClusterWorkloadPolicy[] {
     return validPolicies(this.#policies.values());
   }
 
-  /** The stored status of each cluster policy, by name. */
+  /** Returns the stored status of each cluster policy, by the policy's name. */
   statuses(): ReadonlyMap<string, ClusterPolicyStatus> {
     return new Map(
       Array.from(this.#policies.entries(), ([name, { object }]) => [name, storedStatus(object)]),
@@ -190,7 +193,9 @@ export class ClusterPolicyLoop implements LeaderTask {
     for (const [name] of this.#policies.entries()) this.#statusQueue.addDebounced(name, STATUS_DEBOUNCE);
   }
 
-  /** Oldest first. The nodes apply the oldest one. */
+  /**
+   * Returns the copies of cluster policies in a namespace, oldest first. If there are several, nodes apply the oldest.
+   */
   #copiesIn(namespace: string, kind: 'enforced' | 'trial' = 'enforced'): ManagedCopy[] {
     return this.#copies
       .byIndex('namespace', namespace)
@@ -198,12 +203,17 @@ export class ClusterPolicyLoop implements LeaderTask {
       .sort((one, other) => one.createdAt - other.createdAt || (one.name < other.name ? -1 : 1));
   }
 
-  /** A cluster policy that has become invalid keeps its previous rules, as a WorkloadPolicy does on the nodes. */
+  /**
+   * Returns whether a copy must be left unchanged because its cluster policy has become invalid. The previous rules
+   * then stay in force, as they do on the nodes for an invalid WorkloadPolicy.
+   */
   #isFrozen(copy: ManagedCopy | undefined): boolean {
     return copy !== undefined && this.#policies.get(copy.clusterPolicy)?.problem !== undefined;
   }
 
-  /** Returns the delay until the next attempt if the caches are behind. */
+  /**
+   * Creates, updates or deletes the copies in one namespace. If the cache is behind, returns the delay before a retry.
+   */
   async #reconcile(name: string, call: Call): Promise<number | undefined> {
     const namespace = this.#namespaces.get(name);
     const [copy, ...surplus] = this.#copiesIn(name);
@@ -213,7 +223,8 @@ export class ClusterPolicyLoop implements LeaderTask {
     if (winner === undefined && copy !== undefined && (await this.#isSelectedNow(name, call)))
       return STALE_CACHE_MS;
 
-    // Deletions come last, so that an adopted trial is deleted after the enforced copy has its rules.
+    // Copies are deleted only after these writes. When a trial is adopted, its copy thus remains until the enforced
+    // copy has the trial's rules.
     const isCopyWanted =
       winner !== undefined && (await writeCopy(call, namespace, winner, copy, toManagedPolicy));
     const isTrialWanted =
@@ -234,10 +245,13 @@ export class ClusterPolicyLoop implements LeaderTask {
     this.#enqueueStatuses();
   }
 
-  /** Asks the API server: the webhook of another replica may have created a copy from newer objects than the cached ones. */
+  /**
+   * Asks the API server whether a cluster policy selects the namespace. A copy must not be deleted on the word of the
+   * cache alone, because another replica's webhook may have created it from newer objects.
+   */
   async #isSelectedNow(name: string, call: Call): Promise<boolean> {
     const request = { path: collectionPath(CLUSTER_WORKLOAD_POLICIES), query: {}, signal: call.signal };
-    // The CustomResourceDefinition may have been deleted.
+    // The list is not found if the CustomResourceDefinition of cluster policies has been deleted.
     const list = await listAllPages(call.client, request, (object) =>
       toKnownClusterPolicy(object, this.#policies.get(objectKey(object))),
     ).catch(ignoreNotFound);
@@ -305,7 +319,7 @@ export class ClusterPolicyLoop implements LeaderTask {
     });
     if (isDeepStrictEqual(status, before)) return;
     const path = objectPath({ resource: CLUSTER_WORKLOAD_POLICIES, name, subresource: 'status' });
-    // The watch delivers the newer object, which causes another update.
+    // A conflict needs no retry, because the watch then delivers the newer object, which triggers another update.
     await this.#options.client
       .request({
         method: 'PUT',
@@ -317,7 +331,7 @@ export class ClusterPolicyLoop implements LeaderTask {
   }
 }
 
-/** Creates or updates one managed policy. Returns false if the cluster policy needs no such copy. */
+/** Creates or updates one copy of a cluster policy. Returns false if no such copy is needed, as without a trial. */
 async function writeCopy(
   call: Call,
   namespace: KnownNamespace,
@@ -334,7 +348,9 @@ async function writeCopy(
   return true;
 }
 
-/** The state of the managed policies that a cluster policy should have in a namespace. A missing one is undefined. */
+/**
+ * Returns the state of a cluster policy in one namespace, from its copies there. A missing copy is given as undefined.
+ */
 function judgeCopies(
   copies: readonly (ManagedCopy | undefined)[],
   source: ClusterWorkloadPolicy,

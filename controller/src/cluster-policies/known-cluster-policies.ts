@@ -1,3 +1,6 @@
+// Parses cluster policies and their copies in namespaces for the controller's caches, and checks whether a copy is up
+// to date.
+
 import { finishSteps, type Steps } from '@runtime-enforcer/api/base/steps';
 import { exceptionKey, fingerprint } from '@runtime-enforcer/api/policy/exceptions/exceptions';
 import {
@@ -28,25 +31,31 @@ import { readAhead, statusOf, toPolicy } from '../status/known-policy.ts';
 
 export const NO_BACKUP_LABEL = 'velero.io/exclude-from-backup';
 
-/** A cluster policy in a cache, or why it is invalid. */
+/** A cached cluster policy, with either its parsed form or the reason why it is invalid. */
 export type KnownClusterPolicy = { readonly object: KubeObject } & Reading;
 
 type Reading =
   | { readonly policy: ClusterWorkloadPolicy; readonly problem?: undefined }
   | { readonly policy?: undefined; readonly problem: string };
 
-/** By the object of a watch event, which its store transforms next. */
+/** The results of {@link readClusterAhead}, kept under the object from the watch event until a cache stores it. */
 const readings = new WeakMap<KubeObject, Reading>();
 
-/** Does the work of {@link toKnownClusterPolicy} in slices, so that a large policy holds up no review. */
+/**
+ * Parses a cluster policy in short steps, so that a large policy does not delay the answers to webhooks. A later call
+ * of {@link toKnownClusterPolicy} with the same object uses the result.
+ */
 export async function readClusterAhead(object: KubeObject, previous?: KnownClusterPolicy): Promise<void> {
   if (previous !== undefined && versionOf(previous.object) === versionOf(object)) return;
-  // The transform meets the same error, and its store reports it.
+  // An error can be ignored here. `toKnownClusterPolicy` then parses again, and the cache reports the same error.
   const reading = await runInSlices(read(object)).catch(() => undefined);
   if (reading !== undefined) readings.set(object, reading);
 }
 
-/** Keeps the parsed spec of `previous` if only the status or other metadata has changed. */
+/**
+ * Converts a cluster policy to its cached form. The parsed policy of `previous` is reused unless the spec or the
+ * temporary exceptions have changed.
+ */
 export function toKnownClusterPolicy(given: KubeObject, previous?: KnownClusterPolicy): KnownClusterPolicy {
   const object = withoutManagedFields(given);
   if (previous !== undefined && versionOf(previous.object) === versionOf(object))
@@ -70,28 +79,30 @@ export function validPolicies(known: Iterable<KnownClusterPolicy>): ClusterWorkl
   return Array.from(known).flatMap(({ policy }) => policy ?? []);
 }
 
-/** What a cache keeps of a managed policy. */
+/** The cached fields of a WorkloadPolicy that the controller has created as a cluster policy's copy in a namespace. */
 export interface ManagedCopy {
   readonly namespace: string;
   readonly name: string;
   readonly uid: string | undefined;
   readonly createdAt: number;
-  /** Changes with the spec and the temporary exceptions. */
+  /** A string that changes whenever the copy's spec or its temporary exceptions change. */
   readonly version: string;
   readonly clusterPolicy: string;
-  /** It holds the rules on trial. */
+  /** Whether this copy holds the rules of the cluster policy's trial, instead of the enforced rules. */
   readonly isTrial: boolean;
-  /** Of the spec and the temporary exceptions. Empty if the spec is invalid. */
+  /** A hash of the copy's spec and temporary exceptions. It is empty if the spec is invalid. */
   readonly specHash: string;
-  /** The digest of the temporary exceptions that have an effect. */
+  /**
+   * A hash of the temporary exceptions that have an effect. It is compared with `status.observedTemporaryExceptions`.
+   */
   readonly temporaryDigest: string | undefined;
   readonly annotationKeys: readonly string[];
-  /** Its other annotations leave no room for the temporary exceptions. */
+  /** Whether the copy has so many other annotations that the annotation with the temporary exceptions may not fit. */
   readonly isCrowded: boolean;
-  /** Whether it has finalizers or owners, which would let others delay or cause its deletion. */
+  /** Whether the copy has finalizers or owner references, through which others could delay or cause its deletion. */
   readonly hasDependencies: boolean;
   readonly isExcludedFromBackups: boolean;
-  /** `Transitioning` until the status describes the current spec. */
+  /** The phase from the copy's status. It is `Transitioning` while the status still describes an earlier spec. */
   readonly phase: PolicyPhase;
   readonly message: string;
   readonly pods: number;
@@ -99,7 +110,9 @@ export interface ManagedCopy {
   readonly activeViolationCount: number;
 }
 
-/** Does the work of {@link toManagedCopy} in slices. */
+/**
+ * Parses a cluster policy's copy in short steps, so that a later {@link toManagedCopy} does not block the event loop.
+ */
 export async function readCopyAhead(object: KubeObject, previous?: ManagedCopy): Promise<void> {
   if (previous?.version !== versionOf(object)) await readAhead(object);
 }
@@ -143,10 +156,15 @@ export function toManagedCopy(object: KubeObject, previous?: ManagedCopy): Manag
 
 type WantedHashes = Readonly<Record<'enforced' | 'trial', string | undefined>>;
 
-/** By namespace, each computed at its first use. Namespaces without exceptions share one entry. */
+/**
+ * For each cluster policy, the hashes that its copies should have, by namespace. Each is computed when it is first
+ * needed. All namespaces without exceptions of their own get the same rules, so they share one entry.
+ */
 const wantedHashes = new WeakMap<ClusterWorkloadPolicy, Map<string, WantedHashes | undefined>>();
 
-/** Whether a managed policy has the rules and the label that a cluster policy gives to its namespace. */
+/**
+ * Returns whether a copy is up to date: it belongs to this cluster policy, and has its current rules for the namespace.
+ */
 export function isCopyOf(copy: ManagedCopy, policy: ClusterWorkloadPolicy): boolean {
   const byNamespace =
     wantedHashes.get(policy) ?? new Map(Array.from(distinctNamespaces(policy), (each) => [each, undefined]));
@@ -186,7 +204,10 @@ function hashPolicy({ metadata, spec }: WorkloadPolicy, temporary: StoredExcepti
   return fingerprint([workloadPolicyObject({ metadata, spec: rules })['spec'], lasting, temporary]);
 }
 
-/** The limits of the chart's admission policy for managed policies, which a copy from an earlier release can exceed. */
+/**
+ * The limits that the chart's admission policy sets for the annotations of a cluster policy's copy. A copy from an
+ * earlier release can exceed them.
+ */
 const MAX_ANNOTATIONS = 400;
 const MAX_OTHER_ANNOTATION_BYTES = 120_000;
 

@@ -1,3 +1,5 @@
+// Creates, updates and deletes the copies of cluster policies in namespaces, which the code calls managed policies.
+
 import { isTrial } from '@runtime-enforcer/api/policy/applied-policies';
 import { CLUSTER_POLICY_LABEL, TEMPORARY_EXCEPTIONS_KEY } from '@runtime-enforcer/api/resources/api-names';
 import { WORKLOAD_POLICIES } from '@runtime-enforcer/api/resources/api-paths';
@@ -21,7 +23,7 @@ import {
   toManagedCopy,
 } from './known-cluster-policies.ts';
 
-/** Every function here throws ApiError and ConnectionError. */
+/** What a request to the API server needs. Each function that takes it can throw ApiError or ConnectionError. */
 export interface Call {
   readonly client: ApiClient;
   readonly signal: AbortSignal;
@@ -38,7 +40,7 @@ export function toKnownNamespace({ metadata }: KubeObject): KnownNamespace {
   return { name, labels: new Map(Object.entries(labels)), isTerminating: deletionTimestamp !== undefined };
 }
 
-/** Undefined if the namespace does not exist. */
+/** Reads a namespace from the API server. Returns undefined if the namespace does not exist. */
 export async function readNamespace(call: Call, name: string): Promise<KnownNamespace | undefined> {
   const namespace = await send(call, { path: objectPath({ resource: NAMESPACES, name }) }).catch(
     ignoreNotFound,
@@ -47,8 +49,9 @@ export async function readNamespace(call: Call, name: string): Promise<KnownName
 }
 
 /**
- * Creates the managed policy of a namespace, or returns the one that another replica has created. If a user's policy
- * has the usual name, the API server generates another, so that no tenant can keep a cluster policy out.
+ * Creates a cluster policy's copy in a namespace, or returns the copy that another replica has just created. If a
+ * user's policy already has the usual name, the copy gets a generated name, so that no tenant can keep a cluster policy
+ * out by taking its name.
  */
 export async function createManagedPolicy(call: Call, managed: WorkloadPolicy): Promise<ManagedCopy> {
   const wanted = toStoredPolicy(managed);
@@ -68,7 +71,10 @@ export async function createManagedPolicy(call: Call, managed: WorkloadPolicy): 
   );
 }
 
-/** Replaces the rules in one write, so that agents see the previous policy or the next one, and never none. */
+/**
+ * Updates a cluster policy's copy in a single write, so that agents see either the old rules or the new ones, and the
+ * namespace is never without a policy.
+ */
 export async function updateManagedPolicy(
   call: Call,
   policy: ClusterWorkloadPolicy,
@@ -80,7 +86,7 @@ export async function updateManagedPolicy(
   const stored = await send(call, {
     method: 'PATCH',
     path: objectPath({ resource: WORKLOAD_POLICIES, namespace, name }),
-    // Unlike an update, a patch does not conflict with writes of the status.
+    // A patch is used because an update would conflict with the frequent writes of the copy's status.
     patchType: 'application/json-patch+json',
     body: [
       { op: 'test', path: '/metadata/uid', value: uid },
@@ -108,7 +114,10 @@ function labelsAndAnnotations({ metadata, spec }: WorkloadPolicy) {
   return withStoredExceptions({ labels }, toStoredExceptions(spec.exceptions));
 }
 
-/** Sets or removes the temporary exceptions. The other annotations are requests to acknowledge violations. */
+/**
+ * Returns the JSON patch that sets or removes the annotation with the temporary exceptions. The other annotations are
+ * normally kept, because users acknowledge violations through them.
+ */
 function patchAnnotation(
   { annotationKeys, isCrowded }: ManagedCopy,
   text: string | undefined,
@@ -118,7 +127,7 @@ function patchAnnotation(
     path: '/metadata/annotations',
     value: { [TEMPORARY_EXCEPTIONS_KEY]: text },
   };
-  // A tenant's annotations must not keep a change out.
+  // A tenant could block every change by filling the space for annotations, so the other annotations are then dropped.
   if (isCrowded) return [replacement];
   const path = `/metadata/annotations/${TEMPORARY_EXCEPTIONS_KEY.replace('/', '~1')}`;
   if (text === undefined)
@@ -148,7 +157,10 @@ export async function deleteManagedPolicy(call: Call, copy: ManagedCopy): Promis
     .catch(ignoreNotFound);
 }
 
-/** A restore would fail, because only the controller may create a managed policy. */
+/**
+ * Adds the label that keeps a cluster policy's copy out of Velero's backups. Restoring the copy would fail, because
+ * only the controller may create it.
+ */
 function toStoredPolicy(managed: WorkloadPolicy): WorkloadPolicy {
   const labels = new Map(managed.metadata.labels).set(NO_BACKUP_LABEL, 'true');
   return { ...managed, metadata: { ...managed.metadata, labels } };

@@ -1,5 +1,6 @@
-// Removes the temporary exceptions that have ended, and records each grant, extension and removal in an Event and in
-// the log. Nodes end an exception by themselves, so nothing here decides about an exec.
+// Removes temporary exceptions from their policies when they have ended. It also records an Event and a log line
+// whenever a temporary exception is added, extended or removed. The nodes stop applying an exception at its end time by
+// themselves, so enforcement does not depend on this file.
 import { readGrantors } from '@runtime-enforcer/api/policy/exceptions/exception-list';
 import { isSameScope, grantsOf } from '@runtime-enforcer/api/policy/exceptions/exception-edits';
 import {
@@ -39,19 +40,25 @@ import type { LeaderTask } from '../leadership/leadership.ts';
 import { findTemporaryChanges } from '@runtime-enforcer/api/policy/changes/temporary-changes';
 import { describeException } from '@runtime-enforcer/api/policy/setting-texts';
 
-/** Limits the effect of a step of the clock, and keeps a timer within its range. */
+/**
+ * The longest wait before a policy's exceptions are checked again. It limits the delay after a jump of the clock, and
+ * keeps the wait within the range of a timer.
+ */
 const MAX_DELAY_MS = 60_000;
 const POINTER = TEMPORARY_EXCEPTIONS_KEY.replace('/', '~1');
 
 export interface ExpiryOptions {
-  /** Writes only while this process leads. */
+  /** A client that refuses to write once this process is no longer the leader. */
   readonly client: ApiClient;
-  /** Separate from the recorder of violations, because a recorder limits the rate of Events for each object. */
+  /**
+   * The recorder of Events. It must not be the one for violations, because a recorder limits the rate of Events for
+   * each object, and a burst of violations would use up that limit.
+   */
   readonly events: Pick<EventRecorder, 'record'>;
   readonly log: Logger;
 }
 
-/** What the cache keeps of a policy or a cluster policy with temporary exceptions. */
+/** The cached fields of a policy or a cluster policy that has temporary exceptions. */
 interface Holder {
   readonly subject: EventSubject;
   readonly digest: string | undefined;
@@ -67,7 +74,7 @@ export function createExceptionExpiry({ client, events, log }: ExpiryOptions): L
   const queue = createWorkQueue({
     maxFailures: Infinity,
     async process(key, signal) {
-      // Only the key of a WorkloadPolicy has a namespace.
+      // The keys of the two caches cannot collide, because only the key of a WorkloadPolicy includes a namespace.
       const holder = policies.get(key) ?? clusterPolicies.get(key);
       if (holder === undefined) return undefined;
       const nowMs = Date.now();
@@ -86,7 +93,7 @@ export function createExceptionExpiry({ client, events, log }: ExpiryOptions): L
       return;
     }
     const previous = change.type === 'updated' ? change.previous : undefined;
-    // Most updates are those of the status.
+    // Most updates of a policy change only its status, and leave the temporary exceptions as they are.
     if (previous?.digest === value.digest && previous?.problem === value.problem) return;
     recordGranted(value, previous?.exceptions ?? []);
     if (previous !== undefined) recordRemoved(previous, value.exceptions);
@@ -99,7 +106,10 @@ export function createExceptionExpiry({ client, events, log }: ExpiryOptions): L
     queue.add(key);
   }
 
-  /** A new leader records every exception that is in force, because one may have been granted while no controller ran. */
+  /**
+   * Records an Event for each temporary exception that was added or extended. A new leader records all exceptions that
+   * are in force, because some may have been added while no controller was running.
+   */
   function recordGranted(holder: Holder, previous: readonly PolicyException[]): void {
     const { subject } = holder;
     const grantors = readGrantors(holder.grantedBy);
@@ -141,7 +151,8 @@ export function createExceptionExpiry({ client, events, log }: ExpiryOptions): L
   const common = {
     client,
     onChange,
-    // Managed policies are left out: their exceptions are copies, which end with those of the cluster policy.
+    // The copies of cluster policies are not watched. Their exceptions are removed when those of the cluster policy
+    // are.
     labelSelector: `${TEMPORARY_EXCEPTIONS_KEY},!${CLUSTER_POLICY_LABEL}`,
     onError: (err: unknown, waitMs: number) =>
       log.warn({ err, waitMs }, 'watching temporary exceptions failed; will retry'),
@@ -183,14 +194,17 @@ function toHolder({ metadata }: KubeObject): Holder {
   };
 }
 
-/** Whether an exception is the previous one, possibly with more settings. */
+/** Returns whether `next` is the same exception as `previous`, apart from allowing more. */
 function continues(next: PolicyException, previous: PolicyException): boolean {
   if (next.until !== previous.until || next.mode !== previous.mode || !isSameScope(next, previous))
     return false;
   return hasSettings(next.executables, grantsOf(previous));
 }
 
-/** The reason and the settings come last, because the message of an Event is truncated. */
+/**
+ * Returns the message of an Event about an exception. The reason and the settings come last, because a long message is
+ * truncated.
+ */
 function describeEvent(
   { until: _stated, since, reason, ...exception }: PolicyException,
   {
@@ -211,7 +225,10 @@ function describeEvent(
   return escapeUnprintable(sentences.join(' '));
 }
 
-/** Unlike an update, a patch does not conflict with writes of the status. It fails if the exceptions have changed. */
+/**
+ * Replaces the temporary exceptions of a policy, and fails if someone else has changed them meanwhile. It sends a
+ * patch, because an update would conflict with the frequent writes of the status.
+ */
 async function replaceExceptions(
   client: ApiClient,
   { subject, digest }: Holder,

@@ -1,6 +1,6 @@
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 
-/** A write was refused because this process is not the leader. */
+/** The error for a write that was not sent, because this process is no longer the leader. */
 export class NotLeaderError extends Error {
   constructor(what: string) {
     super(`${what}: not sent because this process is not the leader`);
@@ -9,8 +9,8 @@ export class NotLeaderError extends Error {
 }
 
 /**
- * A client that writes only while this process leads. It checks immediately before each write: a process that was
- * suspended resumes before its timers notice that it lost the lease.
+ * Creates a client that refuses to write unless this process is the leader. It checks immediately before it sends each
+ * write, because a process that was suspended can resume before its timers notice that the lease has expired.
  */
 export function createLeaderClient(client: ApiClient, isLeader: () => boolean): ApiClient {
   return {

@@ -1,40 +1,45 @@
-// Runs the leader's tasks while this process holds the lease, and only then.
+// Takes part in the leader election, and runs the leader's tasks for as long as this process holds the lease.
 
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { createLeaseElector, type LeaseTimings } from '@runtime-enforcer/kube/lease-elector';
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
 import { createLeaderClient } from './leader-client.ts';
 
-/** The lease name of the public reference, so that both never lead at the same time. */
+/**
+ * The name of the lease. Rancher's Runtime Enforcer uses the same name, so that its controller and this one never lead
+ * at the same time during a migration.
+ */
 const LEASE_NAME = '4e873589.rancher.io';
 
 export interface LeadershipOptions {
   readonly client: ApiClient;
-  /** The namespace of the lease. */
+  /** The namespace in which the Lease object is stored. */
   readonly namespace: string;
-  /** Unique for each process. */
+  /** The name under which this process holds the lease. It must be unique for each process. */
   readonly identity: string;
-  /** Undefined: there is no election, and this process leads. */
+  /** The timings of the election. Without them there is no election, and this process always leads. */
   readonly timings: LeaseTimings | undefined;
-  /** Creates the tasks of a term. @param client writes only while this process leads */
+  /** Creates the tasks each time this process becomes the leader. `client` refuses to write once it no longer is. */
   readonly tasks: (client: ApiClient) => readonly LeaderTask[];
   readonly log: Logger;
 }
 
 export interface Leadership {
   start(): void;
-  /** Stops the tasks and releases the lease. */
+  /** Stops the leader's tasks, and then releases the lease. */
   stop(): Promise<void>;
   isLeader(): boolean;
 }
 
 export function createLeadership(options: LeadershipOptions): Leadership {
   const { client, namespace, identity, timings, tasks, log } = options;
-  /** Serializes terms: the tasks of one term end before those of the next one start. */
+  /**
+   * The last step in a chain of starts and stops. The chain ensures that old tasks have ended before new ones start.
+   */
   let tail: Promise<void> = Promise.resolve();
   let running: readonly LeaderTask[] = [];
   let isStopping = false;
-  /** Without an election. */
+  /** Whether this process leads because the election is turned off. */
   let isAlone = false;
 
   const elector =
@@ -88,7 +93,7 @@ export function createLeadership(options: LeadershipOptions): Leadership {
     },
     async stop() {
       isStopping = true;
-      // The lease is released only after all tasks have ended.
+      // The tasks must end before the lease is released, or the next leader could write at the same time as they do.
       end('stopping');
       await tail;
       isAlone = false;
@@ -99,10 +104,10 @@ export function createLeadership(options: LeadershipOptions): Leadership {
   };
 }
 
-/** A task that runs only on the leader. Created for each term. */
+/** A task that runs only on the leader. It is created anew each time this process becomes the leader. */
 export interface LeaderTask {
   readonly name: string;
   start(): void;
-  /** Resolves when the task has ended. */
+  /** Stops the task, and resolves when it has ended. */
   stop(): Promise<void>;
 }

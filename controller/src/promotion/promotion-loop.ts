@@ -1,5 +1,5 @@
-// Promotes proposals with a promote label, and deletes proposals whose policy exists. promotion-step.ts does the work
-// for one proposal.
+// Watches proposals and policies. It promotes each proposal that has the promote label, and deletes a proposal if a
+// policy has already been promoted from it. promotion-step.ts does the work for one proposal.
 
 import type { PolicyMode } from '@runtime-enforcer/api/resources/container-rules';
 import {
@@ -27,12 +27,12 @@ import {
 } from './proposal-summary.ts';
 
 const CONCURRENCY = 4;
-/** Proposals are retried for as long as the API server is down. */
+/** A failed promotion is retried without limit, so that it also completes after a long outage of the API server. */
 const MAX_FAILURES = Number.POSITIVE_INFINITY;
 const BACK_OFF: BackOffSettings = { baseMs: 20, maxMs: 60_000, jitter: 0.5 };
 
 export interface PromotionOptions {
-  /** Writes only while this process leads. */
+  /** A client that refuses to write once this process is no longer the leader. */
   readonly client: ApiClient;
   readonly events: EventRecorder;
   readonly log: Logger;
@@ -64,7 +64,9 @@ export function createPromotion(options: PromotionOptions): Promotion {
         promotedFrom === undefined ? [] : [`${namespace}/${promotedFrom}`],
     },
   });
-  /** Rejected promotions are retried after a time, or when the user changes the proposal. */
+  /**
+   * The proposals whose policy the API server has refused. Each is retried after a delay, or when a user changes it.
+   */
   const refusals = new Map<string, Refusal>();
   const context = {
     client,
@@ -171,7 +173,7 @@ export function createPromotion(options: PromotionOptions): Promotion {
     start() {
       proposalWatch.start();
       policyWatch.start();
-      // Until the cache of policies is synced, it is not known which proposals are already promoted.
+      // The queue must wait for both caches, because only the policies show which proposals are already promoted.
       void synced.then(() => {
         if (!isStopped) queue.start();
       });

@@ -25,22 +25,28 @@ import {
   recordedFailure,
 } from './proposal-summary.ts';
 
-/** Retry interval for a rejected policy: no watch reports when the cause is removed. */
+/**
+ * The delay before a policy that the API server refused is tried again. No watch event says when the cause, such as a
+ * quota, has been removed.
+ */
 const REFUSED_RETRY_MS = 5 * 60_000;
-/** Status codes for which an immediate retry has the same result. */
+/** The HTTP status codes with which the API server refuses a policy in a way that an immediate retry cannot change. */
 const REFUSALS: ReadonlySet<number> = new Set([400, 403, 413, 422]);
 
 export type PromotionOutcome = 'promoted' | 'failed' | 'leftoverRemoved' | 'nothing';
 
 export interface PromotionContext {
   readonly client: ApiClient;
-  /** The cached policy with this `namespace/name`. */
+  /** Returns the cached policy with this `namespace/name`. */
   readonly policy: (key: string) => PolicySummary | undefined;
-  /** The cached policies that were promoted from this proposal. */
+  /** Returns the cached policies that were promoted from the proposal with this `namespace/name`. */
   readonly madeFrom: (key: string) => readonly PolicySummary[];
 }
 
-/** The outcome of a promotion step, for Events, logs and metrics. */
+/**
+ * What one attempt to promote a proposal did. `leftoverRemoved` means that the proposal was deleted because a policy
+ * had already been promoted from it.
+ */
 export type PromotionResult =
   | { readonly outcome: 'nothing' }
   | { readonly outcome: 'promoted'; readonly policy: KubeObject }
@@ -50,19 +56,20 @@ export type PromotionResult =
 export interface FailedPromotion {
   readonly outcome: 'failed';
   readonly failure: PromotionFailure;
-  /** Whether the failure was not in the proposal's status yet. */
+  /** Whether the proposal's status did not show this failure yet, so that it still needs an Event. */
   readonly isNew: boolean;
-  /** Delay before a retry; without it, only a change causes a retry. */
+  /**
+   * The delay before the next attempt. Without it, only a change of the proposal or of a policy causes another attempt.
+   */
   readonly retryMs?: number;
 }
 
 const NOTHING: PromotionResult = { outcome: 'nothing' };
 
 /**
- * Advances the promotion of one proposal. The process may end after any write: the label of the policy records that
- * it was created, so the next attempt continues from there.
- *
- * @throws ApiError, ConnectionError for retryable failures
+ * Promotes one proposal if its label asks for that: creates the policy, and then deletes the proposal. The process may
+ * die between the two writes. The policy's label names the proposal, so the next attempt only deletes the proposal.
+ * @throws ApiError or ConnectionError if the attempt should be repeated
  */
 export async function promotionStep(
   context: PromotionContext,
@@ -74,7 +81,7 @@ export async function promotionStep(
   const { promote, namespace, policyName: wantedName } = proposal;
   const source = shortName(proposal.name);
   for (const { name } of context.madeFrom(`${namespace}/${source}`)) {
-    // The cached policy may have been deleted; the proposal must then be kept.
+    // The API server is asked because the cached policy may have been deleted, and the proposal must then be kept.
     if (await isMadeFrom(client, proposal, name, signal)) return await removeLeftover(name);
   }
   if (promote === undefined) {
@@ -90,7 +97,7 @@ export async function promotionStep(
 
   async function create(asked: string): Promise<PromotionResult> {
     const current = await read(client, WORKLOAD_POLICY_PROPOSALS, proposal, signal);
-    // The watch delivers any later change, which causes another reconcile.
+    // The proposal has changed since it was cached. The watch will deliver that change, and trigger another attempt.
     if (current?.metadata.uid !== proposal.uid || current.metadata.labels?.[PROMOTE_LABEL] !== asked) {
       return NOTHING;
     }
@@ -112,7 +119,7 @@ export async function promotionStep(
       return isOurs ? await removeLeftover(name) : await fail(policyExists(name));
     }
     if (!(error instanceof ApiError) || !REFUSALS.has(error.code)) throw error;
-    // A terminating namespace needs no new policy.
+    // The namespace is being deleted, so it needs no policy, and the refusal is not worth reporting.
     if (error.causes.includes('NamespaceTerminating')) return NOTHING;
     return { ...(await fail(policyRefused(error.serverMessage))), retryMs: REFUSED_RETRY_MS };
   }
@@ -140,13 +147,14 @@ export async function promotionStep(
   }
 
   async function removeLeftover(policyName: string): Promise<PromotionResult> {
-    // After a promotion, the cache can show the new policy before it shows that the proposal is deleted.
+    // The proposal may be deleted already: after a promotion, the cache can show the new policy before it shows the
+    // deletion of the proposal. There is then nothing to report.
     if (!(await remove(client, proposal, signal))) return NOTHING;
     return { outcome: 'leftoverRemoved', policyName, wasAsked: promote !== undefined };
   }
 }
 
-/** Failures that persist until the proposal changes. They are reported in its status. */
+/** Returns whether the status already says that this version of the proposal is invalid, so that a retry is useless. */
 function isKnownFailure({ failure, generation }: ProposalSummary): boolean {
   return failure?.reason === 'InvalidProposal' && failure.observedGeneration === generation;
 }
@@ -171,7 +179,7 @@ async function read(
   return await readObject(client, { path, signal });
 }
 
-/** Deletes this proposal, but not a newer one with the same name. Returns false if it was already deleted. */
+/** Deletes the proposal, but not a newer one with the same name. Returns false if the proposal was already deleted. */
 async function remove(
   client: ApiClient,
   { namespace, name, uid }: ProposalSummary,

@@ -6,18 +6,18 @@ import {
 import { PROMOTION_FAILED_CONDITION, shortName } from '@runtime-enforcer/api/learning/promotion';
 import { isJsonObject, type KubeObject } from '@runtime-enforcer/kube/kube-object';
 
-/** The cached fields of a proposal. Its spec and observations are read on demand. */
+/** The fields of a proposal that the promotion loop caches. The spec is read from the API server when it is needed. */
 export interface ProposalSummary {
   readonly namespace: string;
   readonly name: string;
   readonly uid: string;
   readonly generation: number | undefined;
   readonly isDeleting: boolean;
-  /** Value of the promote label. */
+  /** The value of the promote label, which is the mode that the user wants for the policy. */
   readonly promote: string | undefined;
-  /** The name that its policy gets. */
+  /** The name that the policy will get when the proposal is promoted. */
   readonly policyName: string;
-  /** The failure in its current status. */
+  /** Why the last promotion failed, as the proposal's status records it. */
   readonly failure: RecordedFailure | undefined;
 }
 
@@ -27,7 +27,7 @@ export interface RecordedFailure {
   readonly observedGeneration: number | undefined;
 }
 
-/** The cached fields of a policy. */
+/** The fields of a policy that the promotion loop caches. */
 export interface PolicySummary {
   readonly namespace: string;
   readonly name: string;
@@ -53,7 +53,10 @@ export function summarizePolicy({ metadata }: KubeObject): PolicySummary {
   return { namespace, name, promotedFrom: labels?.[PROMOTED_FROM_LABEL] };
 }
 
-/** Index keys that a proposal shares with each policy that was promoted from it, or has the name of its policy. */
+/**
+ * Returns the keys under which a proposal is indexed, so that a change of a policy finds the proposals that it affects.
+ * They overlap with the {@link policyKeys} of a policy that was promoted from the proposal or has the wanted name.
+ */
 export function proposalKeys({ namespace, name, policyName }: ProposalSummary): string[] {
   return policyKeys({ namespace, name: policyName, promotedFrom: shortName(name) });
 }
@@ -73,7 +76,7 @@ export function recordedFailure(object: KubeObject): RecordedFailure | undefined
   };
 }
 
-/** The conditions of a status that may be malformed. */
+/** Returns the conditions in an object's status, and leaves out whatever is malformed. */
 export function conditionsOf(object: KubeObject): readonly Record<string, unknown>[] {
   const status = isJsonObject(object['status']) ? object['status'] : {};
   const conditions: unknown = status['conditions'];

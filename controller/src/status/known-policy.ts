@@ -1,3 +1,6 @@
+// Parses the WorkloadPolicies that the controller caches. Parsing a large policy is slow, so a spec is parsed only when
+// it changes, and in short steps between which the event loop can answer webhooks.
+
 import { isDeepStrictEqual } from 'node:util';
 import {
   acknowledgementRequests,
@@ -31,34 +34,44 @@ import {
 import { type KubeObject, withoutManagedFields, isJsonObject } from '@runtime-enforcer/kube/kube-object';
 import { runInSlices } from '@runtime-enforcer/kube/slices';
 
-/** A policy in the cache. */
+/** A WorkloadPolicy in the controller's cache, together with what has been parsed and computed from it. */
 export interface KnownPolicy {
-  /** Without managed fields. */
+  /** The object as the API server sent it, without `metadata.managedFields`. */
   readonly object: KubeObject;
   readonly generation: number | undefined;
   readonly reading: SpecReading;
-  /** Without its status. Undefined if the spec is invalid. */
+  /** The parsed policy without its status, or undefined if the spec is invalid. */
   readonly policy: WorkloadPolicy | undefined;
-  /** Digest of the spec; empty if the spec is invalid. */
+  /** A hash of the spec, which is compared with the hash that each agent reports. It is empty for an invalid spec. */
   readonly digest: string;
-  /** The version before the last edit, if that changed only exceptions. */
+  /**
+   * The spec before the last edit, if that edit changed only exceptions. A node that still has this spec enforces the
+   * current rules for every workload that the changed exceptions do not cover.
+   */
   readonly previous: { readonly spec: WorkloadPolicySpec; readonly digest: string } | undefined;
-  /** Where and when its edits have narrowed the rules. Each write of the status includes them, so a failed one loses none. */
+  /**
+   * The entries for `status.lostEvidence` that say where and when edits made the rules stricter. Monitoring before such
+   * an edit did not report what the stricter rules deny. Every write of the status includes all these entries, so a
+   * failed write loses none.
+   */
   readonly narrowings: readonly LostEvidence[];
   readonly requests: readonly AcknowledgementRequest[];
-  /** Milliseconds since 1970. */
+  /** The policy's creation time, in milliseconds since 1970. */
   readonly createdAt: number;
 }
 
 type ReadSpec = Pick<KnownPolicy, 'reading' | 'policy' | 'digest' | 'narrowings'>;
 
-/** By the object of a watch event, which its store transforms next. */
+/** The specs that {@link readAhead} has parsed, kept under the object from the watch event until a cache stores it. */
 const readSpecs = new WeakMap<KubeObject, ReadSpec>();
 
-/** Does the work of {@link toKnownPolicy} and {@link toPolicy} in slices, so that a large policy holds up no review. */
+/**
+ * Parses the spec of a policy in short steps, so that a large policy does not delay the answers to webhooks. A later
+ * call of {@link toKnownPolicy} or {@link toPolicy} with the same object uses the result.
+ */
 export async function readAhead(object: KubeObject, previous?: KnownPolicy): Promise<void> {
   if (previous !== undefined && hasSameSpec(previous, object)) return;
-  // The transform meets the same error, and its store reports it.
+  // An error can be ignored here. `toKnownPolicy` then parses the spec again, and the cache reports the same error.
   const read = await runInSlices(readSpec(object, previous)).catch(() => undefined);
   if (read !== undefined) readSpecs.set(object, read);
 }
@@ -67,7 +80,10 @@ function hasSameSpec(known: KnownPolicy, object: KubeObject): boolean {
   return isDeepStrictEqual(specOf(known.object), specOf(object));
 }
 
-/** Keeps the parsed spec of `previous` if it is unchanged. Most updates of a policy are those of its status. */
+/**
+ * Converts a policy from the API server to its cached form. Most updates change only the status, so the parsed spec of
+ * `previous` is reused if the spec is unchanged.
+ */
 export function toKnownPolicy(object: KubeObject, previous?: KnownPolicy): KnownPolicy {
   const { generation, creationTimestamp, annotations } = object.metadata;
   const isSame = previous !== undefined && hasSameSpec(previous, object);
@@ -108,7 +124,10 @@ function* readSpec(object: KubeObject, previous: KnownPolicy | undefined): Steps
   return { reading: { ok: false, problem }, policy: undefined, digest: '', narrowings: [] };
 }
 
-/** Only a policy for all pods has verdicts that depend on them. */
+/**
+ * Returns the entries for `status.lostEvidence` that record where edits made a policy stricter. Only a policy with
+ * `binding.allPods` gets them, because only such a policy is checked for readiness for protect mode.
+ */
 function* findNarrowings(
   object: KubeObject,
   policy: WorkloadPolicy,
@@ -118,7 +137,8 @@ function* findNarrowings(
   const now = new Date().toISOString();
   if (previous !== undefined && previous.object.metadata.uid === object.metadata.uid)
     return addLosses(previous.narrowings, yield* findLossesOfEdit(previous.policy?.spec, policy.spec, now));
-  // Admission comes here for each write of a status, so the records are not parsed.
+  // The previous version of the policy is unknown, so the status must show whether an edit was missed. The webhooks'
+  // cache runs this code after every write of a status, so only the two fields that are needed are parsed.
   const { observedGeneration, observedTemporaryExceptions } = isJsonObject(object['status'])
     ? object['status']
     : {};
@@ -126,17 +146,20 @@ function* findNarrowings(
   return hasUnseenEdit(policy, status) ? [{ lostAt: now }] : [];
 }
 
-/** What can be read of the status of a policy. A writer needs {@link readStoredStatus}. */
+/**
+ * Returns the readable part of a policy's status, and silently leaves out what cannot be parsed. Code that writes the
+ * status back must use {@link readStoredStatus} instead, or it would lose what was left out.
+ */
 export function statusOf({ status }: KubeObject): WorkloadPolicyStatus {
   return readStoredStatus(status).status;
 }
 
-/** `status.pods`, without the cost of parsing the status. */
+/** Returns the unchecked value of `status.pods`, without the cost of parsing the whole status. */
 export function storedPods({ status }: KubeObject): unknown {
   return isJsonObject(status) ? status['pods'] : undefined;
 }
 
-/** Undefined if the spec is invalid. */
+/** Parses a policy without its status. Returns undefined if the spec is invalid. */
 export function toPolicy(object: KubeObject): WorkloadPolicy | undefined {
   const read = readSpecs.get(object);
   if (read !== undefined) return read.policy;
@@ -144,13 +167,17 @@ export function toPolicy(object: KubeObject): WorkloadPolicy | undefined {
   return parsed.ok ? parsed.value : undefined;
 }
 
-/** {@link toPolicy} for a review. */
+/** Parses a policy like {@link toPolicy}, but in short steps, so that other webhook requests are answered meanwhile. */
 export async function readPolicy(object: KubeObject): Promise<WorkloadPolicy | undefined> {
   const parsed = await runInSlices(parsePolicyInSteps(specOf(object)));
   return parsed.ok ? parsed.value : undefined;
 }
 
-/** The spec, the temporary exceptions, their grants, and the metadata that the selection of policies and the verdict on a pod read. */
+/**
+ * Returns the parts of a policy that decide where and how it applies: the spec, the temporary exceptions, the
+ * annotations on who added each exception, and a few fields of the metadata. If these parts are equal in two versions
+ * of a policy, the policy need not be parsed again.
+ */
 function specOf({ apiVersion, kind, metadata, spec }: KubeObject): object {
   const { name, namespace, creationTimestamp, generation } = metadata;
   const manager = metadata.labels?.[CLUSTER_POLICY_LABEL];
@@ -166,8 +193,8 @@ function specOf({ apiVersion, kind, metadata, spec }: KubeObject): object {
 }
 
 /**
- * Whether a policy has `namespaceDefault` or `allPods`. Also true if the spec is invalid, because agents then keep its
- * previous version.
+ * Returns whether a policy asks to apply to pods that do not name it in their label, through `binding.namespaceDefault`
+ * or `binding.allPods`. The rest of the spec may be invalid, because agents then keep enforcing the previous version.
  */
 export function asksToBeImplicit({ spec }: KubeObject): boolean {
   const binding = isJsonObject(spec) ? spec['binding'] : undefined;

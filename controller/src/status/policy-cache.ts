@@ -1,5 +1,6 @@
-// The controller's cache of policies. For each namespace it also keeps the selection: the policies that apply there without
-// being named, as the agents select them.
+// The status loop's cache of WorkloadPolicies. For each namespace it also keeps the "selection": the policies that
+// apply to pods without being named in a pod's label. If several policies ask to be the namespace's default, for
+// example, only the oldest is selected. The agents select in the same way.
 
 import {
   isImplicit,
@@ -32,10 +33,13 @@ export class PolicyCache {
     },
   });
 
-  /** By namespace. */
+  /** The policies that apply to pods without being named in their label, by namespace. */
   readonly #selections = new Map<string, NamespacePolicies>();
 
-  /** Call after each change of a policy of the namespace. Returns the keys of the selected policies before and after. */
+  /**
+   * Works out again which policies of a namespace apply to pods that do not name them. Call it after each change of a
+   * policy in the namespace. Returns the `namespace/name` of those policies before and after the change.
+   */
   select(namespace: string): { readonly previous: readonly string[]; readonly next: readonly string[] } {
     const selection = summarizePolicies(this.#candidatesIn(namespace));
     const previous = selectedKeys(this.#selections.get(namespace) ?? {});
@@ -45,12 +49,15 @@ export class PolicyCache {
     return { previous, next };
   }
 
-  /** The valid policies of a namespace. */
+  /** Returns the policies of a namespace whose spec is valid. */
   policiesIn(namespace: string): WorkloadPolicy[] {
     return this.store.byIndex('namespace', namespace).flatMap(({ policy }) => policy ?? []);
   }
 
-  /** The policies that {@link mayHaveApplied}. Of their status it reads only the pods, so the caller asks the nodes. */
+  /**
+   * Returns the policies of a namespace that may have applied to all pods in an earlier version. Only `status.pods` is
+   * considered, so the caller must still check whether a node has such an earlier version.
+   */
   formerIn(namespace: string): WorkloadPolicy[] {
     return this.store.byIndex('namespace', namespace).flatMap(({ policy, object }) => {
       const status = statusOf({ ...object, status: { pods: storedPods(object) } });
@@ -66,7 +73,10 @@ export class PolicyCache {
     });
   }
 
-  /** The policies of a namespace that ask to apply without being named, whether they are selected or not. */
+  /**
+   * Returns the `namespace/name` of each policy of the namespace that has `binding.namespaceDefault` or
+   * `binding.allPods`, even if an older policy applies in its place.
+   */
   implicitKeys(namespace: string): string[] {
     return this.store.byIndex('implicit', namespace).map(({ object }) => objectKey(object));
   }
@@ -76,7 +86,9 @@ export class PolicyCache {
     return rolesOf(policy.metadata.name, this.#selectionWith(policy));
   }
 
-  /** The older policies that apply in the place of this one. */
+  /**
+   * Returns the names of the older policies that apply instead of this one, as the namespace's default or to all pods.
+   */
   supersedersOf({ policy }: KnownPolicy): Pick<StatusInput, 'supersededBy' | 'allPodsSupersededBy'> {
     if (policy === undefined || !isImplicit(policy)) return {};
     const { namespaceDefault, namespaceWide, clusterWide, clusterTrial } = this.#selectionWith(policy);
@@ -89,12 +101,12 @@ export class PolicyCache {
     };
   }
 
-  /** The pods that name the policy, and those with a container to which it applies. */
+  /** Returns the unfinished pods that name the policy in their label, or that have a container to which it applies. */
   podsUsing(pods: PodIndex, key: string, { policy }: KnownPolicy): readonly IndexedPod[] {
     if (policy === undefined || !isImplicit(policy)) return pods.podsOf(key);
     const { namespace, name } = policy.metadata;
     const implicit = this.#selectionWith(policy);
-    // Replicas share their traits, so the policies are selected once for all of them.
+    // The replicas of a workload share one `traits` object, so the policies need to be selected only once for them.
     const groups = Map.groupBy(pods.podsIn(namespace), ({ traits }) => traits);
     return Array.from(groups).flatMap(([{ labels, isProductPod, containers }, replicas]) => {
       const namedKey = replicas[0]?.policy ?? '';
@@ -107,7 +119,10 @@ export class PolicyCache {
     });
   }
 
-  /** The selection in the namespace of a policy, which can be newer than the cache. */
+  /**
+   * Returns the policies that apply to pods without being named, in the namespace of `policy`. After a write conflict,
+   * `policy` can be newer than the cache, and then it takes the place of the cached version.
+   */
   #selectionWith(policy: WorkloadPolicy): NamespacePolicies {
     const { namespace, name } = policy.metadata;
     const isCached = this.store.get(toPolicyKey(policy.metadata))?.policy === policy;

@@ -1,7 +1,8 @@
-// Keeps the statuses of all policies and proposals current. It reads the agents of all nodes, writes each changed
-// status once per interval or early, and then acknowledges the stored entries to the agents.
+// Keeps the statuses of all policies and proposals up to date. It reads the agents of all nodes, writes each changed
+// status, and then reports to the agents which of their reports are stored. This file creates the parts that do that,
+// and passes each change of an agent, a node or a pod on to the parts that it affects.
 //
-// The loop is `starting` until the caches are synced and the agents have reported once. It writes nothing before that.
+// The loop is `starting` until its caches are synced and the agents have reported once. It writes nothing before that.
 
 import { setTimeout as sleep } from 'node:timers/promises';
 import { RepeatFilter } from '@runtime-enforcer/api/base/repeat-filter';
@@ -30,31 +31,31 @@ import type { StatusGauges } from './metrics/status-metrics.ts';
 import { createWorkloadIndex, type WorkloadIndex } from './pods/workload-index.ts';
 import type { StatusContext, StatusSettings } from './writing/status-writer.ts';
 
-/** Longest time that a new leader waits for the first reports of all agents. */
+/** The longest time for which a new leader waits for the first reports of all agents, before it writes statuses. */
 const FIRST_REPORTS_MS = 30_000;
 const FIRST_REPORTS_POLL_MS = 50;
-/** Nodes report the same change one after the other; one write should cover all of them. */
+/** Delays the reconciles after a change on a node, so that one write covers all nodes that report the same change. */
 const REPORT_DEBOUNCE = { quietMs: 300, maxMs: 5_000 };
 const MAX_ACKNOWLEDGE_INTERVAL_MS = 5_000;
-/** Rejected entries are logged at most once per interval for a node and a reason. */
+/** The log says at most once in this interval, for each node and reason, that an agent's reports were discarded. */
 const LOG_INTERVAL_MS = 60_000;
 const EXPIRY_INTERVAL_MS = 60_000;
 
 export interface StatusLoopOptions extends StatusSettings {
-  /** Namespace of the controller and the agents. */
+  /** The namespace in which the controller and the agents run. */
   readonly namespace: string;
   readonly agentSelector: string;
-  /** Undefined: every node needs an agent. */
+  /** The node selector and affinity of the agents. Without it, every node needs an agent. */
   readonly agentPlacement?: AgentPlacement | undefined;
   readonly agentPort: number;
-  /** Server name in the certificate of every agent; undefined: each certificate names its own pod. */
+  /** The DNS name that every agent's certificate must have. Without it, each certificate must name its own pod. */
   readonly agentServerName?: string | undefined;
-  /** Client certificates for agents; undefined: agents are not read, and every node is missing. */
+  /** The client certificates for calls to the agents. Without them no agent is read, and every node is `Missing`. */
   readonly certificates?: AgentClientOptions['certificates'] | undefined;
-  /** Undefined: no reports are written. */
+  /** The settings for OpenReports reports. Without them, no reports are written. */
   readonly reports?: ReportSettings | undefined;
   readonly timings?: Partial<ReflectorTimings>;
-  /** For tests. */
+  /** Replaces the gRPC connection to an agent in tests. */
   readonly connect?: (pod: AgentPod, address: string) => AgentClient;
 }
 

@@ -1,5 +1,5 @@
-// Watches the pods of the agents, and reads each agent through a stream of its own. It knows which agent reports for
-// each node, and since when a node has had no ready agent.
+// Watches the agents' pods, and keeps an AgentStream open to each of them. It knows which agent reports for each node,
+// and for how long a node has been without a ready agent.
 
 import { isDeepStrictEqual } from 'node:util';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
@@ -13,13 +13,23 @@ import { AgentStream, type AgentStreamOptions, type EntryIntake } from './agent-
 import { type AgentPod, toAgentPod } from '../pods/pod-index.ts';
 import type { PolicyReports } from './policy-reports.ts';
 
-/** New agents that are connected at the same time. More would delay each other's handshakes and first lists. */
+/**
+ * The number of new agents that are connected at the same time. More would delay each other's handshakes and reports.
+ */
 const MAX_CONNECTING = 64;
-/** After this long without a first report an agent counts as not reporting, and the next one is connected. */
+/**
+ * The time that a newly connected agent has for its first report, before the next waiting agent is connected instead.
+ */
 const FIRST_REPORT_MS = 2_000;
-/** Each call can open a connection, and its credit brings a report. Thousands at once would hold the event loop. */
+/**
+ * The number of agents to which an acknowledgement is sent at the same time. Each call can open a connection and makes
+ * the agent send another report, so thousands of calls at once would block the event loop.
+ */
 const MAX_ACKNOWLEDGING = 64;
-/** A node may be without a ready agent for this long: while it joins or leaves, and while its agent restarts. */
+/**
+ * The time for which a node may lack a ready agent until statuses list it as `Missing`. That is normal while the node
+ * joins or leaves the cluster, and while its agent restarts.
+ */
 export const AGENT_GRACE_MS = 300_000;
 
 export interface AgentFleet {
@@ -28,30 +38,36 @@ export interface AgentFleet {
   /** Resolves when the cache of the agents' pods is synced. */
   readonly synced: Promise<void>;
   nodes(): FleetNodes;
-  /** Why a node has no ready agent. `stored` is its message in a status. */
+  /** Returns a message that says why a node has no ready agent. `stored` is the node's current message in a status. */
   notReadyReason(nodeName: string, stored?: string): string;
-  /** Whether a restart no longer explains why a node has no ready agent. Calls `onChange` when the grace period ends. */
+  /**
+   * Returns whether a node has lacked a ready agent for too long, or for a reason that a restart cannot explain. The
+   * first call for a node starts its grace period, and `onChange` is called when that period ends.
+   */
   isOverdue(nodeName: string): boolean;
-  /** Ends the grace periods of nodes without pods. `selectWithPods` returns those of the given nodes that have some. */
+  /**
+   * Forgets the grace periods of nodes that have neither an agent nor other pods, and so have probably left the
+   * cluster. `selectWithPods` must return those of the given nodes that still have pods.
+   */
   forgetDeparted(selectWithPods: (nodeNames: ReadonlySet<string>) => readonly string[]): void;
-  /** Whether the agent's pod is new or is being deleted, as on a node that joins or leaves the cluster. */
+  /** Returns whether the node's agent pod is new or is being deleted, as on a node that joins or leaves the cluster. */
   isPassing(nodeName: string): boolean;
-  /** Whether the first report of an agent is still expected. */
+  /** Returns whether the controller is still waiting for the first report of some agent. */
   isConnecting(): boolean;
-  /** Whether every agent that has reported has the feature, and no first report is expected. */
+  /** Returns whether every agent that has reported supports a feature. It is false while a first report is awaited. */
   allSupport(feature: string): boolean;
-  /** Whether the entries of an agent wait until more of its entries are stored. */
+  /** Returns whether some agent may send no more violations or observations until its earlier ones are stored. */
   hasHeldBack(): boolean;
-  /** Acknowledges the stored entries to every agent, and grants credit for further ones. */
+  /** Reports to every agent which of its violations and observations are stored, and allows it to send further ones. */
   acknowledge(): void;
   counts(): Readonly<Record<'reporting' | 'silent', number>>;
 }
 
-/** The nodes, and the agent that reports for each. */
+/** The nodes that have an agent pod, and the agent that reports for each of them. */
 export interface FleetNodes {
   readonly byName: ReadonlyMap<string, AgentStream | undefined>;
   readonly pods: ReadonlyMap<string, AgentPod>;
-  /** Nodes that enforce every policy without a restriction: for these, only the policy's state matters. */
+  /** The nodes whose agent is ready and reports no problem with the node. Only a policy's own state can fail there. */
   readonly healthy: readonly { readonly nodeName: string; readonly agent: AgentStream }[];
   readonly others: readonly { readonly nodeName: string; readonly agent: AgentStream | undefined }[];
 }
@@ -60,7 +76,7 @@ export interface AgentFleetOptions {
   readonly client: ApiClient;
   readonly namespace: string;
   readonly selector: string;
-  /** Creates the client of an agent; undefined: agents are not read. */
+  /** Creates the gRPC client for an agent. Without this function, the controller reads no agent. */
   readonly connect?: ((pod: AgentPod, address: string) => AgentClient) | undefined;
   readonly intake: EntryIntake;
   readonly reports: PolicyReports;
@@ -72,15 +88,15 @@ export interface AgentFleetOptions {
 export function createAgentFleet(options: AgentFleetOptions): AgentFleet {
   const { client, namespace, selector, connect, intake, reports, onChange, log, timings = {} } = options;
   const pods = createObjectStore<AgentPod>({ transform: toAgentPod });
-  /** By the pod's uid. */
+  /** The stream of each agent, by the UID of the agent's pod. */
   const streams = new Map<string, AgentStream>();
   const ending = new Set<Promise<void>>();
-  /** Streams that are not started yet. */
+  /** The streams that are not started yet, because too many other agents are being connected. */
   const queued = new Set<AgentStream>();
-  /** Started streams without a first report, each with the timer of its time limit. */
+  /** The started streams that have no first report yet, each with the timer that ends the wait for it. */
   const connecting = new Map<AgentStream, NodeJS.Timeout>();
   let cachedNodes: FleetNodes | undefined;
-  /** By node, since when it has no ready agent, on the monotonic clock. */
+  /** For each node without a ready agent, the `performance.now()` time at which its grace period began. */
   const unreadySinceMs = new Map<string, number>();
   const graceTimers = new Set<NodeJS.Timeout>();
 
@@ -101,12 +117,12 @@ export function createAgentFleet(options: AgentFleetOptions): AgentFleet {
     store: pods,
     timings,
     onChange: ({ type, value, ...change }) => {
-      // Most updates of a pod, such as those of its conditions, affect no status.
+      // Most updates of an agent's pod, such as those of its conditions, change none of the cached fields.
       if ('previous' in change && isDeepStrictEqual(change.previous, value)) return;
       const isReplaced = 'previous' in change && change.previous.address !== value.address;
       if (type === 'deleted' || isReplaced) end(value.uid);
       if (type !== 'deleted') begin(value);
-      // A later node can get the same name.
+      // When an agent's pod is added or deleted, the grace period starts anew, because a new node can reuse the name.
       if (type !== 'updated') unreadySinceMs.delete(value.nodeName);
       changed('all');
     },
@@ -167,7 +183,10 @@ export function createAgentFleet(options: AgentFleetOptions): AgentFleet {
     ending.add(ended);
   }
 
-  /** While a new agent replaces the previous one, the node has two. The one that reports counts, or the newer if both do. */
+  /**
+   * Chooses the agent that speaks for each node. During an upgrade a node can have two agents. An agent that reports is
+   * preferred, then one that is not being deleted, and then the newer one.
+   */
   function findNodes(): FleetNodes {
     const found = new Map<string, Candidate>();
     for (const pod of pods.values()) {
@@ -178,7 +197,7 @@ export function createAgentFleet(options: AgentFleetOptions): AgentFleet {
     const byName = new Map(Array.from(found, ([nodeName, { stream }]) => [nodeName, stream]));
     const healthy: { nodeName: string; agent: AgentStream }[] = [];
     const others: { nodeName: string; agent: AgentStream | undefined }[] = [];
-    // Each status sorts its nodes by name, which takes linear time if they are sorted already.
+    // Every status sorts its nodes by name. Sorting them once here lets each of those sorts finish in linear time.
     for (const nodeName of [...byName.keys()].sort()) {
       const agent = byName.get(nodeName);
       if (agent?.isHealthy() === true) healthy.push({ nodeName, agent });
@@ -196,7 +215,7 @@ export function createAgentFleet(options: AgentFleetOptions): AgentFleet {
     if (sinceMs !== undefined) return performance.now() - sinceMs >= AGENT_GRACE_MS;
     const nowMs = performance.now();
     unreadySinceMs.set(nodeName, nowMs);
-    // Node's timers can fire a millisecond early.
+    // Node.js timers can fire a millisecond early. The extra 10 ms ensure that the grace period is over by then.
     const timer = setTimeout(() => {
       graceTimers.delete(timer);
       if (unreadySinceMs.get(nodeName) === nowMs) onChange('all');
@@ -257,7 +276,7 @@ export function createAgentFleet(options: AgentFleetOptions): AgentFleet {
 }
 
 interface Candidate {
-  /** The current pod; a stream keeps the pod that it was created with. */
+  /** The latest version of the agent's pod. `stream.pod` can be outdated, because a stream keeps its first version. */
   readonly pod: AgentPod;
   readonly stream: AgentStream | undefined;
 }

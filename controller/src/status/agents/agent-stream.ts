@@ -1,8 +1,9 @@
-// Reads the reports of one agent for as long as its pod exists: the state of its node, the states of its policies, and
-// the entries of its two logs. An entry is pending until a status has stored it, and is then acknowledged to the agent.
+// Reads the reports of one agent for as long as its pod exists. A report has the state of the node, the states of the
+// policies there, and entries of the agent's two logs: violations, and observations of learned programs. An entry is
+// pending until a status has stored it, and is then acknowledged to the agent.
 //
-// After a lost connection, the last report stays valid for a few seconds. With too many pending entries, the agent
-// gets no credit for further ones. Reading pauses if it sends them anyway.
+// The agent may send only as many reports with entries as the controller has allowed, which is called its credit. While
+// too many entries are pending, the agent gets no new credit. If it keeps sending anyway, reading is paused.
 
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Writable } from '@runtime-enforcer/api/base/writable';
@@ -23,20 +24,23 @@ import { createStoredCursor, type PendingEntry, type ReportRejection } from './p
 import type { AgentPod } from '../pods/pod-index.ts';
 import type { NodeReports, PolicyReports } from './policy-reports.ts';
 
-/** After a lost connection the last report of the node stays valid for this long. */
+/** The time for which a node's last report stays valid after the connection to its agent is lost. */
 const HOLD_MS = 5_000;
-/** Time for the cache of policies to catch up with an agent that reports an unknown version. */
+/**
+ * The time to wait when an agent reports a hash of its policies that the controller does not recognize. The agent may
+ * have seen a change that is about to reach the controller's cache.
+ */
 const CATCH_UP_MS = 500;
 const PAUSE_POLL_MS = 200;
-/** After a pause of this length the last report of the node is no longer valid. */
+/** If reading from an agent stays paused for this long, the node's last report is no longer treated as valid. */
 const MAX_PAUSE_MS = 120_000;
 
-/** Receives the entries that were read. */
+/** Receives the violations and observations that are read from agents. */
 export interface EntryIntake {
   readonly violation: (entry: PendingEntry<ReportedViolation>) => void;
   readonly observation: (entry: PendingEntry<NodeObservation>) => void;
   readonly rejected: ReportRejection;
-  /** Number of pending entries of all agents. */
+  /** Returns how many violations and observations of all agents are waiting to be stored in a status. */
   pending(): number;
 }
 
@@ -44,13 +48,19 @@ export interface AgentStreamOptions {
   readonly pod: AgentPod;
   readonly client: AgentClient;
   readonly intake: EntryIntake;
-  /** The number of agents that share the intake. */
+  /** Returns the number of agents, among which the controller divides its capacity for reports. */
   readonly agents: () => number;
-  /** The agent has more entries than credit, and there is room for them. `acknowledge` grants it. */
+  /**
+   * Called when the agent has more to send than it may, and the controller has room. The handler must call
+   * `acknowledge`, which allows the agent to send more.
+   */
   readonly onCreditDue: () => void;
-  /** `policies`: `reports` names those that changed. `all`: the state of the node changed. */
+  /**
+   * Called with `all` if the state of the node changed, which can affect every policy. Called with `policies` if only
+   * some policies changed, which `reports.takeChanged()` then names.
+   */
   readonly onChange: (what: 'policies' | 'all') => void;
-  /** Receives the states of policies. */
+  /** Stores the state that the agent reports for each policy. */
   readonly reports: PolicyReports;
   readonly log: Logger;
 }
@@ -64,7 +74,7 @@ const PROBLEMS: Readonly<Record<AgentCallProblem, string>> = {
   failed: 'answered with an error',
 };
 
-/** How far one log of the agent has been stored and acknowledged. Each incarnation of the log starts anew. */
+/** How far one log of the agent has been stored and acknowledged. When the agent starts a new log, this starts anew. */
 interface LogProgress {
   readonly stored: ReturnType<typeof createStoredCursor>;
   acknowledgedSequence: number;
@@ -82,11 +92,11 @@ export class AgentStream {
   #running: Promise<void> = Promise.resolve();
 
   #node: NodeState | undefined;
-  /** Undefined again after the next report. */
+  /** The error of the last attempt to read the agent. The next report clears it. */
   #lastError: AgentCallError | undefined;
-  /** Whether the last report is no longer valid. */
+  /** Whether the agent has been out of contact for so long that its last report is no longer valid. */
   #isLost = false;
-  /** Runs from a lost connection until the last report becomes invalid. */
+  /** The timer that starts when the connection is lost, and invalidates the last report unless the agent returns. */
   #lostTimer: NodeJS.Timeout | undefined;
   #isPaused = false;
 
@@ -94,9 +104,12 @@ export class AgentStream {
     violations: createLogProgress(''),
     observations: createLogProgress(''),
   };
-  /** Of all incarnations, because a faulty agent can send many incarnations. */
+  /**
+   * The number of this agent's violations and observations that are not stored yet. It includes those of earlier logs,
+   * so that a faulty agent cannot escape the limit by starting new logs.
+   */
   #pendingEntries = 0;
-  /** Reports with entries since the last grant. */
+  /** The number of reports with violations or observations that the agent has sent since it was last allowed more. */
   #spentCredit = 0;
   #isAcknowledging = false;
 
@@ -124,28 +137,31 @@ export class AgentStream {
     this.#options.reports.removeNode(this.policies);
   }
 
-  /** Defined if the agent is reporting. */
+  /** The state of the node as the agent last reported it, or undefined before the first report. */
   get node(): NodeState | undefined {
     return this.#node;
   }
 
-  /** Whether the agent has reported all policies and its last report is valid. */
+  /** Returns whether the agent has reported the state of all its policies, and its last report is still valid. */
   isReporting(): boolean {
     return this.policies.isComplete && this.#node !== undefined && !this.#isLost && !this.#reportsOtherNode();
   }
 
-  /** Whether the agent is reporting, is connected to its runtime, and has loaded its policies. */
+  /** Returns whether the agent is reporting, is connected to the container runtime, and has loaded its policies. */
   isReady(): boolean {
     return this.isReporting() && this.#node?.runtimeConnected === true && this.#node.policiesLoaded;
   }
 
-  /** Whether the agent is ready, and its node enforces every policy without a restriction. */
+  /**
+   * Returns whether the agent is ready and reports no problem: its eBPF program is attached, the node has no override
+   * of the mode, and no check is degraded.
+   */
   isHealthy(): boolean {
     const node = this.#node;
     return this.isReady() && node?.attached === true && node.override === 'none' && node.degraded === '';
   }
 
-  /** Whether it is not ready for a reason that a restart does not explain. */
+  /** Returns whether the agent has a problem that a restart does not explain, such as a rejected certificate. */
   isBroken(): boolean {
     const problem = this.#lastError?.problem;
     return (
@@ -153,24 +169,26 @@ export class AgentStream {
     );
   }
 
-  /** Whether the last attempt to read the agent failed. */
+  /** Returns whether the last attempt to read the agent failed, or the agent reports for the wrong node. */
   hasFailed(): boolean {
     return this.#lastError !== undefined || this.#reportsOtherNode();
   }
 
-  /** Whether reading is paused until more of the agent's entries are stored. */
+  /** Returns whether the controller has stopped reading this agent until more of its reports are stored. */
   isPaused(): boolean {
     return this.#isPaused;
   }
 
-  /** Whether further entries may wait in the agent, because it is paused or gets no credit. */
+  /** Returns whether the agent may have violations or observations that the controller is not accepting at present. */
   isHeldBack(): boolean {
     return this.isPaused() || (this.#spentCredit > 0 && !hasRoomForCredit(this.#load()));
   }
 
   /**
-   * Why the agent is not ready. The text is stable as long as the reason is.
-   * @param stored the node's message in a status. The previous leader's reason holds until the first attempt has ended.
+   * Returns a message that says why the agent is not ready. The message stays the same as long as the cause does,
+   * because every change would rewrite statuses.
+   * @param stored the node's message in a status. A new leader keeps it until its own first attempt to read the agent
+   * has ended.
    */
   notReadyReason(stored?: string): string {
     const agent = `the agent ${this.pod.name}`;
@@ -185,7 +203,10 @@ export class AgentStream {
     return `${agent} has not reported yet`;
   }
 
-  /** Acknowledges the stored entries, and grants credit if there is room. Never rejects. */
+  /**
+   * Reports to the agent which violations and observations are stored, and allows it to send more if the controller has
+   * room. A failed call is only logged, and the next call repeats the acknowledgement.
+   */
   async acknowledge(): Promise<void> {
     if (this.#isLost || this.#isAcknowledging) return;
     const request: Writable<Parameters<AgentClient['acknowledge']>[0]> = {};
@@ -212,7 +233,7 @@ export class AgentStream {
     }
   }
 
-  /** An agent must not report for another node. */
+  /** Returns whether the agent claims to run on another node than its pod does. Its reports are then ignored. */
   #reportsOtherNode(): boolean {
     return this.#node !== undefined && this.#node.nodeName !== this.pod.nodeName;
   }
@@ -235,7 +256,10 @@ export class AgentStream {
     }
   }
 
-  /** Returns false if the agent must list its policies instead. */
+  /**
+   * Applies the hash with which the agent summarizes its policies. Returns false if the controller does not recognize
+   * the hash, in which case the agent must list its policies one by one.
+   */
   async #acceptSummary(summary: PolicySummary): Promise<boolean> {
     const { reports, onChange, log } = this.#options;
     const isFirst = !this.policies.isComplete;
@@ -282,12 +306,13 @@ export class AgentStream {
       const release = this.#countPending(stored.read(sequence));
       add({ nodeName, incarnation, sequence, value, previousCount, readAtMs, release });
     }
-    // The page can end after its last valid entry. There is nothing to store for that part.
+    // A page can end after its last valid entry, for example if malformed entries were dropped. Those positions have
+    // nothing to store, so they count as stored at once.
     const markEndStored = stored.read(pageEnd);
     markEndStored();
   }
 
-  /** Counts an entry as pending until the returned function is first called. */
+  /** Counts a violation or an observation as pending, until the returned function is called for the first time. */
   #countPending(markStored: () => void): () => void {
     this.#pendingEntries++;
     let isPending = true;
@@ -303,7 +328,10 @@ export class AgentStream {
     return { own: this.#pendingEntries, all: intake.pending(), agents: agents() };
   }
 
-  /** Whether a grant is worth a call of its own. */
+  /**
+   * Returns whether the agent has used at least half of the reports that it may send, and the controller has room for
+   * more. Allowing more is then worth a call, even if there is nothing to acknowledge.
+   */
   #isCreditDue(): boolean {
     return 2 * this.#spentCredit >= creditOfEach(this.#options.agents()) && hasRoomForCredit(this.#load());
   }
@@ -329,7 +357,7 @@ export class AgentStream {
       log.warn({ err: error, node: this.pod.nodeName, pod: this.pod.name }, 'the agent does not report');
     const isNewProblem = this.#lastError?.problem !== error.problem;
     this.#lastError = error;
-    // An agent that has not reported all its policies has no valid report to keep.
+    // An agent that has not yet reported all its policies has no valid report that could bridge the interruption.
     if (!this.policies.isComplete) this.#isLost = true;
     if (!this.#isLost) this.#lostTimer ??= setTimeout(() => this.#markLost(), HOLD_MS).unref();
     else if (isNewProblem) onChange('all');
@@ -357,7 +385,7 @@ function createLogProgress(incarnation: string): LogProgress {
   return { stored: createStoredCursor(incarnation), acknowledgedSequence: 0 };
 }
 
-/** Compares the fields on which a status depends. */
+/** Returns whether two reports of a node agree in all the fields on which a policy's status depends. */
 function isSameState(previous: NodeState | undefined, next: NodeState): boolean {
   return (
     previous?.nodeName === next.nodeName &&

@@ -1,5 +1,6 @@
-// Validates the violations and observations that an agent reports. A node may report only its own pods. An entry stays
-// undecided while the controller's caches may be behind.
+// Validates the violations and observations that an agent reports, so that a compromised node cannot report on the pods
+// of other nodes. If the controller's cache may not know a pod yet, the result is `undecided`, and the report is
+// validated again later.
 
 import type { NodeObservation } from '@runtime-enforcer/api/resources/node-observation';
 import { later } from '@runtime-enforcer/api/schema/timestamp';
@@ -9,27 +10,30 @@ import type { ReportedViolation } from '@runtime-enforcer/rpc/reported';
 import type { PendingEntry, Validation } from './pending-entries.ts';
 import type { PodIndex } from '../pods/pod-index.ts';
 
-/** An agent can know a new object this much earlier than the controller's cache. */
+/** The time by which an agent may learn of a new pod or policy before the controller's cache does. */
 export const CACHE_DELAY_MS = 10_000;
-/** Largest difference between the clocks of a cluster. */
+/** The largest difference that is tolerated between the clocks of the machines in a cluster. */
 const CLOCK_SKEW_MS = 60_000;
 
 export interface ViolationContext {
   readonly pods: PodIndex;
-  /** `namespace/name` */
+  /** The `namespace/name` of the violated policy. */
   readonly policy: string;
   readonly policyCreatedAt: number;
-  /** The policy can apply to pods that do not name it: as the namespace's default, or to all pods. */
+  /**
+   * Whether the policy can apply to pods that do not name it, as the namespace's default or as a policy for all pods.
+   */
   readonly mayBeImplicit?: boolean;
-  /** Nodes whose entries are in the policy's status already. */
+  /** The nodes whose reports the status has counted before. */
   readonly knownNodes: Pick<ReadonlySet<string>, 'has'>;
-  /** Time up to which the cache of pods is complete, in milliseconds of the monotonic clock. */
+  /** The `performance.now()` time up to which the cache of pods is known to have received every change. */
   readonly completeUntilMs: number;
 }
 
 /**
- * Whether a node may report this violation. A node may report a pod that no longer exists only if it runs, or has run,
- * pods of the policy, or if the pod may have ended before this controller began to lead.
+ * Decides whether a node may report this violation. The pod must have run on that node. A pod that the controller does
+ * not know is accepted if the node runs other pods of the policy, if the status has counted reports of the node before,
+ * or if the pod may have been deleted before this controller became the leader.
  */
 export function validateViolation(
   { value, readAtMs, nodeName }: PendingEntry<ReportedViolation>,
@@ -38,8 +42,8 @@ export function validateViolation(
   if (value.nodeName !== nodeName) return 'OtherNode';
   const pod = `${value.namespace}/${value.podName}`;
   const isEarlier = Date.parse(value.lastObservedTimestamp) < policyCreatedAt - CLOCK_SKEW_MS;
-  // A violation of a deleted policy with the same name. A pod that is younger than this policy never had the deleted
-  // one: then the clock of its node is behind.
+  // A violation from before the policy's creation belongs to a deleted policy with the same name. The exception is a
+  // pod that is younger than this policy: it never had the deleted policy, so its node's clock must be behind.
   if (isEarlier && (pods.createdAt(pod) ?? 0) < policyCreatedAt) return 'UnknownObject';
   const answer = pods.wasOn(pod, nodeName, value.lastObservedTimestamp, mayBeImplicit ? undefined : policy);
   if (answer === 'yes') return 'accepted';
@@ -52,13 +56,17 @@ export function validateViolation(
 }
 
 interface ObservationContext extends Pick<ViolationContext, 'pods' | 'knownNodes' | 'completeUntilMs'> {
-  /** Of the cached proposal. */
+  /** The UID of the proposal in the controller's cache. */
   readonly proposalUid: string | undefined;
-  /** Of proposals of the same name that are known to be deleted. */
+  /** The UIDs of earlier proposals with the same name, which are known to be deleted. */
   readonly replacedUids: ReadonlySet<string>;
 }
 
-/** Whether a node may report this observation. `knownNodes` have entries in the proposal's status already. */
+/**
+ * Decides whether a node may report that a learned program ran. One of the reported pods must have run on that node,
+ * unless the status has counted reports of the node before, or the pods may have been deleted before this controller
+ * became the leader.
+ */
 export function validateObservation(
   { value, readAtMs, nodeName }: PendingEntry<NodeObservation>,
   { pods, knownNodes, completeUntilMs, proposalUid, replacedUids }: ObservationContext,
@@ -73,9 +81,9 @@ export function validateObservation(
 }
 
 /**
- * Converts an entry to what the status of its policy counts. A time in the future is replaced by `now`: the record
- * would otherwise stay the newest one.
- * @param now RFC 3339
+ * Converts a reported violation to the form in which it is merged into the status. A time more than a minute in the
+ * future is replaced by `now`, because the record would otherwise always count as the newest.
+ * @param now the current time in RFC 3339 format
  */
 export function toStatusEntry(entry: PendingEntry<ReportedViolation>, now: string): ViolationLogEntry {
   const { sequence, value, previousCount } = entry;
@@ -92,22 +100,25 @@ export function toStatusEntry(entry: PendingEntry<ReportedViolation>, now: strin
 
 const POLICY_FIELDS: ReadonlySet<string> = new Set(['namespace', 'policyName', 'overflow']);
 
-/** A record in a policy's status does not repeat the policy. */
+/** Removes the fields that a record in the status does not have, such as the name of the policy itself. */
 function withoutPolicy(value: ReportedViolation): ViolationLogEntry['violation'] {
   const kept = Object.entries(value).filter(([field]) => !POLICY_FIELDS.has(field));
   return Object.fromEntries(kept) as unknown as ViolationLogEntry['violation'];
 }
 
-/** Longest time in which a reflector's next attempt either succeeds or reports an error. */
+/** The longest time that the next attempt of a watch can take before it either succeeds or reports an error. */
 const ATTEMPT_MS = REFLECTOR_TIMINGS.silenceMs + 10_000;
 
-/** The time up to which the caches of the API server's objects are complete. */
+/**
+ * Tracks up to which time a cache has received every change. Only for earlier times does a missing object prove
+ * anything.
+ */
 export interface CacheCompleteness {
-  /** A watch failed; the reflector tries again after `retryMs`. */
+  /** Notes that a watch has failed, and will try again after `retryMs`. */
   watchFailed(retryMs: number): void;
   /**
-   * Milliseconds of the monotonic clock. A watch can stall without an error, so a cache is complete only up to its last
-   * event or bookmark.
+   * Returns the `performance.now()` time up to which the watch has delivered every change. A watch can stall without an
+   * error, so that time is never later than its last event or bookmark.
    */
   completeUntilMs(watch: Pick<Reflector, 'quietMs'>): number;
 }
@@ -119,7 +130,7 @@ export function createCacheCompleteness(now = () => performance.now()): CacheCom
     watchFailed(retryMs) {
       const at = now();
       if (at >= interruptedUntilMs) interruptedAtMs = at;
-      // Another watch may retry later.
+      // Several watches share this state, so an earlier failure with a longer delay must not be cut short.
       interruptedUntilMs = Math.max(interruptedUntilMs, at + retryMs + ATTEMPT_MS);
     },
     completeUntilMs(watch) {

@@ -1,34 +1,46 @@
-// Bounds the entries that the controller holds until they are stored. An agent gets credit for a few reports at a time,
-// and keeps further entries itself. An agent that sends more, as older ones do, is paused.
+// Limits how many violations and observations, called entries here, are pending: read by the controller, but not yet
+// stored in a status. Each agent gets credit, which is the number of reports with entries that it may send, and keeps
+// further entries in its own log. If an agent sends more, as older agents do, the controller pauses reading from it.
 
-/** Each agent gets at least one report, so that all nodes take turns. A report has at most 64 entries of each log. */
+/**
+ * The number of reports that all agents together, and one agent at most, may send before they need new permission.
+ * Every agent may send at least one. A report has at most 64 violations and 64 observations.
+ */
 const CREDIT = { ofAll: 160, mostOfOne: 32 };
-/** With this many pending entries, an agent gets credit only when all of its own are stored. */
+/**
+ * The numbers of pending violations and observations, of one agent and of all, at which an agent is no longer allowed
+ * further reports. An agent with nothing pending is always allowed more.
+ */
 const CREDIT_LIMIT = { ofOne: 2_500, ofAll: 20_000 };
 const PAUSE_LIMIT_OF_ONE = 5_000;
-/** Entries that each agent may have pending in any case, so that no agent is paused for others only. */
+/**
+ * An agent with fewer pending violations and observations than this is never paused, however many other agents have.
+ */
 const FAIR_SHARE = 16;
-/** What the credit of all agents and their urgent violations can add to `CREDIT_LIMIT`. */
+/**
+ * The margin above `CREDIT_LIMIT.ofAll` before an agent that respects its limit is paused. It leaves room for the
+ * reports that were already allowed, and for urgent violations, which an agent may send without permission.
+ */
 const OVERDRAFT = { ofAll: 20_000, perAgent: 128 };
 /**
- * Reports take turns, but their sockets are read at once, and no timer runs while 1,024 of them stay ready. So larger
- * clusters spread their reports, to about a thousand each second.
+ * Makes the agents of a large cluster delay their reports, so that about a thousand arrive each second. Node.js reads
+ * all ready sockets before it runs timers, and no timer runs at all while 1,024 sockets stay ready.
  */
 const SPREAD = { fromAgents: 1_000, msPerAgent: 1.25 };
 
-/** The pending entries of one agent and of all, and the number of agents. */
+/** The numbers of pending violations and observations of one agent and of all agents, and the number of agents. */
 export interface IntakeLoad {
   readonly own: number;
   readonly all: number;
   readonly agents: number;
 }
 
-/** The number of reports with entries that an agent is granted at a time. */
+/** Returns how many reports with violations or observations each agent may send before it needs new permission. */
 export function creditOfEach(agents: number): number {
   return Math.max(1, Math.min(CREDIT.mostOfOne, Math.floor(CREDIT.ofAll / agents)));
 }
 
-/** The longest time by which an agent delays new entries. */
+/** Returns the longest time by which an agent should delay a report. It is 0 for clusters of up to 1,000 agents. */
 export function spreadMsOf(agents: number): number {
   return Math.round(Math.max(0, agents - SPREAD.fromAgents) * SPREAD.msPerAgent);
 }
@@ -37,7 +49,11 @@ export function hasRoomForCredit({ own, all }: IntakeLoad): boolean {
   return own === 0 || (own < CREDIT_LIMIT.ofOne && all < CREDIT_LIMIT.ofAll);
 }
 
-/** Whether reading must pause. An agent that keeps to its credit is read on, for its policies and its urgent violations. */
+/**
+ * Returns whether the controller must stop reading an agent, because too many violations and observations wait to be
+ * stored. An agent that respects the limit on its reports is paused later, so that the states of its policies and its
+ * urgent violations keep arriving.
+ */
 export function needsPause(
   { own, all, agents }: IntakeLoad,
   agent: { readonly takesCredit: boolean },

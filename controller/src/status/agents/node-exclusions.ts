@@ -1,5 +1,6 @@
-// Watches the nodes of which no report can be expected: those that cannot have an agent, and the unreachable ones. It keeps
-// no other node.
+// Watches the nodes, and remembers those from which no report can be expected. A node is "excluded" if it cannot have
+// an agent, for example because it runs Windows or does not match the agents' node selector. A node is "unreachable" if
+// its kubelet has stopped reporting.
 
 import {
   type AgentPlacement,
@@ -15,12 +16,12 @@ import type { Logger } from '@runtime-enforcer/telemetry/logger';
 
 interface NodeExclusionsOptions {
   readonly client: ApiClient;
-  /** Undefined: nodes are not watched, and none is excluded. */
+  /** The node selector and affinity of the agents. Without it, nodes are not watched, and every node needs an agent. */
   readonly placement: AgentPlacement | undefined;
   readonly hasAgentPod: (nodeName: string) => boolean;
-  /** The exclusion of a node has changed. */
+  /** Called when it changes whether, or why, a node cannot have an agent. */
   readonly onChange: (nodeName: string) => void;
-  /** A node has become unreachable, or has ceased to be. */
+  /** Called when a node has become unreachable, or reachable again. */
   readonly onReachabilityChange: () => void;
   readonly log: Logger;
   readonly timings: Partial<ReflectorTimings>;
@@ -76,18 +77,21 @@ export class NodeExclusions {
     await this.#watch?.stop();
   }
 
-  /** Whether the first list of nodes is still expected. Until then no node is excluded. */
+  /** Returns whether the first list of nodes has yet to arrive. Until then, every node seems to need an agent. */
   isLoading(): boolean {
     return this.#isLoading;
   }
 
-  /** Whether the cluster has a node that cannot have an agent. */
+  /** Returns whether the cluster has a node that cannot have an agent. */
   hasAny(): boolean {
     for (const state of this.#store.values()) if (state !== 'unreachable') return true;
     return false;
   }
 
-  /** Undefined for a node that must have an agent, that still has the pod of an agent, or that does not exist. */
+  /**
+   * Returns why a node cannot have an agent. Returns undefined if the node needs an agent, still has an agent's pod, or
+   * does not exist.
+   */
   reasonOf(nodeName: string): ExclusionReason | undefined {
     const reason = this.#store.get(nodeName);
     return reason === 'unreachable' || this.#hasAgentPod(nodeName) ? undefined : reason;
@@ -102,7 +106,7 @@ export class NodeExclusions {
     return reasons;
   }
 
-  /** Whether the node must have an agent, and its kubelet has stopped reporting. */
+  /** Returns whether the node needs an agent, but its kubelet has stopped reporting to the API server. */
   isUnreachable(nodeName: string): boolean {
     return this.#store.get(nodeName) === 'unreachable';
   }

@@ -1,5 +1,8 @@
-// Judges the state of one policy on each node: ready, transitioning, failed or missing. It compares what the node's
-// agent has reported with the version that the controller knows.
+// Works out the state of one policy on each node: `Ready`, `Transitioning`, `Failed` or `Missing`. It compares what the
+// node's agent has reported with the current version of the policy.
+//
+// The "roles" of a policy are the ways in which it applies to pods that do not name it, such as being the namespace's
+// default. A node must confirm those as well as the rules.
 
 import type { ExclusionReason } from '@runtime-enforcer/api/status/nodes/agent-placement';
 import { digestWithRoles, type ImplicitRole } from '@runtime-enforcer/api/policy/policy-digest';
@@ -35,12 +38,12 @@ const OWNERS_UNKNOWN: NodeVerdict = {
 
 type WantedPolicy = Parameters<typeof nodeVerdict>[0];
 
-/** A policy whose nodes are judged. */
+/** A policy whose state on the nodes is to be worked out. */
 export interface JudgedPolicy {
   readonly key: string;
   readonly known: KnownPolicy;
   readonly roles: readonly ImplicitRole[];
-  /** Nodes may not have received it yet. */
+  /** Whether the policy was created so recently that nodes may not have received it yet. */
   readonly isNew: boolean;
 }
 
@@ -50,7 +53,7 @@ interface PolicyUse {
   readonly podNodes: ReadonlySet<string>;
 }
 
-/** The state of a policy on every node with an agent or with pods of the policy. */
+/** Returns the state of a policy on every node that has an agent or runs pods of the policy. */
 export function judgeNodes(
   context: StatusContext,
   policy: JudgedPolicy,
@@ -70,7 +73,8 @@ export function judgeNodes(
   const stateOn = context.policyReports.of(policy.key);
 
   let readyNodes = 0;
-  // Nearly all nodes share one state object. Once that has been judged ready, the others need no verdict.
+  // Nearly all nodes share the same state object. Once that object has been found ready on one node, the other nodes
+  // with it only need to be counted.
   let readyState: PolicyFacts | undefined;
   for (const { nodeName, agent } of healthy) {
     const state = confirmsRoles(agent.node) ? stateOn(agent.policies) : undefined;
@@ -108,7 +112,8 @@ export function judgeNodes(
     if (reason === undefined) verdicts.push(verdictOn(nodeName, undefined));
     else excluded.set(nodeName, reason);
   }
-  // Nodes that join or leave count only if there are no others, so that an autoscaler does not change the phase.
+  // Joining or leaving nodes without pods of the policy are listed only if there is no other node. Otherwise every step
+  // of a cluster autoscaler would change the policy's phase.
   return {
     verdicts: verdicts.length + readyNodes > 0 ? verdicts : passing,
     readyNodes,
@@ -117,7 +122,7 @@ export function judgeNodes(
   };
 }
 
-/** The state of a policy on one node. */
+/** Returns the state of a policy on one node. */
 export function judgeNode(context: StatusContext, policy: JudgedPolicy, nodeName: string): NodeVerdict {
   const { reading, object } = policy.known;
   if (!reading.ok) return { code: 'Failed', message: reading.problem };
@@ -125,7 +130,10 @@ export function judgeNode(context: StatusContext, policy: JudgedPolicy, nodeName
   return judge.verdictOn(nodeName, context.fleet.nodes().byName.get(nodeName));
 }
 
-/** Whether a ready agent has yet to confirm the policy. A node without one may take minutes, and does not count. */
+/**
+ * Returns whether some ready agent has yet to load the current version of the policy. Nodes without a ready agent are
+ * ignored, because they may take minutes.
+ */
 export function isBeingLoaded(context: StatusContext, policy: JudgedPolicy): boolean {
   const { reading, object } = policy.known;
   if (!reading.ok) return false;
@@ -136,19 +144,19 @@ export function isBeingLoaded(context: StatusContext, policy: JudgedPolicy): boo
   return false;
 }
 
-/** Holds what the verdicts on one policy have in common. */
+/** Works out the state of one policy on node after node, and computes only once what is the same for all nodes. */
 class NodeJudge {
   readonly #fleet: AgentFleet;
   readonly #stateOn: ReturnType<StatusContext['policyReports']['of']>;
   readonly #roles: readonly ImplicitRole[];
   readonly #storedStatus: () => WorkloadPolicyStatus;
-  /** What a current agent must report. */
+  /** The mode and the hash that an agent must report for the policy to be `Ready` on its node. */
   readonly #wanted: WantedPolicy;
-  /** What an agent must report whose digests do not cover the roles. */
+  /** The same for an older agent, whose hash does not cover whether the policy is a default or applies to all pods. */
   readonly #wantedWithoutRoles: WantedPolicy;
-  /** Whether any container is in mode protect. */
+  /** Whether the policy, or any of its rules for containers, is in protect mode. */
   readonly #denies: boolean;
-  /** Whether an exception names a workload that only the owners of a pod show. */
+  /** Whether an exception names a kind of workload that an agent can recognize only by reading the owners of a pod. */
   readonly #needsOwners: boolean;
   #rolesChangedMs: number | undefined;
 
@@ -179,7 +187,7 @@ class NodeJudge {
   verdictOn(nodeName: string, agent: AgentStream | undefined): NodeVerdict {
     const node = agent?.isReporting() === true ? agent.node : undefined;
     if (agent === undefined || node === undefined) return this.#unconfirmed(nodeName);
-    // A node that does not enforce the policy is reported as such, even if its agent is not ready.
+    // If the node is known not to enforce the policy, the status must say that, even though the agent is not ready.
     if (!agent.isReady() && !this.#isNotEnforcing(node)) return this.#unconfirmed(nodeName);
 
     const policy = this.#stateOn(agent.policies);
@@ -194,7 +202,8 @@ class NodeJudge {
     }
     const verdict = nodeVerdict(this.#wantedWithoutRoles, facts);
     this.#rolesChangedMs ??= findRolesChange(this.#storedStatus(), this.#roles);
-    // An older agent is known to have the current roles only if it started after they changed.
+    // An older agent does not report whether it treats the policy as a default or as a policy for all pods. It is known
+    // to do so correctly only if it started after that last changed.
     const isBehind = Date.parse(node.startedAt) < this.#rolesChangedMs;
     return isBehind && verdict.code !== 'Failed' ? ROLES_UNCONFIRMED : verdict;
   }
@@ -207,7 +216,8 @@ class NodeJudge {
     const { nodesWithIssues, nodesTransitioning } = this.#storedStatus();
     const stored =
       nodesWithIssues.get(nodeName) ?? nodesTransitioning.find((each) => each.nodeName === nodeName);
-    // A new leader does not start the grace period again.
+    // A node that the status already lists as `Missing` stays so. A new leader would otherwise restart its grace
+    // period.
     const isOverdue = this.#fleet.isOverdue(nodeName) || stored?.code === 'Missing';
     const why = this.#fleet.notReadyReason(nodeName, stored?.message);
     return nodeVerdict(this.#wanted, { kind: 'unconfirmed', why, isOverdue });
@@ -219,8 +229,10 @@ function confirmsRoles(node: NodeState | undefined): boolean {
 }
 
 /**
- * When the roles of a policy changed, in milliseconds since 1970, if older agents have not caught up since; otherwise
- * minus infinity. The status holds both the previous roles and that time, so that the next leader knows them too.
+ * Returns the time, in milliseconds since 1970, at which the policy became or ceased to be a default or a policy for
+ * all pods. An older agent must have started after that time to confirm the policy. The result is `Infinity` if the
+ * change is not in the status yet, and `-Infinity` if no agent is behind. It is derived from the stored status, so that
+ * a new leader gets the same result.
  */
 function findRolesChange(stored: WorkloadPolicyStatus, roles: readonly ImplicitRole[]): number {
   if (stored.phase === undefined) return -Infinity;

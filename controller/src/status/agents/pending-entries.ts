@@ -1,50 +1,59 @@
-// Holds the entries that were read from agents until a status has stored them, or they are rejected. Only then may they
-// be acknowledged.
+// Holds the violations and observations that were read from agents, called entries here, until a status has stored them
+// or they are rejected. Only then may an entry be acknowledged to its agent, which can then delete it.
+//
+// An agent numbers the entries of a log in sequence. A log has a random ID, its incarnation, which changes whenever the
+// numbering starts again. A node and an incarnation together are called a source.
 
 import { MAX_INCARNATIONS } from '@runtime-enforcer/api/resources/merge-position';
 import type { Cursor, ReportedEntry } from '@runtime-enforcer/rpc/reported';
 
-/** One write takes the entries of further sources up to this number, because merging them holds the event loop. */
+/**
+ * A write stops taking the entries of further nodes when it has this many, because merging them blocks the event loop.
+ */
 const ENTRIES_PER_WRITE = 2_000;
 
-/** Why an entry is rejected: the value of a metric's label. */
+/** Why a reported violation or observation is discarded. The values appear in the `reason` label of a metric. */
 export type Rejection =
   | 'OtherNode'
-  /** The pod runs on another node, or names another policy. */
+  /** The pod runs on another node than the one that reports it, or names another policy. */
   | 'OtherPod'
   /** The pod does not exist and is not known to have existed. */
   | 'UnknownPod'
   /** The policy or proposal does not exist. */
   | 'UnknownObject'
-  /** The entry exceeds a limit of `api/`. */
+  /** The report is invalid, for example because a field exceeds its size limit. */
   | 'Malformed'
-  /** The API server repeatedly rejects the status. */
+  /** The API server keeps refusing the status in which the report would be stored. */
   | 'NotStored';
 
-/** `undecided`: the controller's cache may not be current yet. */
+/** The result of validating a report. `undecided` means that the controller's cache may be behind, so it must wait. */
 export type Validation = 'accepted' | 'undecided' | Rejection;
 
-/** Where entries come from: a node, and the incarnation of its sequence. */
+/** Identifies one log of an agent: the node, and an ID that changes whenever the log's numbering starts again. */
 export interface EntrySource {
   readonly nodeName: string;
   readonly incarnation: string;
 }
 
-/** An entry that was read from an agent and is not stored in a status yet. */
+/** A violation or an observation that was read from an agent, and is not stored in a status yet. */
 export interface PendingEntry<T> extends ReportedEntry<T>, EntrySource {
-  /** Milliseconds of the monotonic clock. */
+  /** The `performance.now()` time at which the controller read the entry. */
   readonly readAtMs: number;
-  /** Called when the entry is stored or rejected, so that it can be acknowledged. */
+  /** Must be called when the entry is stored or rejected, so that it can be acknowledged to the agent. */
   readonly release: () => void;
 }
 
-/** The accepted and the rejected entries of one source. */
+/**
+ * The violations or observations from one agent's log that go into one write, split into accepted and rejected ones.
+ */
 export interface ValidatedBatch<T> extends EntrySource {
   readonly entries: PendingEntry<T>[];
   readonly rejected: Map<PendingEntry<T>, Rejection>;
 }
 
-/** Whether these batches may have left entries of other sources to a further write. */
+/**
+ * Returns whether a write has reached its maximum size, so that entries of other nodes may have been left for later.
+ */
 export function isFullWrite(batches: readonly ValidatedBatch<unknown>[]): boolean {
   return batches.reduce((sum, batch) => sum + sizeOf(batch), 0) >= ENTRIES_PER_WRITE;
 }
@@ -53,7 +62,7 @@ function sizeOf({ entries, rejected }: ValidatedBatch<unknown>): number {
   return entries.length + rejected.size;
 }
 
-/** Counts and logs rejected entries. `fields` are added to the log line. */
+/** Counts and logs violations or observations that were discarded. `fields` are added to the log line. */
 export type ReportRejection = (
   nodeName: string,
   rejection: Rejection,
@@ -61,32 +70,36 @@ export type ReportRejection = (
   fields: object,
 ) => void;
 
-/** Pending entries by the object, `namespace/name`, whose status will hold them. */
+/**
+ * The violations or observations that wait to be stored. Each `key` is the `namespace/name` of a policy or a proposal.
+ */
 export interface PendingEntries<T> {
-  /** An entry that is read again is kept once, and is released for each read. */
+  /**
+   * Adds an entry. If it is read again after a reconnect, it is kept once, but the `release` of both reads is called.
+   */
   add(key: string, entry: PendingEntry<T>): void;
-  /** Puts a source before all others, for its next write. */
+  /** Puts the entries of one agent's log first in the next write of the object. */
   prefer(key: string, source: EntrySource): void;
   has(key: string): boolean;
   values(key: string): T[];
   /**
-   * Validates the sources of one write, which take turns. Each is validated in order, up to the first undecided entry: a
-   * status stores only a source's last sequence.
+   * Selects and validates the entries for the next write. Each log is validated in order, and only up to its first
+   * undecided entry. The status remembers only the last number that it has counted, so a skipped entry would be lost.
    */
   validate(key: string, validateEntry: (entry: PendingEntry<T>) => Validation): ValidatedBatch<T>[];
-  /** Removes the entries of batches after the accepted ones are stored. */
+  /** Removes the entries of `batches` after a successful write, and reports the rejected ones. */
   remove(key: string, batches: readonly ValidatedBatch<T>[]): void;
-  /** Rejects the entries that were read before `readBeforeMs`; by default all. */
+  /** Discards the entries of an object that were read before `readBeforeMs`, or all of them if no time is given. */
   rejectAll(key: string, rejection: Rejection, readBeforeMs?: number): void;
   size(): number;
-  /** When the oldest entry of this object, or of all, was read; infinity if there is none. */
+  /** Returns when the oldest entry of one object, or of all objects, was read. Returns `Infinity` if there is none. */
   oldestMs(key?: string): number;
 }
 
 interface SourceQueue<T> extends EntrySource {
-  /** By sequence number, in order of arrival. */
+  /** The pending entries by their sequence number, in the order in which they arrived. */
   readonly entries: Map<number, PendingEntry<T>>;
-  /** The highest is written first; 0 unless the source is preferred. */
+  /** The priority of this log in the next write, where the highest goes first. It is 0 unless `prefer` was called. */
   rank: number;
   /** Whether entries were given to a write that has not succeeded. The status may have counted them nevertheless. */
   isUnconfirmed: boolean;
@@ -110,7 +123,7 @@ function selectWritable<T>(queues: readonly SourceQueue<T>[]): SourceQueue<T>[] 
 
 export function createPendingEntries<T>(onRejected: ReportRejection): PendingEntries<T> {
   const byKey = new Map<string, Map<string, SourceQueue<T>>>();
-  /** Further reads of a pending entry, after a reconnect. */
+  /** The `release` functions of entries that were read again after a reconnect, by the entry that was read first. */
   const duplicates = new Map<PendingEntry<T>, (() => void)[]>();
   let size = 0;
   let lastRank = 0;
@@ -172,7 +185,7 @@ export function createPendingEntries<T>(onRejected: ReportRejection): PendingEnt
         const { nodeName, incarnation, entries } = queue;
         if (taken >= ENTRIES_PER_WRITE) break;
         const batch: ValidatedBatch<T> = { nodeName, incarnation, entries: [], rejected: new Map() };
-        // Two readers of one sequence can deliver out of order.
+        // The entries are sorted, because two connections that read the same log can deliver them out of order.
         for (const entry of [...entries.values()].sort((one, other) => one.sequence - other.sequence)) {
           const result = validateEntry(entry);
           if (result === 'undecided') break;
@@ -209,13 +222,16 @@ export function createPendingEntries<T>(onRejected: ReportRejection): PendingEnt
 }
 
 function toSourceKey({ nodeName, incarnation }: EntrySource): string {
-  // A node name contains no slash.
+  // The key is unambiguous, because a node's name cannot contain a slash.
   return `${nodeName}/${incarnation}`;
 }
 
-/** How far the entries of one sequence are stored without a gap. */
+/**
+ * Tracks up to which sequence number an agent's log is stored without a gap, and may therefore be acknowledged. For
+ * example, if the entries 1, 2 and 4 are stored but 3 is not, `cursor` is at 2.
+ */
 export interface StoredCursor {
-  /** Records that an entry, or the end of a page, was read. Returns a function to call when it is stored. */
+  /** Notes that the log was read up to `sequence`. Returns a function to call when that entry is stored. */
   read(sequence: number): () => void;
   readonly cursor: Cursor;
 }

@@ -1,71 +1,90 @@
-// The state of each policy on each node, without a table of policies times nodes. It keeps the recent changes of the
-// wanted state. For each node it keeps a position in those changes, and the policies that differ from the wanted state
-// at that position. A change of the wanted state therefore never changes what is known of a node.
+// Keeps the state of every policy on every node, without a table of all policies times all nodes.
+//
+// The "wanted state" is the mode and the hash that each policy has in the controller's cache. This file keeps a
+// numbered history of the recent changes to that state. For each node it keeps a position in the history, and only
+// those policies that differ from the wanted state at that position. An edit of a policy therefore adds to the history,
+// and never changes what is known about a node.
+//
+// Instead of listing its policies, an agent can send a "summary": one hash over all its ready policies, called the
+// version, and a list of the other policies. The controller looks for the position in the history with that version.
 
 import { randomUUID } from 'node:crypto';
 import type { PolicyFacts, WantedPolicy } from '@runtime-enforcer/api/status/nodes/node-status';
 import { versionTerm } from '@runtime-enforcer/rpc/policy-version';
 import type { PolicySummary, ReportedPolicies, ReportedPolicy } from '@runtime-enforcer/rpc/reported';
 
-/** Most policies that are kept for one agent in addition to the wanted ones. */
+/** The number of policies that are kept for one agent although the controller does not know them. It bounds memory. */
 export const MAX_POLICIES_OF_AGENT = 50_000;
-/** A summary is recognized if it is at most this many changes old. Up to twice as many are kept. */
+/**
+ * The number of recent policy changes that are always kept, so that the hash of an agent that is behind by that many is
+ * still recognized. The history is trimmed to this length when it has grown to twice as much.
+ */
 const HISTORY = 4_096;
-/** An agent whose summary is older than this lists its policies instead. */
+/** The time after which a policy change is forgotten. An agent that is further behind must list its policies. */
 const HISTORY_MS = 3_600_000;
 
 export interface PolicyReports {
-  /** For the agents' summaries. */
+  /** A random value that agents mix into the hash of their policies, so that tenants cannot construct equal hashes. */
   readonly salt: string;
   /**
-   * @param wanted undefined for a deleted or invalid policy
-   * @returns whether the wanted state has changed
+   * Sets the version of a policy that the nodes should have, and returns whether it differs from the previous one.
+   * @param wanted undefined if the policy was deleted or is invalid
    */
   setWanted(policy: string, wanted: WantedVersion | undefined): boolean;
-  /** A node has no policy until its first list or summary is complete. */
+  /** Starts tracking a node. The node counts as having no policy until its agent has reported all of them. */
   addNode(): NodeReports;
   removeNode(node: NodeReports): void;
-  /** Returns true if the page ends a full list. */
+  /** Applies one page of the policy states that an agent reports. Returns true if the page completes a full list. */
   applyPage(node: NodeReports, page: ReportedPolicies): boolean;
-  /** Replaces the state of a node. Returns false, and changes nothing, if no recent wanted state has this version. */
+  /**
+   * Replaces a node's policy states with those that the agent's hash stands for. Returns false, and changes nothing, if
+   * the hash matches no recent state of the cluster's policies.
+   */
   applySummary(node: NodeReports, summary: PolicySummary): boolean;
   /**
-   * Returns a function that reads the state of the policy on a node, until the wanted state changes. A node that does not
-   * need the policy has the wanted state if it knows the wanted revision.
+   * Returns a function that looks up the state of one policy on a node. It is valid until the next `setWanted`. A node
+   * that has not loaded the policy, because no pod there needs it, counts as ready if it knows the current revision.
    */
   of(policy: string): (node: NodeReports) => PolicyFacts | undefined;
-  /** Returns the policies whose state may have changed on a node since the previous call. */
+  /** Returns the policies whose state may have changed on some node since the previous call. */
   takeChanged(): ReadonlySet<string>;
-  /** Forgets the old changes, and with them the deleted policies. */
+  /** Forgets the policy changes that are more than an hour old, and with them the policies that were deleted. */
   expire(): void;
 }
 
 type WantedVersion = Pick<WantedPolicy, 'mode' | 'digest'> & { readonly revision?: string };
 
-/** Whether a policy without a difference is `loaded` on a node, or only `listed` with its revision as the digest. */
+/**
+ * What an agent's hash, and the absence of a difference, say about a policy on a node. With `loaded`, the policy is in
+ * the kernel. With `listed`, the agent only knows its revision, and has not loaded it because no pod needs it.
+ */
 type Basis = (typeof BASES)[number];
 const BASES = ['loaded', 'listed'] as const;
 
-/** Only {@link PolicyReports} changes it. */
+/** What is known about the policies on one node. Only {@link PolicyReports} may change it. */
 export interface NodeReports {
   position: number;
   basis: Basis;
-  /** Undefined for a policy that the node lacks. */
+  /**
+   * The policies whose state on the node differs from the expected one. The value is undefined if the node lacks one.
+   */
   readonly differences: Map<string, PolicyFacts | undefined>;
-  /** The policies of the full list that is being read. */
+  /** The policies received so far, while the agent is sending a full list in several pages. */
   listed: Set<string> | undefined;
   isComplete: boolean;
 }
 
 interface Change {
   readonly position: number;
-  /** On the monotonic clock. */
+  /** The `performance.now()` time of the change. */
   readonly atMs: number;
   readonly policy: string;
   readonly facts: Readonly<Record<Basis, PolicyFacts>> | undefined;
-  /** The policy's part of the version; 0 without facts. */
+  /**
+   * What this version of the policy contributes, by XOR, to the hash over all policies. It is 0 for a deleted policy.
+   */
   readonly terms: Readonly<Record<Basis, bigint>>;
-  /** The previous change of this policy. Cleared when this one leaves the history. */
+  /** The previous change of the same policy. It is cleared when this change leaves the history, to free the memory. */
   previous: Change | undefined;
 }
 
@@ -84,11 +103,11 @@ class ReportHistory implements PolicyReports {
   readonly #history: Change[] = [];
   /** The number of the latest change. */
   #position = 0;
-  /** The version of the current wanted state, for each basis. */
+  /** The hash that an agent reports if it has the current version of every policy, for each {@link Basis}. */
   readonly #versions = { loaded: 0n, listed: 0n };
-  /** The policies for the next `takeChanged`. */
+  /** The policies that the next call of `takeChanged` returns. */
   #changed = new Set<string>();
-  /** The policies of all changes after this position count as changed too. */
+  /** A position in the history. `takeChanged` also returns every policy that was changed after this position. */
   #changedAfter = Infinity;
 
   constructor(historyLength: number) {
@@ -140,10 +159,11 @@ class ReportHistory implements PolicyReports {
   applyPage(node: NodeReports, { resync, policies, removed, more }: ReportedPolicies): boolean {
     if (resync) {
       node.listed = new Set();
-      // The state of a node is not read before its first list is complete.
+      // Nothing reads a node's state before its first list is complete, so the basis can still be switched safely.
       if (!node.isComplete && policies.values().some(({ revision }) => revision !== undefined))
         node.basis = 'listed';
-      // A list does not follow the order of the history, so it is compared with the current wanted state.
+      // The agent lists its policies in another order than they were changed, so the list is compared with the latest
+      // state instead of a position in the history.
       this.#advance(node, this.#position);
     }
     const { listed } = node;
@@ -168,7 +188,8 @@ class ReportHistory implements PolicyReports {
     const previous: NodeReports = { ...node, differences: new Map(node.differences) };
     node.differences.clear();
     for (const [policy, reported] of summary.exceptions) {
-      // Most nodes have these policies as wanted. Sharing the key and the state with the history saves memory.
+      // Most nodes have the wanted version of these policies. Reusing the name and the state object from the history
+      // avoids a copy of both for each node.
       const change = this.#latest.get(policy);
       const facts = toFacts(reported);
       const wanted = change?.facts?.loaded;
@@ -207,7 +228,7 @@ class ReportHistory implements PolicyReports {
     return this.#history.slice(start - forgotten, end - forgotten);
   }
 
-  /** Moves a node forward without changing the state of any policy on it. */
+  /** Moves a node to a later position in the history. Its differences are adjusted, so no policy's state changes. */
   #advance(node: NodeReports, end: number): void {
     for (const { policy, facts, previous } of this.#changesAfter(node.position, end)) {
       const actual = node.differences.has(policy)
@@ -225,7 +246,8 @@ class ReportHistory implements PolicyReports {
       !isSame(asLoaded(stateOn(node, policy, change), change), asLoaded(actual, change))
     )
       this.#changed.add(policy);
-    // A node that has this change has usually loaded the earlier ones too, so moving it there leaves few differences.
+    // A node that has loaded this change has usually loaded the earlier changes too. Moving the node to this position
+    // in the history therefore leaves few differences to store.
     if (
       change !== undefined &&
       change.position > node.position &&
@@ -246,7 +268,10 @@ class ReportHistory implements PolicyReports {
     node.isComplete = true;
   }
 
-  /** The latest position at which the wanted policies, without the exceptions, had the version of the summary. */
+  /**
+   * Returns the latest position in the history at which the policies had the hash that an agent reports. The policies
+   * that the agent lists separately, in `exceptions`, are not part of that hash.
+   */
   #findPosition({ version: reported, exceptions }: PolicySummary, basis: Basis): number | undefined {
     let candidate = this.#versions[basis];
     for (const policy of exceptions.keys()) candidate ^= this.#latest.get(policy)?.terms[basis] ?? 0n;
@@ -258,7 +283,9 @@ class ReportHistory implements PolicyReports {
     return next === undefined ? undefined : next.position - 1;
   }
 
-  /** Marks the policies whose state a summary has changed. */
+  /**
+   * Compares a node before and after its agent reported a new hash, and notes the changed policies for `takeChanged`.
+   */
   #markChanged(previous: NodeReports, node: NodeReports): void {
     const isOtherBasis = previous.isComplete && previous.basis !== node.basis;
     const candidates = isOtherBasis
@@ -296,13 +323,19 @@ function toFacts(policy: ReportedPolicy): PolicyFacts {
   return policy.revision === undefined ? policy : { ...policy, digest: policy.revision };
 }
 
-/** A node that knows the wanted revision of a policy that it does not need counts as having loaded it. */
+/**
+ * Returns the state of a loaded policy if the node knows the policy's current revision, and otherwise `facts`. Such a
+ * node has not loaded the policy only because none of its pods needs it.
+ */
 function asLoaded(facts: PolicyFacts | undefined, latest: Change | undefined): PolicyFacts | undefined {
   const wanted = latest?.facts;
   return wanted !== undefined && isSame(facts, wanted.listed) ? wanted.loaded : facts;
 }
 
-/** Over the limit, a policy that is not wanted counts as missing. */
+/**
+ * Stores the state of a policy on a node if it differs from the wanted state. Once a node has too many differences, a
+ * policy that the controller does not know is not stored, and so counts as missing there.
+ */
 function storeDifference(
   { differences }: NodeReports,
   policy: string,

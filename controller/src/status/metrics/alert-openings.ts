@@ -1,5 +1,6 @@
-// Finds the opening under which the program of an alert ran. An alert lasts for an hour, and an opening that has ended
-// is removed from its policy, so the opening of each alert is remembered. A new leader knows only the current ones.
+// Finds out whether the program of an alert ran during temporary monitor mode, and who switched that mode on. An alert
+// lasts for an hour, but the exception is removed from its policy when it ends, so the answer is remembered for each
+// alert. A new leader knows only the exceptions that still exist.
 
 import { managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import { Grants } from '@runtime-enforcer/api/policy/exceptions/grants';
@@ -8,26 +9,29 @@ import type { ClusterWorkloadPolicy } from '@runtime-enforcer/api/resources/clus
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import type { ViolationAlert } from '@runtime-enforcer/api/status/violations/violation-alerts';
 
-/** An opening that is missing now was closed at some time since the previous scrape. */
+/**
+ * The longest time that is assumed between two scrapes. If a user ends temporary monitor mode early, the exact time is
+ * unknown, so execs up to this long after the last scrape that saw the exception are still attributed to it.
+ */
 const SCRAPE_MS = 120_000;
 
 export interface AlertOpening {
-  /** Empty if admission has not recorded the user. */
+  /** The user who switched on temporary monitor mode, or an empty string if the webhook has not recorded the user. */
   readonly author: string;
-  /** RFC 3339 */
+  /** The time at which temporary monitor mode ends, in RFC 3339 format. */
   readonly until: string;
 }
 
 interface KnownOpening {
   readonly opening: AlertOpening;
-  /** A later exec cannot have run under this opening. */
+  /** The latest time, in milliseconds since 1970, at which an exec can have run under this temporary monitor mode. */
   readonly coversUntilMs: number;
 }
 
 export class AlertOpenings {
   readonly #readClusterPolicies: () => readonly ClusterWorkloadPolicy[];
   readonly #grants = new WeakMap<object, Grants>();
-  /** By namespace and key of the alert. */
+  /** The answers of the previous scrape, by the namespace and the key of the alert. */
   #previous = new Map<string, KnownOpening>();
   #current = new Map<string, KnownOpening>();
 
@@ -35,7 +39,7 @@ export class AlertOpenings {
     this.#readClusterPolicies = readClusterPolicies;
   }
 
-  /** Forgets the alerts that the previous scrape did not ask for. */
+  /** Must be called at the start of each scrape. It forgets the alerts for which the previous scrape did not ask. */
   beginScrape(): void {
     this.#previous = this.#current;
     this.#current = new Map();

@@ -1,3 +1,5 @@
+// The metrics that count the exceptions of each policy, and say when the temporary ones end.
+
 import { countEach } from '@runtime-enforcer/api/base/counts';
 import { isTrial, managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import { isOpening } from '@runtime-enforcer/api/policy/exceptions/exception-edits';
@@ -14,17 +16,23 @@ import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-po
 import { Gauge, type Registry } from '@prometheus-io/client';
 
 const MS_PER_SECOND = 1_000;
-/** Series of ends for each policy and namespace. Later ends get their series when these have passed. */
+/**
+ * The number of exceptions for which an end time is exported, per policy and namespace. The earliest ends are chosen.
+ */
 const MAX_ENDS = 20;
 
-/** Both are empty unless this process leads. */
+/**
+ * Supplies the policies whose exceptions are exported. Both functions return nothing unless this process is the leader.
+ */
 export interface ExceptionSources {
-  /** The valid policies of the namespaces that have pods. */
+  /** Returns the valid policies of the namespaces that have pods. */
   readonly policies: () => Iterable<WorkloadPolicy>;
   readonly clusterPolicies: () => readonly ClusterWorkloadPolicy[];
 }
 
-/** The active exceptions of a policy for one namespace, or for all namespaces. */
+/**
+ * The exceptions of one policy that are in force for one namespace, or for all namespaces if `namespace` is undefined.
+ */
 interface ExceptionGroup {
   readonly namespace: string | undefined;
   readonly policyName: string;
@@ -62,7 +70,8 @@ export function observeExceptions(registry: Registry, sources: ExceptionSources)
           .toSorted((one, other) => endSeconds(one) - endSeconds(other))
           .slice(0, MAX_ENDS)
           .filter((exception) => changesRulesAtEnd(exception, spec));
-        // Of exceptions with equal labels, the earliest is set last.
+        // Several exceptions can have the same labels. The earliest end is set last, so that it is the value that
+        // remains.
         for (const exception of next.toReversed()) {
           const labels = {
             k8s_namespace_name: namespace ?? '',
@@ -78,7 +87,10 @@ export function observeExceptions(registry: Registry, sources: ExceptionSources)
   });
 }
 
-/** The exceptions where users wrote them. A managed policy has only copies, and merges some into its rules. */
+/**
+ * Yields the exceptions in force, under the policies in which users wrote them. A cluster policy's copy in a namespace
+ * is skipped, because it only repeats exceptions, and merges some of them into its rules.
+ */
 function* writtenGroups(
   { policies, clusterPolicies }: ExceptionSources,
   nowMs: number,
@@ -99,7 +111,10 @@ function* writtenGroups(
   }
 }
 
-/** The exceptions with an end. One for all namespaces counts for its cluster policy, and not for each copy. */
+/**
+ * Yields the exceptions that have an end time. An exception for all namespaces is yielded once for its cluster policy,
+ * instead of once for the copy in each namespace.
+ */
 function* endingGroups(
   { policies, clusterPolicies }: ExceptionSources,
   nowMs: number,
@@ -120,7 +135,7 @@ function* endingGroups(
     const { metadata, spec } = policy;
     const manager = managerOf(policy);
     const shared = manager === undefined ? new Set<string>() : sharedKeys.get(manager);
-    // A new leader can know a managed policy before its cluster policy.
+    // `shared` is undefined if a new leader has read a cluster policy's copy before the cluster policy itself.
     if (isTrial(policy) || shared === undefined) continue;
     const exceptions = endingIn(spec).filter((each) => shared.size === 0 || !shared.has(exceptionKey(each)));
     const grants = clusterGrants.get(manager ?? '') ?? new Grants(policy);

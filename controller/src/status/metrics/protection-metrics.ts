@@ -16,10 +16,13 @@ import { Gauge, type Registry } from '@prometheus-io/client';
 const MAX_WORKLOADS_WITH_SERIES = 100;
 /** Limits the memory for a namespace in which many pods with new names come and go. */
 const MAX_REMEMBERED_WORKLOADS = 10_000;
-/** The rule `runtime_enforcer:workload_lost_protection:bool` of the chart uses the same two durations. */
+/**
+ * A protection counts as lost if it was last seen between five minutes and an hour ago. The chart's rule
+ * `runtime_enforcer:workload_lost_protection:bool` uses the same two durations.
+ */
 const MISSING_FOR_MS = 300_000;
 const REMEMBERED_FOR_MS = 3_600_000;
-/** Stands in the place of a policy's name for the state `protected` of the whole workload. */
+/** The value that is used instead of a policy's name to say that the workload as a whole has the state `protected`. */
 const WHOLE_WORKLOAD = '';
 
 export interface WorkloadProtection extends Protection {
@@ -29,7 +32,9 @@ export interface WorkloadProtection extends Protection {
 
 type ProtectionsByNamespace = ReadonlyMap<string, { readonly protections: readonly WorkloadProtection[] }>;
 
-/** @param readWorkloads returns undefined if this process is not the leader */
+/**
+ * Registers the metrics on the protection of workloads. `readWorkloads` returns undefined unless this is the leader.
+ */
 export function observeProtection(
   registry: Registry,
   readWorkloads: () => Promise<ProtectionsByNamespace> | undefined,
@@ -90,9 +95,9 @@ function keyOf({ kind, name }: WorkloadProtection): string {
   return `${kind}/${name}`;
 }
 
-/** Remembers when each workload of one namespace last had each of its protections. */
+/** Remembers when each workload of one namespace was last protected, as a whole and by each policy. */
 class ProtectionHistory {
-  /** The times by workload, and then by the name of the policy. */
+  /** The time at which each protection was last seen, by workload and then by the name of the policy. */
   readonly #lastSeenMs = new Map<string, Map<string, number>>();
 
   get isEmpty(): boolean {

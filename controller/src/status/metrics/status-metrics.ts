@@ -13,39 +13,39 @@ import type { Rejection } from '../agents/pending-entries.ts';
 import { observeProtection, type WorkloadProtection } from './protection-metrics.ts';
 import { observeViolations, type ReadPolicies } from './violation-metrics.ts';
 
-/** The workloads of a namespace by their state, and by whether their application can start a shell. */
+/** The numbers of workloads in one namespace, by their state and by whether their application can start a shell. */
 export interface StateCounts {
   readonly state: ReadonlyMap<PodState, number>;
   readonly shell: ReadonlyMap<PodShell, number>;
-  /** The pods that an excluded node takes out of protect mode, by the reason of the exclusion. */
+  /** The numbers of pods that have a policy in protect mode but run on a node that cannot have an agent, by reason. */
   readonly excludedPods: ReadonlyMap<ExclusionReason, number>;
-  /** One entry for each workload that has a pod whose state is known. */
+  /** How each workload is protected. A workload is left out if the state of none of its pods is known. */
   readonly protections: readonly WorkloadProtection[];
 }
 
 const MS_PER_SECOND = 1_000;
 const SECONDS = [0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10];
 
-/** The current state of the status loop, for gauges. */
+/** The values that the gauges read from the status loop when Prometheus scrapes them. */
 export interface StatusGauges {
   readonly agents: Readonly<Record<string, number>>;
-  /** The nodes that have the pod of an agent, and no agent that reports. */
+  /** Returns the nodes that have an agent's pod, but whose agent does not report. */
   readonly silentNodes: () => Iterable<string>;
-  /** The nodes that cannot have an agent. */
+  /** Returns the nodes that cannot have an agent, each with the reason. */
   readonly excludedNodes: () => Iterable<readonly [nodeName: string, reason: string]>;
   readonly knownPolicies: ReadPolicies;
-  /** Number of records in the status of each policy. */
+  /** Returns the number of active violation records in the status of each policy. */
   readonly activeViolations: () => Iterable<readonly [policy: string, count: number]>;
-  /** Number of workloads by namespace and state. */
+  /** Returns the numbers of workloads in each state, by namespace. */
   readonly workloads: () => Promise<ReadonlyMap<string, StateCounts>>;
-  /** The valid policies of the namespaces that have pods. */
+  /** Returns the valid policies of the namespaces that have pods. */
   readonly policies: () => Iterable<WorkloadPolicy>;
   readonly pending: number;
   readonly oldestPendingMs: number;
   readonly waitingPolicies: number;
 }
 
-/** Counters and histograms of the status loop. */
+/** The counters and histograms that the status loop updates as it works. */
 export interface StatusMetrics {
   round(durationMs: number): void;
   write(kind: 'policy' | 'proposal', outcome: 'written' | 'unchanged' | 'failed', durationMs: number): void;
@@ -53,7 +53,7 @@ export interface StatusMetrics {
   rejected(rejection: Rejection, entries: number): void;
 }
 
-/** @param gauges of the running loop; undefined if this process is not the leader */
+/** Registers the metrics of the status loop. `gauges` must return undefined while this process is not the leader. */
 export function createStatusMetrics(
   registry: Registry,
   gauges: () => StatusGauges | undefined,

@@ -1,6 +1,6 @@
 /**
- * The metrics on which the alerts of violations rest. The leader derives them from the statuses of policies at each
- * scrape. They hold times and not counts, so a failed scrape or a new leader changes none of them.
+ * The metrics on which the alerts for violations are based. The leader derives them from the statuses of the policies
+ * at each scrape. Their values are times instead of counters, so a failed scrape or a new leader does not change them.
  */
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { isTrial } from '@runtime-enforcer/api/policy/applied-policies';
@@ -27,7 +27,7 @@ import {
 
 const MS_PER_SECOND = 1_000;
 
-/** The policies in the cache. Undefined unless this process leads and its cache is synced. */
+/** Returns the cached policies, or undefined unless this process is the leader and has read all policies. */
 export type ReadPolicies = () => readonly KnownPolicy[] | undefined;
 
 export function observeViolations(
@@ -70,7 +70,7 @@ export function observeViolations(
   });
 }
 
-/** Violations without a series. */
+/** A number of recent violations that get no Prometheus series of their own, because a limit was reached. */
 interface Omission {
   readonly namespace: string;
   readonly severity: AlertSeverity;
@@ -87,7 +87,7 @@ class ViolationReader {
   readonly #readPolicies: ReadPolicies;
   readonly #openings: AlertOpenings;
   readonly #series = new ViolationSeries();
-  /** Versions of policies without a recent violation. They need not be parsed again. */
+  /** The cached policies that were found to have no recent violation. They are skipped until the policy changes. */
   readonly #quiet = new WeakSet<KnownPolicy>();
   #reading: Promise<Reading> | undefined;
 
@@ -96,7 +96,7 @@ class ViolationReader {
     this.#readPolicies = readPolicies;
   }
 
-  /** The metrics of one scrape share a reading, so that they agree. */
+  /** Returns the series to export. All gauges of one scrape share the same computation, so that their values agree. */
   read(): Promise<Reading | undefined> {
     const policies = this.#readPolicies();
     if (policies === undefined) return Promise.resolve(undefined);
@@ -104,7 +104,10 @@ class ViolationReader {
     return this.#reading;
   }
 
-  /** Yields after each policy with recent violations, because the event loop also serves the webhooks. */
+  /**
+   * Computes the series for all policies. It lets the event loop run after each policy with recent violations, so that
+   * webhooks are answered meanwhile.
+   */
   async #select(policies: readonly KnownPolicy[]): Promise<Reading> {
     const nowMs = Date.now();
     const alerts: NamespacedAlert[] = [];
@@ -122,7 +125,9 @@ class ViolationReader {
         if (violations === undefined) continue;
         finder.add(violations);
         violated.set(policy, violations);
-        // The status keeps no mode of what it displaced. Single containers can be protected under a policy in monitor mode.
+        // A full status counts the violations that it had to drop, but does not keep their mode. A policy in monitor
+        // mode can still protect single containers, so `monitor` is assumed only if all remaining records have that
+        // mode.
         const isMonitored =
           policy.policy?.spec.mode === 'monitor' &&
           violations.violations.every((record) => modeOf(record, violations) === 'monitor');
@@ -147,7 +152,7 @@ class ViolationReader {
     return { series: selection.series, omitted: [...omitted, ...selection.omitted.map(toOmission)] };
   }
 
-  /** Undefined if the policy has no recent violation. */
+  /** Returns the violations in a policy's status, or undefined if none of them is recent enough for an alert. */
   #violationsOf(
     known: KnownPolicy,
     nowMs: number,

@@ -1,7 +1,7 @@
 /**
- * Turns the alerts of violations into series, and bounds their number. Tenants choose paths and the names of
- * workloads, and Prometheus stores every series that it has ever seen. So the limits hold for each scrape, and also for
- * the series that begin within an hour.
+ * Turns the alerts for violations into Prometheus series, and limits their number. Tenants choose the paths and
+ * workload names in the labels, and Prometheus stores every series that it has ever seen. So the limits apply both to
+ * the series of one scrape and to the new series that begin within an hour.
  */
 import { fileUseOf } from '@runtime-enforcer/api/resources/violation';
 import {
@@ -12,17 +12,20 @@ import {
 import type { AlertOpening } from './alert-openings.ts';
 import { type Candidate, selectKept } from '@runtime-enforcer/api/status/violations/violation-retention';
 
-/** For each severity, so that warnings never displace a critical alert. */
+/**
+ * The maximum numbers of series. Each severity has its own limits, so that warnings never displace a critical alert.
+ */
 export const SERIES_LIMITS = { workload: 10, namespace: 50, cluster: 1_000 } as const;
 /**
- * Within an hour, a workload can begin this many series of each cause even if others have used up the limits. With
- * these, at most twice the limits begin.
+ * The number of new series that a workload can begin within an hour for each value of the label `cause`, even if the
+ * hourly limits are used up. Including these series, at most twice as many as the limits begin within an hour.
  */
 const FIRST_SERIES = 3;
 const MAX_LABEL_CHARACTERS = 200;
 /**
- * What chats, HTML and shells could read as markup. A backslash already begins an escape in a recorded path.
- * Prometheus' client library also identifies a series by its label values, joined with `|`.
+ * Matches the characters that are escaped in a label, because a chat, a web page or a shell could interpret them. A
+ * backslash is kept, because it already begins an escape in a recorded path. `|` must be escaped, because the
+ * Prometheus client library joins label values with it to identify a series.
  */
 const MARKUP = /[^\p{L}\p{N}_./\\+=,:() -]/gu;
 
@@ -62,11 +65,11 @@ interface Series {
 
 export interface SeriesSelection {
   readonly series: readonly Series[];
-  /** The alerts beyond the limits. */
+  /** The alerts that get no series, because a limit was reached. */
   readonly omitted: readonly NamespacedAlert[];
 }
 
-/** The names under which a series is counted. */
+/** The keys of the counters to which one series adds: those of its workload, namespace, cluster and cause. */
 type Scopes = Readonly<Record<keyof typeof SERIES_LIMITS | 'cause', string>>;
 
 interface Reservation {
@@ -76,14 +79,17 @@ interface Reservation {
 }
 
 export class ViolationSeries {
-  /** The previous selection, by key. A series keeps its labels, because other labels would be another alert. */
+  /** The series of the previous scrape. A series keeps its labels, because new labels would fire a new alert. */
   #previous = new Map<string, Series>();
-  /** The series that have begun within an hour, even if they have ended. A newer one of the same rank displaces none. */
+  /**
+   * The series that began within the last hour, including those that have ended. They count against the hourly limits,
+   * and a newer alert of equal importance does not displace them.
+   */
   readonly #reservations = new Map<string, Reservation>();
 
   /**
-   * Sets aside those alerts of one policy that the limit of their workload rules out. {@link select} cannot yield to the
-   * event loop, so it should get only the others.
+   * Splits the alerts of one policy into those that may get a series and those that exceed the limit of their workload.
+   * {@link select} blocks the event loop, so this step keeps its input small.
    */
   preselect(
     alerts: readonly NamespacedAlert[],
@@ -94,7 +100,8 @@ export class ViolationSeries {
     const take = (each: NamespacedAlert): boolean => {
       const scopes = scopesOf(each);
       counts.add(scopes);
-      // The alerts that come first may be unable to begin a series.
+      // An alert that already has a series is kept even beyond the limit. The alerts before it may be refused a new
+      // series by the hourly limit, and the workload would then have none.
       const hasBegun = this.#reservations.has(reservationKeyOf(each)) || this.#previous.has(keyOf(each));
       return hasBegun || counts.of(scopes.workload) <= SERIES_LIMITS.workload;
     };
@@ -151,7 +158,7 @@ class SeriesCounts {
     for (const scope of Object.values(scopes)) this.#counts.set(scope, this.of(scope) + 1);
   }
 
-  /** Whether one more series stays within `factor` times each limit. */
+  /** Returns whether one more series stays within `factor` times the limits of the workload, namespace and cluster. */
   hasRoom({ workload, namespace, cluster }: Scopes, factor = 1): boolean {
     return (
       this.of(workload) < factor * SERIES_LIMITS.workload &&
@@ -161,12 +168,18 @@ class SeriesCounts {
   }
 }
 
-/** Under another opening, an alert is another series, which counts against the limits. */
+/**
+ * Returns the key of an alert's series. The same alert during another period of temporary monitor mode has other
+ * labels, so it is another series and counts against the limits.
+ */
 function keyOf({ namespace, alert, opening }: NamespacedAlert): string {
   return `${namespace}/${alert.key}${opening === undefined ? '' : JSON.stringify(opening)}`;
 }
 
-/** An alert that has ended, and returns with another generated name, must not have the previous name as its label. */
+/**
+ * Returns the key under which a series is remembered for an hour. It includes the exact path, because programs with
+ * generated names share one alert, and an alert that ends and returns must not show the previous name.
+ */
 function reservationKeyOf(each: NamespacedAlert): string {
   return keyOf(each) + each.alert.record.executablePath;
 }
@@ -205,12 +218,12 @@ function toLabels({ namespace, alert, opening }: NamespacedAlert): ViolationLabe
   };
 }
 
-/** Keeps the `@` of an e-mail address, which no chat reads as a mention. */
+/** Escapes a user's name for a label, but keeps the `@` inside an e-mail address, which no chat reads as a mention. */
 function toUserLabel(user: string): string {
   return toLabelValue(user).replace(/(?<=\w)\\x40(?=[\w-]+\.\w)/, '@');
 }
 
-/** Escapes a tenant's text, and replaces the middle of a long one with `…`. */
+/** Escapes a string that a tenant controls for use as a label, and replaces the middle of a long one with `…`. */
 function toLabelValue(text: string): string {
   const characters = Array.from(escapeMarkup(text));
   if (characters.length <= MAX_LABEL_CHARACTERS) return characters.join('');

@@ -1,30 +1,32 @@
-// Remembers deleted pods for as long as an agent may still report what they did.
+// Remembers deleted pods for as long as an agent may still report what they did, so that such reports can be validated.
 
 import { setNewest } from '@runtime-enforcer/api/base/bounded-map';
 
-/** An agent that the controller reads reports the last execs of a pod within this time. */
+/** The time after a pod's deletion within which a connected agent is expected to have reported the pod's last execs. */
 export const LATE_REPORT_MS = 600_000;
 const MAX_NAMES = 20_000;
-/** The pods of a StatefulSet reuse their names, and each can run on another node. */
+/**
+ * The number of deleted pods that are kept for one name. A StatefulSet reuses names, each time maybe on another node.
+ */
 const MAX_PER_NAME = 4;
 
 interface DeletedPod<Pod> {
   readonly pod: Pod;
-  /** Since when its last reports are due, on the monotonic clock. */
+  /** The `performance.now()` time of the deletion, or the last time at which the node's agent could not be read. */
   dueSinceMs: number;
 }
 
-/** What the controller has not validated yet. */
+/** Describes the reports of agents that the controller has not validated yet, and that may mention deleted pods. */
 export interface OutstandingReports {
-  /** When the oldest pending entry was read, on the monotonic clock; infinity if there is none. */
+  /** The `performance.now()` time at which the oldest pending report was read, or `Infinity` if there is none. */
   readonly oldestPendingMs: number;
-  /** Whether the node has an agent that the controller cannot read at present. */
+  /** Returns whether the node has an agent whose reports the controller cannot read at present. */
   readonly isUnread: (nodeName: string) => boolean;
 }
 
-/** Pods are named `namespace/name`. */
+/** The recently deleted pods. Each `key` is the `namespace/name` of a pod. */
 export class DeletedPods<Pod extends { readonly nodeName: string }> {
-  /** The latest pod comes first. */
+  /** The deleted pods with each `namespace/name`, the most recently deleted first. */
   readonly #byKey = new Map<string, readonly DeletedPod<Pod>[]>();
 
   add(key: string, pod: Pod): void {
@@ -32,7 +34,7 @@ export class DeletedPods<Pod extends { readonly nodeName: string }> {
     setNewest(this.#byKey, key, all.slice(0, MAX_PER_NAME), MAX_NAMES);
   }
 
-  /** The latest pod comes first. */
+  /** Returns the deleted pods with this `namespace/name`, the most recently deleted first. */
   named(key: string): Pod[] {
     return (this.#byKey.get(key) ?? []).map(({ pod }) => pod);
   }
@@ -41,7 +43,7 @@ export class DeletedPods<Pod extends { readonly nodeName: string }> {
     for (const all of this.#byKey.values()) for (const { pod } of all) yield pod;
   }
 
-  /** Forgets the pods of which no report can come any more. */
+  /** Forgets the deleted pods about which no report can arrive, or wait for validation, any more. */
   expire({ oldestPendingMs, isUnread }: OutstandingReports): void {
     const nowMs = performance.now();
     const limitMs = Math.min(nowMs, oldestPendingMs) - LATE_REPORT_MS;

@@ -1,5 +1,6 @@
-// A cache of the pods of the cluster, with only what statuses need: the node, policy, workload and images of each.
-// Deleted pods and their owners are remembered until their last reports have arrived.
+// A cache of all scheduled pods of the cluster. To save memory it keeps only what statuses need, such as the node,
+// policy, workload and images of each pod. Deleted pods and their owners are remembered until the agents' last reports
+// about them have arrived.
 
 import { setNewest } from '@runtime-enforcer/api/base/bounded-map';
 import { isProductPod } from '@runtime-enforcer/api/policy/applied-policies';
@@ -26,18 +27,21 @@ import { PODS } from '@runtime-enforcer/kube/resource-path';
 import { DeletedPods, LATE_REPORT_MS, type OutstandingReports } from './deleted-pods.ts';
 import { PodOwners, type WantedOwner } from './pod-owners.ts';
 
-/** Distinct traits that new pods can share. */
+/** The number of different {@link PodTraits} objects that are kept for reuse by new pods. */
 const MAX_SHARED_TRAITS = 4_096;
 
-/** A node that has had no pod for this long, not even an agent's, has left the cluster with its violation log. */
+/**
+ * A node that has had no pod for this long, not even an agent's, is assumed to have left the cluster for good. It can
+ * then send no violation again, so statuses may forget how far they have counted its log.
+ */
 export const DEPARTED_AFTER_MS = 86_400_000;
 
-/** What the state of a pod depends on. The replicas of a workload share one object. */
+/** The properties of a pod that decide how it is protected. The replicas of a workload share one such object. */
 interface PodTraits {
-  /** Only those that select a policy or a mode. */
+  /** The pod's policy label and mode label. All other labels are dropped. */
   readonly labels: ReadonlyMap<string, string>;
   readonly isProductPod: boolean;
-  /** As far as the pod alone shows it; see {@link PodIndex.workloadOf}. */
+  /** The workload as far as the pod's own metadata shows it. {@link PodIndex.workloadOf} also considers the owners. */
   readonly workload: PodWorkload;
   readonly containers: PodContainers;
 }
@@ -51,11 +55,14 @@ export interface IndexedPod {
   readonly policy: string;
   readonly isFinished: boolean;
   readonly isDeleting: boolean;
-  /** As the spec names them. */
+  /** The image of each container, as it is written in the pod's spec. */
   readonly images: readonly (readonly [container: string, image: string])[];
-  /** Set if the workload depends on the controller of the pod's ReplicaSet or Job. */
+  /**
+   * The pod's owner reference and labels. They are kept only if the pod's ReplicaSet or Job must be read to find the
+   * workload, as for a pod of a CronJob.
+   */
   readonly owned: OwnedPod | undefined;
-  /** Milliseconds since 1970. */
+  /** The pod's creation time, in milliseconds since 1970. */
   readonly createdAt: number;
 }
 
@@ -64,50 +71,51 @@ export interface PodIndex extends Pick<Reflector, 'quietMs'> {
   stop(): Promise<void>;
   readonly synced: Promise<void>;
   /**
-   * Whether a pod ran on a node. `unknown`: no such pod is known at that time. An earlier pod of a StatefulSet with the
-   * same name can have run on any node.
-   * @param key `namespace/name`
-   * @param seenAt time at which the pod ran, RFC 3339
-   * @param policy that the pod must name, `namespace/name`; any policy if it is left out
+   * Returns whether a pod ran on a node. The answer is `unknown` if no pod of that name is known to have existed at
+   * that time. For example, an earlier pod of a StatefulSet with the same name can have run on any node.
+   * @param key the pod's `namespace/name`|@param seenAt a time at which the pod ran, in RFC 3339 format
+   * @param policy the `namespace/name` of the policy that the pod's label must name, if that matters
    */
   wasOn(key: string, nodeName: string, seenAt: string, policy?: string): 'yes' | 'no' | 'unknown';
   /**
-   * Whether a report can be about a pod that was deleted before this cache was first filled. As for any deleted pod, such
-   * a report must arrive in time.
-   * @param seenAt time at which the pod ran, RFC 3339
-   * @param readAtMs time of the report, on the monotonic clock
+   * Returns whether a report can be about a pod that was deleted before this cache was first filled. That is assumed
+   * only for reports that arrive within ten minutes after the cache was filled.
+   * @param seenAt a time at which the pod ran, in RFC 3339 format
+   * @param readAtMs the `performance.now()` time at which the report was read
    */
   mayHaveMissed(seenAt: string, readAtMs: number): boolean;
-  /** Milliseconds since 1970; undefined for an unknown pod. Of two pods with this name, that of the existing one. */
+  /** Returns the creation time, in milliseconds since 1970, of the latest known pod with this `namespace/name`. */
   createdAt(key: string): number | undefined;
-  /** Undefined unless the pod exists. */
+  /** Returns the UID of the pod with this `namespace/name`, or undefined if the pod was deleted or is unknown. */
   uidOf(key: string): string | undefined;
-  /** The image of a container, for runtimes that do not report it. */
+  /**
+   * Returns a container's image from the pod's spec. It is needed if the container runtime does not report the image.
+   */
   imageOf(key: string, containerName: string): string | undefined;
   workloadOf(pod: IndexedPod): PodWorkload;
-  /** The pod with this `namespace/name`, also if it was deleted recently. */
+  /** Returns the pod with this `namespace/name`, even if it was deleted recently. */
   find(key: string): IndexedPod | undefined;
-  /** The unfinished pods that name the policy, `namespace/name`. */
+  /** Returns the unfinished pods whose label names the policy with this `namespace/name`. */
   podsOf(policy: string): readonly IndexedPod[];
-  /** The unfinished pods of the namespace. */
+  /** Returns the pods of a namespace that have neither succeeded nor failed. */
   podsIn(namespace: string): readonly IndexedPod[];
-  /** The unfinished pods on these nodes. It reads all pods. */
+  /** Returns the unfinished pods on these nodes. It is slow, because it goes through all pods of the cluster. */
   podsOn(nodeNames: ReadonlySet<string>): readonly IndexedPod[];
-  /** The namespaces with pods, finished ones included. */
+  /** Returns the namespaces that have pods, including finished pods. */
   namespaces(): ReadonlySet<string>;
-  /** The nodes that have not departed. Undefined while this cache is too young to know all of them. */
+  /** Returns the nodes that have had a pod within the last day, or undefined if this cache is not yet a day old. */
   recentNodes(): RecentNodes | undefined;
-  /** Forgets the deleted pods of which no report can come any more, and their owners. It reads all pods. */
+  /** Forgets the deleted pods about which no report can arrive any more, and their owners. It goes through all pods. */
   expire(reports: OutstandingReports): void;
 }
 
 export interface PodIndexOptions {
   readonly client: ApiClient;
-  /** The namespace of the controller and the agents. */
+  /** The namespace in which the controller and the agents run. */
   readonly productNamespace: string;
-  /** A pod was added, changed or deleted. `policy` is empty if it names none. */
+  /** Called when a pod was added, changed or deleted. `policy` is empty if the pod has no policy label. */
   readonly onChange: (pod: Pick<IndexedPod, 'namespace' | 'policy' | 'nodeName'>) => void;
-  /** The workloads of the pods in a namespace may have other names now. */
+  /** Called when a ReplicaSet or a Job has been read, which can change the workload of pods in that namespace. */
   readonly onOwnerRead: (namespace: string) => void;
   readonly onOwnerError: (error: unknown, retryMs: number) => void;
   readonly onWatchError: (error: unknown, retryMs: number) => void;
@@ -126,7 +134,7 @@ export function createPodIndex(options: PodIndexOptions): PodIndex {
     },
   });
   const deleted = new DeletedPods<IndexedPod>();
-  /** By node, when it was last known to have a pod, on the monotonic clock. */
+  /** For each node, the `performance.now()` time at which it was last known to have a pod. */
   const nodesSeenAtMs = new Map<string, number>();
   const find = (key: string): IndexedPod | undefined => store.get(key) ?? deleted.named(key)[0];
   const owners = new PodOwners({ client, onRead: options.onOwnerRead, onError: options.onOwnerError });
@@ -146,7 +154,8 @@ export function createPodIndex(options: PodIndexOptions): PodIndex {
       const { key, value } = change;
       nodesSeenAtMs.set(value.nodeName, performance.now());
       if (change.type === 'deleted') deleted.add(key, value);
-      // Requests the owner, so that it is known before the pod's first violation.
+      // The result is not needed. The call starts reading the pod's owner, so that the workload is known before the
+      // pod's first violation.
       else if (!value.isFinished) workloadOf(value);
       if (change.type === 'updated') {
         const { traits, isFinished: wasFinished, isDeleting: wasDeleting, policy } = change.previous;
@@ -245,7 +254,7 @@ function toIndexedPod(pod: KubeObject, traitsOf: (pod: KubeObject) => PodTraits)
   const { namespace = '', uid } = metadata;
   const policy = name === '' ? '' : `${namespace}/${name}`;
   const createdAt = Date.parse(String(metadata['creationTimestamp'])) || 0;
-  // `slice` drops the spare capacity of the array.
+  // `slice` copies the array without its spare capacity, which saves memory for every pod.
   const images = imagesOf({ spec }).slice();
   const owned = toOwnedPod(metadata);
   return {
@@ -263,19 +272,19 @@ function toIndexedPod(pod: KubeObject, traitsOf: (pod: KubeObject) => PodTraits)
   };
 }
 
-/** The pod of an agent. */
+/** The fields of an agent's pod that the controller keeps. */
 export interface AgentPod {
   readonly uid: string;
   readonly name: string;
   readonly nodeName: string;
-  /** Undefined until the pod has an address. */
+  /** The pod's IP address, or undefined until it has one. */
   readonly address: string | undefined;
   readonly isDeleting: boolean;
-  /** Milliseconds since 1970. */
+  /** The pod's creation time, in milliseconds since 1970. */
   readonly createdAt: number;
 }
 
-/** Undefined for a pod that is not scheduled or has finished. */
+/** Extracts the cached fields from an agent's pod. Returns undefined if the pod is not scheduled or has finished. */
 export function toAgentPod({ metadata, spec, status }: KubeObject): AgentPod | undefined {
   const { uid = '', name, deletionTimestamp, creationTimestamp } = metadata;
   const nodeName = isJsonObject(spec) ? spec['nodeName'] : undefined;

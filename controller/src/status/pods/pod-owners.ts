@@ -1,5 +1,6 @@
-// Reads the ReplicaSets and Jobs whose own controller is the workload of a pod, such as a Rollout or a CronJob. Each
-// is read once, in the background, and is forgotten with its last pod. The ReplicaSets of Deployments are not among them.
+// Reads ReplicaSets and Jobs to find the workload that owns them, such as an Argo Rollout or a CronJob. Each is read
+// once, in the background, and is forgotten with its last pod. The ReplicaSet of a Deployment is not read, because the
+// pod alone shows its Deployment.
 import {
   readController,
   type OwnerToRead,
@@ -19,15 +20,17 @@ export interface WantedOwner {
 }
 
 interface KnownOwner extends WantedOwner {
-  /** Undefined until it has been read, and if it does not exist. */
+  /**
+   * What was read from the ReplicaSet or Job. It is undefined until then, and stays so if the object does not exist.
+   */
   owner: ReadOwner | undefined;
 }
 
 export interface PodOwnersOptions {
   readonly client: Pick<ApiClient, 'request'>;
-  /** An owner in this namespace has been read. */
+  /** Called when a ReplicaSet or a Job in this namespace has been read. */
   readonly onRead: (namespace: string) => void;
-  /** The request is retried. */
+  /** Called when reading a ReplicaSet or a Job has failed. The request is retried after `retryMs`. */
   readonly onError: (error: unknown, retryMs: number) => void;
 }
 
@@ -55,7 +58,7 @@ export class PodOwners {
     await this.#queue.stop();
   }
 
-  /** Returns the owner if it has been read. The first call requests it. */
+  /** Returns a ReplicaSet or Job if it has been read. The first call returns undefined, and starts reading it. */
   get(namespace: string, wanted: OwnerToRead): ReadOwner | undefined {
     const key = toOwnerKey({ namespace, wanted });
     const known = this.#known.get(key);
@@ -65,7 +68,7 @@ export class PodOwners {
     return undefined;
   }
 
-  /** Forgets all other owners. */
+  /** Forgets every ReplicaSet and Job that is not in `inUse`. */
   retain(inUse: readonly WantedOwner[]): void {
     const keys = new Set(inUse.map(toOwnerKey));
     for (const key of this.#known.keys()) if (!keys.has(key)) this.#known.delete(key);

@@ -1,5 +1,7 @@
-// The recent sessions of `kubectl exec` and `kubectl debug`. Any replica receives them and the leader reads them, so
-// they are kept in a ConfigMap. Tenants and agents cannot write it, as they could an Event.
+// Stores who has recently run `kubectl exec` or `kubectl debug` in which pod, so that a violation can name the user.
+// Each such call is named a session here. Any replica's webhook can receive a call, but only the leader writes
+// violations, so the replicas share the sessions in a ConfigMap. Events would not do, because tenants and agents can
+// forge them.
 
 import { isDeepStrictEqual } from 'node:util';
 import { parseWith } from '@runtime-enforcer/api/schema/validators';
@@ -19,11 +21,19 @@ import type { Logger } from '@runtime-enforcer/telemetry/logger';
 
 const CONFIG_MAPS: Resource = { group: '', version: 'v1', plural: 'configmaps' };
 const KEY = 'sessions.json';
-/** The version of the content has a key of its own, because the controller of 0.2.0 reads only a bare list and writes no version. */
+/**
+ * The ConfigMap key that holds the version of the format. The version is not part of the JSON, because the controller
+ * of release 0.2.0 can read only a bare list there.
+ */
 const VERSION_KEY = 'version';
 const VERSION = '1';
 
-/** `limit`: there was no room. `version`: a newer controller wrote the ConfigMap. `damaged`: its content was replaced. */
+/**
+ * Why the record of a `kubectl exec` or `kubectl debug` call was lost:
+ * - `limit`: there was no room for it.
+ * - `version`: a newer controller has written the ConfigMap in a format that this one does not know.
+ * - `damaged`: the ConfigMap's content was unreadable, and has been replaced.
+ */
 export type SessionLoss = 'limit' | 'version' | 'damaged';
 
 type Losses = readonly (readonly [reason: SessionLoss, count: number])[];
@@ -38,9 +48,15 @@ const LOSS_MESSAGES: Readonly<Record<SessionLoss, string>> = {
 export interface SessionStore {
   start(): void;
   stop(): Promise<void>;
-  /** Resolves after an attempt to store them, with whether it succeeded. Failed writes are retried. */
+  /**
+   * Stores calls of `kubectl exec` or `kubectl debug`, and resolves with whether the first attempt to write them
+   * succeeded. A failed write is retried in the background.
+   */
   readonly record: (sessions: readonly ExecSession[]) => Promise<boolean>;
-  /** The sessions that may concern a pod, `namespace/name`. */
+  /**
+   * Returns the recorded calls of `kubectl exec` and `kubectl debug` that may concern the pod with this
+   * `namespace/name`.
+   */
   readonly sessionsOf: (pod: string) => readonly ExecSession[];
 }
 

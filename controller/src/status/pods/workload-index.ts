@@ -1,5 +1,5 @@
-// Judges the state of each workload that has unfinished pods on nodes, for metrics and reports. The counts of a
-// namespace are cached until something in it changes.
+// Works out the state, such as `protected` or `monitored`, of each workload that has unfinished pods on nodes. The
+// metrics and the OpenReports reports use it. The counts of a namespace are cached until something in it changes.
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { countEach } from '@runtime-enforcer/api/base/counts';
@@ -38,25 +38,29 @@ import type { PolicyReconciler } from '../writing/policy-reconciler.ts';
 import type { StatusContext } from '../writing/status-writer.ts';
 import type { StateCounts } from '../metrics/status-metrics.ts';
 
-/** Judging this many pods blocks the event loop, and with it the webhooks, for a few milliseconds. */
+/**
+ * The number of pods that are checked before the event loop may answer webhooks again. They take a few milliseconds.
+ */
 const PODS_PER_TURN = 200;
 const EVENT_WATCH_SECONDS = 60;
 
 interface CountedWorkload extends JudgedWorkload, Pick<PodVerdict, 'shell'> {
-  /** One entry for each pod that an excluded node takes out of protect mode. */
+  /**
+   * For each pod that has a policy in protect mode but runs on a node that cannot have an agent, why the node cannot.
+   */
   readonly excludedPods: ExclusionReason[];
   readonly protection: Protection | undefined;
 }
 
 export interface WorkloadIndex {
-  /** Call it when the caches of pods and policies are synced. */
+  /** Starts watching the agents' Events. Call it after the caches of pods and policies are synced. */
   start(): void;
   stop(): Promise<void>;
-  /** Something that the states in a namespace depend on has changed. */
+  /** Drops the cached counts of a namespace. Call it when one of its pods or policies, or their state, has changed. */
   invalidate(namespace: string): void;
-  /** Judges the workloads of a namespace now. */
+  /** Works out the current state of each workload in a namespace, without using the cached counts. */
   readonly workloadsIn: (namespace: string) => Promise<JudgedWorkload[]>;
-  /** The number of workloads by namespace and state, empty before `start`. Judges only the namespaces that changed. */
+  /** Returns the numbers of workloads in each state, by namespace. The result is empty before `start`. */
   readonly counts: () => Promise<ReadonlyMap<string, StateCounts>>;
 }
 
@@ -66,7 +70,9 @@ export function createWorkloadIndex(
   reconciler: Pick<PolicyReconciler, 'cache' | 'verdictOn'>,
   onEvent: (namespace: string) => void,
 ): WorkloadIndex {
-  /** By namespace. Counts also expire when a monitor window or an exception ends. */
+  /**
+   * The cached counts of each namespace. They expire at `untilMs`, when temporary monitor mode or an exception ends.
+   */
   const cache = new Map<string, { readonly counts: Promise<StateCounts>; readonly untilMs: number }>();
   let isStarted = false;
   let hasEvents = false;
@@ -80,7 +86,9 @@ export function createWorkloadIndex(
     resource: EVENTS,
     fieldSelector: `source=${AGENT_COMPONENT}`,
     store: events,
-    // Events get no bookmarks. So the server must end a watch before it counts as silent, and its version can expire.
+    // A watch of Events gets no bookmarks, so a quiet one would look stalled. A short timeout makes the API server end
+    // the watch first. The resource version can expire meanwhile, which is why that error is logged only at debug
+    // level.
     timings: { watchSeconds: EVENT_WATCH_SECONDS, ...timings },
     onChange: ({ value }) => onEvent(value.involvedObject.namespace ?? ''),
     onError: (err, waitMs) =>
@@ -183,7 +191,9 @@ export function createWorkloadIndex(
   };
 }
 
-/** Undefined for an Event that is not about the binding of a container. */
+/**
+ * Extracts the cached fields from an agent's Event. Returns undefined unless it is about the binding of a container.
+ */
 function toAgentEvent(object: KubeObject): AgentEvent | undefined {
   const {
     reason = '',

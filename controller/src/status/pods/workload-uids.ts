@@ -1,4 +1,4 @@
-// Reads and caches the UIDs of the workloads that reports are about.
+// Reads and caches the UIDs of workloads, which the OpenReports reports need to refer to their workload.
 
 import { findWorkloadType, type WorkloadType } from '@runtime-enforcer/api/resources/workload-type';
 import { isDnsSubdomain } from '@runtime-enforcer/api/schema/kubernetes-name';
@@ -11,9 +11,11 @@ import { objectPath } from '@runtime-enforcer/kube/resource-path';
 type ReadWorkloadUid = (report: WorkloadReport, signal: AbortSignal) => Promise<string | undefined>;
 
 export interface WorkloadUids {
-  /** Returns the UID of a report's workload; undefined if the workload was deleted, or may not be read. */
+  /**
+   * Returns the UID of a report's workload, or undefined if the workload was deleted or the controller may not read it.
+   */
   readonly read: ReadWorkloadUid;
-  /** Forgets all other workloads of the namespace. */
+  /** Forgets the UIDs of the namespace's workloads that none of `reports` is about. */
   retain(namespace: string, reports: readonly WorkloadReport[]): void;
 }
 
@@ -22,7 +24,10 @@ interface KnownUid {
   readonly uid: string | undefined;
 }
 
-/** A workload that is created again has other pods, so its UID is read again when its oldest pod changes. */
+/**
+ * Creates the cache of UIDs. A workload that is deleted and created again gets a new UID and new pods, so its UID is
+ * read again whenever its oldest pod changes.
+ */
 export function createWorkloadUids(client: ApiClient, types: readonly WorkloadType[]): WorkloadUids {
   const byNamespace = new Map<string, Map<string, KnownUid>>();
 
@@ -30,7 +35,7 @@ export function createWorkloadUids(client: ApiClient, types: readonly WorkloadTy
     const { apiVersion = '', kind = '', namespace = '', name = '' } = content.scope;
     const resource = findWorkloadType(types, { apiVersion, kind });
     if (resource === undefined) return kind === 'Pod' ? podUid : undefined;
-    // An agent reports the name, so it need not be valid.
+    // The name can come from an agent's report, so it must be checked before it becomes part of a URL.
     if (!isDnsSubdomain(name)) return undefined;
     const path = objectPath({ resource, namespace, name });
     const found = await client.request({ path, as: 'PartialObjectMetadata', signal }).catch(ignoreUnreadable);

@@ -1,12 +1,13 @@
-// Writes a status before its interval has passed, for changes that a user waits for. There are two kinds of such
-// writes.
+// Writes the status of a policy before the regular interval has passed, for changes that a user is waiting to see.
+// There are two kinds of such early writes.
 //
-// A request, as for a new violation, is paid from the write budget. A storm uses up only its own part of it.
+// A requested write, such as the one for a new violation, is limited by write-budget.ts. A workload with a burst of
+// violations uses up only its own share of that budget.
 //
-// A change of the spec reserves a write of its own, because commands wait until the status confirms their change. It is
-// made when the rollout has ended, so that it is not spent on a status that still waits for a node. A change of
-// exceptions alone reserves a second one, which shows during a slow rollout that the other workloads stay confirmed.
-// Violations can neither reserve these writes nor use them up.
+// A reserved write follows a change of the spec, because the plugin's commands wait until the status confirms their
+// change. The write is made when the rollout has ended, which means that all ready agents have loaded the change. A
+// change of exceptions alone reserves a second write during the rollout, which shows that the other workloads stay
+// confirmed. Violations can neither reserve these writes nor use them up.
 
 import {
   executableKey,
@@ -19,39 +20,42 @@ import type { Logger } from '@runtime-enforcer/telemetry/logger';
 import { type KnownPolicy, statusOf } from '../known-policy.ts';
 import { WriteBudget } from './write-budget.ts';
 
-/** Requests within this time share a write. */
+/** The time for which a requested write is delayed, so that further requests for the same policy can share it. */
 const BATCH_MS = 1_000;
 const ROLLOUT_CONCURRENCY = 16;
-/** Nodes normally report a change within this time. */
+/** The time after a change of the spec by which the nodes have normally reported that they loaded it. */
 const FIRST_CHECK_MS = 1_000;
 
 interface EarlyWriteOptions {
   readonly log: Logger;
   readonly intervalMs: number;
-  /** Whether every ready agent has confirmed the policy, or has failed to load it. */
+  /** Returns whether every ready agent has either loaded the current version of the policy or failed to load it. */
   readonly hasRolloutEnded: (policy: string) => boolean;
-  /** The queue of status writes. */
+  /** The queue that performs the status writes. */
   readonly writes: Pick<WorkQueue, 'add' | 'flush'>;
 }
 
-/** The writes that changes of a policy's spec have reserved, and that are not made yet. */
+/** The early writes to which a policy is still entitled after a change of its spec. */
 interface Reservation {
-  /** A write at the end of the rollout. */
+  /** Whether the status is still to be written when all ready agents have loaded the change. */
   finalWrite: boolean;
-  /** A write during the rollout. */
+  /** Whether the status is still to be written once while agents are loading the change. */
   interimWrite: boolean;
-  /** A request for a repeated violation. */
+  /** Whether the repeat of a violation may still request an early write. See {@link EarlyWrites.requestForRepeat}. */
   repeatRequest: boolean;
-  /** A write beyond the budget, so that the first violation under the new rules appears at once. */
+  /**
+   * Whether one write may still exceed the budget of a workload or a namespace, so that the first violation under the
+   * new rules appears at once.
+   */
   extraWrite: boolean;
 }
 
 export class EarlyWrites {
   readonly #options: EarlyWriteOptions;
   readonly #budget: WriteBudget;
-  /** The policies whose write is paid for, and waits for further requests. */
+  /** The policies that have an early write scheduled. Further requests share that write, and cost no budget. */
   readonly #batches = new Set<string>();
-  /** By policy. */
+  /** The early writes that changes of a spec have reserved, by the policy's `namespace/name`. */
   readonly #reservations = new Map<string, Reservation>();
   readonly #requests: WorkQueue;
   readonly #rollouts: WorkQueue;
@@ -79,9 +83,9 @@ export class EarlyWrites {
   }
 
   /**
-   * Does nothing if the budget is used up; the change is then written after the interval.
-   * @param workload whose violation it is. Other requests share a budget of the policy.
-   * @returns whether a write follows, and the workload is within its budget
+   * Asks for an early write of a policy's status. If the budget is used up, the change waits for the regular write.
+   * @param workload the workload whose violation causes the request. Requests without one share a budget per policy.
+   * @returns whether an early write follows and the workload is within its budget
    */
   request(policy: string, workload = ''): boolean {
     if (this.#options.intervalMs <= BATCH_MS) return false;
@@ -98,8 +102,9 @@ export class EarlyWrites {
   }
 
   /**
-   * For a repeat of a violation that the status lacks. Only the first one after a change of the spec counts, because it
-   * shows what the change has caused. At other times such a violation has usually been acknowledged.
+   * Asks for an early write because a violation has occurred again, but the status has no record of it. Only the first
+   * such request after a change of the spec has an effect, because it shows what the change has caused. At other times
+   * the record is usually missing because a user has acknowledged the violation.
    */
   requestForRepeat(policy: string, workload: string): void {
     const reserved = this.#reservations.get(policy);
@@ -111,7 +116,8 @@ export class EarlyWrites {
   specChanged(policy: string, changed: 'rules' | 'exceptions'): void {
     const interimWrite = changed === 'exceptions' || this.#reservations.get(policy)?.interimWrite === true;
     this.#reservations.set(policy, { finalWrite: true, interimWrite, repeatRequest: true, extraWrite: true });
-    // Nodes can report a change before the controller sees it, so the rollout is checked without a report too.
+    // The nodes can report a change before the controller's own watch delivers it. No further report would then arrive,
+    // so a timer also checks whether the nodes have loaded the change.
     this.#rollouts.addAfter(policy, FIRST_CHECK_MS);
   }
 
@@ -119,7 +125,7 @@ export class EarlyWrites {
     if (this.#reservations.get(policy)?.finalWrite === true) this.#rollouts.add(policy);
   }
 
-  /** The policy was deleted. */
+  /** Drops the reserved writes of a policy that was deleted. */
   forget(policy: string): void {
     this.#reservations.delete(policy);
   }
@@ -146,7 +152,10 @@ const storedKeys = new WeakMap<KnownPolicy, ReadonlySet<string>>();
 
 type WorkloadViolation = ViolationIdentity & Pick<ViolationRecord, 'workloadKind' | 'workloadName'>;
 
-/** Whether the status shows this violation, with its caller and text where they matter, for any pod of the workload. */
+/**
+ * Returns whether the policy's status already shows this violation for any pod of the same workload. Where the status
+ * keeps separate records for different callers or shell commands, those must be equal too.
+ */
 export function isStored(policy: KnownPolicy, violation: WorkloadViolation): boolean {
   const keys =
     storedKeys.get(policy) ?? new Set(statusOf(policy.object).violations.map(workloadViolationKey));
@@ -159,7 +168,9 @@ function workloadViolationKey(violation: WorkloadViolation): string {
   return JSON.stringify([workloadKind, workloadName, executableKey(violation), violationVariant(violation)]);
 }
 
-/** Whether the policy has a request to acknowledge a violation that is still active. */
+/**
+ * Returns whether an annotation of the policy asks to acknowledge a violation that the status still lists as active.
+ */
 export function hasOpenRequest({ object, requests }: KnownPolicy): boolean {
   if (requests.length === 0) return false;
   const active = new Set(statusOf(object).violations.map(({ id }) => id));

@@ -1,3 +1,5 @@
+// Reports changes of a policy's status as Kubernetes Events, and acknowledgements also as OpenTelemetry events.
+
 import type { Writable } from '@runtime-enforcer/api/base/writable';
 import { toViolationAttributes } from '@runtime-enforcer/telemetry/violation-attributes';
 import { API_VERSION, WORKLOAD_POLICY_KIND } from '@runtime-enforcer/api/resources/api-names';
@@ -15,7 +17,7 @@ import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import type { ExportedEvent } from '@runtime-enforcer/telemetry/log-export';
 import type { PodIndex } from '../pods/pod-index.ts';
 
-/** Name of the instrumentation scope of {@link toAcknowledgedEvent}. */
+/** The name of the OpenTelemetry instrumentation scope under which the controller exports its events. */
 export const STATUS_SCOPE = 'workload-policy-status';
 
 interface EventParts {
@@ -23,7 +25,10 @@ interface EventParts {
   readonly pods: Pick<PodIndex, 'uidOf'>;
 }
 
-/** Records the changes of a policy's status as Events on the policy, at most one for each reason. A violation's Event is also on its pod. */
+/**
+ * Records Events on a policy for what one write changed in its status, at most one Event for each reason. The Event for
+ * a new violation is also recorded on the pod.
+ */
 export function recordPolicyEvents(
   { events, pods }: EventParts,
   policy: KubeObject,
@@ -59,7 +64,10 @@ export function recordPolicyEvents(
   }
 }
 
-/** One violation of each kind that the status did not have, neither active nor acknowledged. */
+/**
+ * Returns the added violations that are news to the user, which are those without a similar active or acknowledged
+ * record. For example, the same program in a second replica is left out.
+ */
 function newKindsOf(added: readonly ViolationRecord[], before: WorkloadPolicyStatus): ViolationRecord[] {
   const byKind = new Map(added.map((violation) => [kindOf(violation), violation]));
   for (const violation of before.violations) byKind.delete(kindOf(violation));
@@ -67,7 +75,7 @@ function newKindsOf(added: readonly ViolationRecord[], before: WorkloadPolicySta
   return [...byKind.values()];
 }
 
-/** Describes the first violation, on the policy and on its pod. */
+/** Records an Event that describes the first of the violations, once on the policy and once on the violation's pod. */
 function recordNewViolations(
   { events, pods }: EventParts,
   policy: KubeObject,
@@ -101,7 +109,7 @@ function recordNewViolations(
   record({ apiVersion: 'v1', kind: 'Pod', namespace, name: podName, uid }, sentences.join(' '));
 }
 
-/** Records on the policy that its status is out of date. */
+/** Records a warning on the policy that its status cannot be written, and is therefore out of date. */
 export function recordNotStored(events: EventRecorder, policy: KubeObject, error: unknown): void {
   const message = escapeUnprintable(
     `The controller cannot write the status of this policy, so the status is out of date and new violations can be missing from it. The error is: ${String(error)}`,
@@ -120,7 +128,7 @@ function subjectOf({ metadata: { name, namespace, uid } }: KubeObject): EventSub
   return subject;
 }
 
-/** Converts an acknowledgement to an event for a collector. */
+/** Converts an acknowledged violation to the event that is exported to the OpenTelemetry collector. */
 export function toAcknowledgedEvent(
   { metadata }: KubeObject,
   { violation, reason, acknowledgedBy }: AcknowledgedViolation,
@@ -143,7 +151,7 @@ export function toAcknowledgedEvent(
   };
 }
 
-/** Violations of different replicas are equal if these fields are. */
+/** Returns a key that is equal for the same violation in different pods. */
 function kindOf({ containerName, executablePath, action, reason, caller }: ViolationRecord): string {
   return JSON.stringify([containerName, executablePath, action, isConditionReason(reason) && caller]);
 }

@@ -1,5 +1,5 @@
-// Writes the status of each policy: its state on the nodes, the violations that agents have reported, and
-// acknowledgements. It also decides when a status is written earlier than its interval allows.
+// Computes and writes the status of each WorkloadPolicy: its state on the nodes, the violations that agents have
+// reported, and the acknowledgements of users. It also decides which changes are written before the regular interval.
 
 import { isDeepStrictEqual } from 'node:util';
 import { listedExclusion, omitsExcludedNodes } from '@runtime-enforcer/api/status/nodes/excluded-nodes';
@@ -48,24 +48,26 @@ import { PolicyCache } from '../policy-cache.ts';
 import { recordNotStored, recordPolicyEvents, toAcknowledgedEvent } from './policy-events.ts';
 import { createStatusWriter, type StatusContext, type StatusWriter } from './status-writer.ts';
 
-/** Time that nodes have to receive a new policy. */
+/** The time that nodes have to load a new policy. Until it has passed, a node without the policy is `Transitioning`. */
 const NEW_POLICY_MS = 10_000;
 
 type StoredStatus = ReturnType<typeof readStoredStatus>;
 
-/** What one reconcile adds to a status. It stays the same if a conflict makes the reconcile read the policy again. */
+/**
+ * The input that one reconcile adds to a status. It is reused if a conflict makes the reconcile read the policy again.
+ */
 interface StatusChange {
   readonly key: string;
   readonly isNew: boolean;
   readonly batches: StatusInput['batches'];
-  /** RFC 3339 */
+  /** The time of the reconcile, in RFC 3339 format. */
   readonly now: string;
 }
 
 interface ComputedStatus {
   readonly before: WorkloadPolicyStatus;
   readonly outcome: StatusOutcome;
-  /** Undefined if the stored status is current. */
+  /** The status to write, or undefined if the stored status is already up to date. */
   readonly status: object | undefined;
 }
 
@@ -78,9 +80,12 @@ export class PolicyReconciler {
   readonly #context: StatusContext;
   /** Called when a policy of the namespace, or the state of such a policy on a node, may have changed. */
   readonly #onNamespaceChange: (namespace: string) => void;
-  /** By policy, until when nodes may not have received it yet. On the monotonic clock. */
+  /** For each newly created policy, the `performance.now()` time until which nodes may still be loading it. */
   readonly #newUntilMs = new Map<string, number>();
-  /** By policy, whose violations were rejected because its status could not be written. The next write stores that. */
+  /**
+   * For each policy, the workloads whose violations were discarded because the status could not be written. The next
+   * successful write records them in `status.lostEvidence`.
+   */
   readonly #rejected = new Map<string, readonly LostEvidence[]>();
   #isSynced = false;
 
@@ -116,7 +121,7 @@ export class PolicyReconciler {
     });
   }
 
-  /** Adds a violation that an agent has reported. One that the status does not show yet is written early. */
+  /** Queues a violation that an agent has reported. If the status does not show it yet, an early write is requested. */
   add(entry: PendingEntry<ReportedViolation>): void {
     this.writer.add(entry);
     const key = policyKeyOf(entry.value);
@@ -130,12 +135,17 @@ export class PolicyReconciler {
     else if (this.earlyWrites.request(key, workload)) this.writer.pending.prefer(key, entry);
   }
 
-  /** @param phase of the status loop. While it starts, the agents are not known yet. */
+  /**
+   * Schedules a status update for each policy that may apply to a pod that was added, changed or deleted.
+   * @param phase the state of the status loop. While the loop starts, every node seems to lack an agent, so no early
+   * write is requested.
+   */
   podChanged(
     { namespace, policy, nodeName }: Pick<IndexedPod, 'namespace' | 'policy' | 'nodeName'>,
     phase: 'starting' | 'running' | 'stopped',
   ): void {
-    // Whether the status lists a node without a ready agent depends on its pods.
+    // On a node with a ready agent, a pod changes only the count of pods, whose writes are rate-limited. A node without
+    // one may be listed in the status only because of this pod, so the whole status must be reconciled.
     const hasAgent = this.#context.fleet.nodes().byName.get(nodeName)?.isReady() === true;
     for (const key of [...this.cache.implicitKeys(namespace), policy]) {
       const known = this.cache.store.get(key);
@@ -146,7 +156,7 @@ export class PolicyReconciler {
     }
   }
 
-  /** The state of the policy has changed on some nodes. */
+  /** Schedules a status update because the state of the policy may have changed on some nodes. */
   nodesChanged(key: string): void {
     if (this.cache.store.get(key) === undefined) return;
     this.writer.queue.add(key);
@@ -177,12 +187,16 @@ export class PolicyReconciler {
     const { namespace } = parsePolicyKey(key);
     this.#updateSelection(namespace);
     this.#updateWanted(key);
-    // Pods can change during a write, and the default applies to the containers that a named policy leaves out.
+    // The stored count of pods may be outdated, because pods can change during a write. The count of the namespace's
+    // default policy can change too, because the default covers the containers that this policy leaves out.
     for (const each of [key, ...this.cache.implicitKeys(namespace)]) this.podCountQueue.add(each);
     this.#onNamespaceChange(namespace);
   }
 
-  /** A policy can gain or lose a role through the change of another one. */
+  /**
+   * Updates which policies apply to pods that do not name them. A change of one policy can affect others: when the
+   * namespace's default is deleted, for example, the next oldest policy with `namespaceDefault` takes its place.
+   */
   #updateSelection(namespace: string): void {
     const { previous, next } = this.cache.select(namespace);
     for (const key of new Set([...previous, ...next])) this.#updateWanted(key);
@@ -190,7 +204,7 @@ export class PolicyReconciler {
     for (const key of this.cache.implicitKeys(namespace)) this.writer.enqueue(key);
   }
 
-  /** Sets the version of a policy that the nodes must confirm. */
+  /** Records the version of a policy that the nodes must report, and reserves early writes if that version is new. */
   #updateWanted(key: string): void {
     const known = this.cache.store.get(key);
     const wanted = known?.policy && {
@@ -216,7 +230,8 @@ export class PolicyReconciler {
 
   #hasStalePods(key: string): boolean {
     const known = this.cache.store.get(key);
-    // The first reconcile writes the first count.
+    // A status without a count of pods has never been written. Its first reconcile is queued anyway, and adds the
+    // count.
     const stored = known && storedPods(known.object);
     if (known === undefined || stored === undefined) return false;
     const using = this.cache.podsUsing(this.#context.pods, key, known);
@@ -225,7 +240,10 @@ export class PolicyReconciler {
     return podNodes !== undefined && podNodes !== toPodNodes(using.map(({ nodeName }) => nodeName));
   }
 
-  /** Whether the status has yet to name a node without an agent. Users who cannot list the agents depend on it. */
+  /**
+   * Returns whether a node has no agent and the policy's status does not list the node yet. Users who may not list the
+   * agents' pods can learn only from the status that their pods on that node are unprotected.
+   */
   #lacksNode({ object }: KnownPolicy, nodeName: string): boolean {
     if (this.#context.fleet.nodes().byName.has(nodeName)) return false;
     const status = statusOf(object);
@@ -236,7 +254,10 @@ export class PolicyReconciler {
     return !isNamed && !omitsExcludedNodes(status);
   }
 
-  /** Returns the delay until the next reconcile, while the policy is new. */
+  /**
+   * Updates the status of one policy. For a newly created policy, returns the milliseconds after which it must be
+   * reconciled again, because a node that has not loaded it by then is no longer `Transitioning`.
+   */
   async #reconcile(key: string, policy: KnownPolicy, signal: AbortSignal): Promise<number | undefined> {
     const { object } = policy;
     const { namespace = '' } = object.metadata;
@@ -262,7 +283,8 @@ export class PolicyReconciler {
     this.#onNamespaceChange(namespace);
     this.#report(object, result);
     await removeRequests(this.#context.client, policy, signal);
-    // Node's timers can fire a millisecond early, and another reconcile would wait for a whole interval.
+    // Node.js timers can fire a millisecond early. Without the 10 ms, the policy could then still count as new, and the
+    // reconcile after that would have to wait for a whole interval.
     return isNew ? newForMs + 10 : undefined;
   }
 
@@ -283,7 +305,10 @@ export class PolicyReconciler {
     return this.writer.pending.validate(key, (entry) => validateViolation(entry, facts));
   }
 
-  /** Adds what only the controller knows of a violation: the pod's workload and image, and who may have run it. */
+  /**
+   * Converts a reported violation for the status, and adds what the agent may not know: the pod's workload, the
+   * container's image, and the users who may have run the program through `kubectl exec`.
+   */
   #toStatusEntry(entry: PendingEntry<ReportedViolation>, namespace: string, now: string): ViolationLogEntry {
     const { pods, sessionsOf } = this.#context;
     const converted = toStatusEntry({ ...entry, value: withPodFacts(pods, entry.value) }, now);
@@ -332,11 +357,11 @@ export class PolicyReconciler {
     return { before, outcome, status: isSame ? undefined : status };
   }
 
-  /** Records Events, metrics and exported events for a reconcile. */
+  /** Records the Kubernetes Events, the metrics and the OpenTelemetry events for the result of a reconcile. */
   #report(policy: KubeObject, { before, outcome, status }: ComputedStatus): void {
     const { metrics, emit } = this.#context;
     const isWritten = status !== undefined;
-    // A request to acknowledge an unknown violation does not change the status.
+    // A request to acknowledge a violation that does not exist leaves the status unchanged, but still needs an Event.
     if (isWritten || outcome.unknownRequests.length > 0)
       recordPolicyEvents(this.#context, policy, before, outcome);
     if (!isWritten) return;
@@ -356,7 +381,10 @@ function withPodFacts(pods: PodIndex, reported: ReportedViolation): ReportedViol
   return image === undefined ? violation : { ...violation, image };
 }
 
-/** Replaces the name that an agent has derived without the pod's owners. */
+/**
+ * Corrects the workload of a violation if the agent had to name it without knowing the pod's owners. For example, the
+ * agent may have named the pod itself, while the controller knows that the pod belongs to a CronJob.
+ */
 function withWorkload<T extends Pick<ViolationRecord, 'podName' | 'workloadKind' | 'workloadName'>>(
   pods: PodIndex,
   namespace: string,
@@ -371,7 +399,7 @@ function withWorkload<T extends Pick<ViolationRecord, 'podName' | 'workloadKind'
   return isAlias || isProvisional ? { ...record, workloadKind: kind, workloadName: name } : record;
 }
 
-/** Removes the annotations that request acknowledgements, after the status has stored them. */
+/** Removes the annotations with which users ask to acknowledge violations. Call it after the status is written. */
 async function removeRequests(client: ApiClient, policy: KnownPolicy, signal: AbortSignal): Promise<void> {
   if (policy.requests.length === 0) return;
   const { namespace, name, uid } = policy.object.metadata;
@@ -380,7 +408,7 @@ async function removeRequests(client: ApiClient, policy: KnownPolicy, signal: Ab
       .flatMap(({ annotation }) => [annotation, authorAnnotation(annotation)])
       .map((key) => [key, null]),
   );
-  // The policy was deleted, and perhaps created again.
+  // If the policy was deleted meanwhile, or deleted and created again, there is nothing to remove.
   await client
     .request({
       method: 'PATCH',

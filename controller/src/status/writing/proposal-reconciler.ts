@@ -23,7 +23,10 @@ import { createStatusWriter, type StatusContext, type StatusWriter } from './sta
 
 type ProposalWriter = StatusWriter<{ readonly object: KubeObject }, NodeObservation>;
 
-/** Adds the agents' observations to the status of each proposal, and sets `foreignRoot` where they need it. */
+/**
+ * Creates the writer of proposals' statuses. It adds the agents' observations, which say how often and where each
+ * learned program ran. It also sets `foreignRoot: Allow` in the spec for containers that ran files of the host.
+ */
 export function createProposalReconciler(context: StatusContext): ProposalWriter {
   const { pods, completeness } = context;
   const writer: ProposalWriter = createStatusWriter(context, {
@@ -33,7 +36,8 @@ export function createProposalReconciler(context: StatusContext): ProposalWriter
     keyOf: ({ namespace, proposal }) => `${namespace}/${proposal}`,
     isIncomplete: (key) => hasHostFiles(writer.store.get(key)?.object),
     async reconcile(key, { object }, signal) {
-      // First, because the status update changes the resource version.
+      // This patch must come before the status update. It requires the cached resource version, which that update
+      // changes.
       const isWaiting = await allowHostFiles(context, object, signal);
       const replacedUids = await findReplacedUids(context, object, writer.pending.values(key), signal);
       const now = new Date().toISOString();
@@ -48,7 +52,9 @@ export function createProposalReconciler(context: StatusContext): ProposalWriter
           replacedUids,
         }),
       );
-      // Taken with the entries: an agent can deliver further ones, and end, before a conflicting write is repeated.
+      // The write drops the counting positions of nodes without an agent, so the agents are looked up at the same
+      // moment as the observations. Before a retry after a conflict, an agent could deliver further observations and
+      // then end.
       const { byName: agents } = context.fleet.nodes();
       const batches = validated.map((batch) => ({
         ...batch,
@@ -70,8 +76,8 @@ export function createProposalReconciler(context: StatusContext): ProposalWriter
 }
 
 /**
- * The UIDs of the earlier proposals of this name that pending observations belong to. The cache can be behind, so only the
- * API server knows whether another UID is an earlier or a later one.
+ * Returns the UIDs of deleted proposals of the same name to which some pending observations belong. A UID that differs
+ * from the cached one can also belong to a newer proposal, so the API server is asked for the current UID.
  */
 async function findReplacedUids(
   { client }: StatusContext,
@@ -89,7 +95,7 @@ async function findReplacedUids(
   return others;
 }
 
-/** A quick test that does not parse the proposal. */
+/** Returns whether a proposal's status says that a container ran a file of the host. It avoids parsing the proposal. */
 function hasHostFiles(proposal: KubeObject | undefined): boolean {
   const status = proposal?.['status'];
   const observations = isObject(status) ? status['observations'] : undefined;
@@ -99,8 +105,9 @@ function hasHostFiles(proposal: KubeObject | undefined): boolean {
 }
 
 /**
- * Sets `foreignRoot: Allow` for the containers that ran host files. Returns whether that has to wait: an agent that does
- * not know the field would stop learning the workload.
+ * Sets `foreignRoot: Allow` in a proposal for the containers that ran files of the host. Returns true if that must be
+ * tried again later, because the proposal has changed or because some agent is too old for the field. Such an agent
+ * would stop learning the workload.
  */
 async function allowHostFiles(
   { client, fleet }: StatusContext,
@@ -108,7 +115,7 @@ async function allowHostFiles(
   signal: AbortSignal,
 ): Promise<boolean> {
   const { namespace, name, labels, resourceVersion } = object.metadata;
-  // Promotion must create the policy that the user has reviewed.
+  // A proposal with the promote label stays unchanged, so that the policy gets the rules that the user has reviewed.
   if (!hasHostFiles(object) || labels?.[PROMOTE_LABEL] !== undefined) return false;
   const { spec, status } = parseProposal(object);
   const containers = containersNeedingHostFiles(spec.rulesByContainer, status?.observations ?? []);
@@ -132,7 +139,10 @@ async function allowHostFiles(
   }
 }
 
-/** A node may report only itself and its own pods. */
+/**
+ * Converts an observation for the proposal's status. An agent may report only on its own node, so the node's name is
+ * taken from the connection, and pods that are known to have run elsewhere are removed.
+ */
 function toObservationEntry(entry: PendingEntry<NodeObservation>, index: PodIndex): ObservationEntry {
   const { sequence, value, previousCount, nodeName } = entry;
   const { namespace, containerName, executablePath, count, firstSeen, lastSeen, origins } = value;

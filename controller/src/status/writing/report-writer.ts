@@ -1,4 +1,5 @@
-// Keeps an OpenReports Report for each workload, and reconciles one namespace at a time.
+// Keeps one `Report` object of the OpenReports API for each workload, which tools such as Policy Reporter display. All
+// reports of a namespace are reconciled together.
 
 import { isDeepStrictEqual } from 'node:util';
 import { PRODUCT, PRODUCT_LABEL } from '@runtime-enforcer/api/resources/api-names';
@@ -29,10 +30,12 @@ export interface ReportSettings {
 }
 
 export interface ReportWriter {
-  /** Call it when the cache of policies is synced. Nothing is written until the cluster serves reports. */
+  /**
+   * Starts writing reports as soon as the cluster serves the OpenReports API. Call it after the policies are cached.
+   */
   start(): void;
   stop(): Promise<void>;
-  /** A policy or a workload of the namespace has changed. */
+  /** Schedules an update of a namespace's reports, because one of its policies or workloads has changed. */
   enqueue(namespace: string): void;
 }
 
@@ -86,7 +89,7 @@ export function createReportWriter(
     }
     for (const each of wanted) {
       const { name, ownerReferences } = each;
-      // Policy Reporter joins the results of several tools by the UID.
+      // Policy Reporter needs the workload's UID to show our results together with those of other tools.
       const uid = await uids.read(each, signal);
       const scope = uid === undefined ? each.content.scope : { ...each.content.scope, uid };
       const content = { ...each.content, scope };

@@ -1,8 +1,9 @@
-// Writes the statuses of one resource, policies or proposals. Each object is reconciled at most once per interval, and
-// its entries stay pending until they are stored. If they are too many for one write, further writes follow at once.
+// Watches one resource, policies or proposals, and writes its statuses. The violations or observations that agents have
+// reported for an object are called entries here, and stay pending in memory until a write has stored them.
 //
-// One write merges the entries of whole nodes, until it has 2,000, and begins with the nodes that an early
-// write is for.
+// Each object is normally reconciled at most once per interval. One write takes the entries of one node after another
+// until it has 2,000, and begins with the nodes whose violations asked for an early write. If entries are left over,
+// further writes follow at once.
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
@@ -34,15 +35,18 @@ import type { PolicyReports } from '../agents/policy-reports.ts';
 import type { StatusMetrics } from '../metrics/status-metrics.ts';
 
 const CONCURRENCY = 16;
-/** Longest time for which a change waits for related changes, so that one write covers them. */
+/** The longest time for which a reconcile is delayed, so that one write can also cover the changes that follow. */
 const MAX_BATCH_MS = 1_000;
-/** After this long a write failure counts as permanent. */
+/** If the writes of one status keep failing for this long, the violations or observations for it are discarded. */
 const PERMANENT_AFTER_MS = 300_000;
-/** While an agent is held back because of pending entries, this many consecutive failures are enough. */
+/**
+ * The number of failed writes of one status after which the violations or observations for it are discarded early. It
+ * applies while some agent may send nothing more, because too many of its reports are waiting to be stored.
+ */
 const MAX_FAILURES_WHILE_HELD_BACK = 3;
-/** The message of etcd, or of the API server's client for it, about an object over the size limit. The code is 500. */
+/** Matches the error for an object that exceeds etcd's size limit. The API server returns that error with code 500. */
 const TOO_LARGE = /too large|larger than max/;
-/** A missing permission of the controller. A webhook that rejects the object answers with the same code, 403. */
+/** Matches the error for a missing RBAC permission. The code 403 is not enough, because webhooks refuse with it too. */
 const NO_PERMISSION = /cannot \w+ resource/;
 
 /** The options of the status loop that it passes on to its parts. */
@@ -77,14 +81,15 @@ export interface StatusWriter<Cached, Value> {
   readonly queue: WorkQueue;
   readonly pending: PendingEntries<Value>;
   enqueue(key: string): void;
-  /** Reconciles a queued object now, with all entries that are pending. */
+  /** Reconciles a queued object without waiting for the interval, and stores everything that is pending for it. */
   readonly flush: WorkQueue['flush'];
-  /** Adds a pending entry and schedules a reconcile of its object. */
+  /** Keeps a reported violation or observation until it is stored, and schedules a reconcile of its object. */
   readonly add: (entry: PendingEntry<Value>) => void;
   /**
-   * Writes the `status` that `compute` returns, if any, and removes the batches from the pending entries.
-   * @returns the last result of `compute`, which runs again after a conflict; undefined if the object was deleted
-   * @throws ApiError, ConnectionError, ContendedError; the entries stay pending
+   * Writes the `status` that `compute` returns, if there is one, and then removes `batches` from the pending entries.
+   * After a conflict, `compute` runs again with the current object.
+   * @returns the last result of `compute`, or undefined if the object was deleted
+   * @throws ApiError, ConnectionError or ContendedError, in which case the entries stay pending
    */
   update<Result extends { readonly status: object | undefined }>(
     cached: KubeObject,
@@ -95,14 +100,17 @@ export interface StatusWriter<Cached, Value> {
 }
 
 interface StatusWriterOptions<Cached, Value> {
-  /** A policy is reconciled whenever it changes, a proposal only when it has pending entries or `isIncomplete`. */
+  /**
+   * Decides when objects are reconciled. A policy is reconciled whenever it changes. A proposal is reconciled only if
+   * observations are pending for it, or if `isIncomplete` returns true.
+   */
   readonly kind: 'policy' | 'proposal';
   readonly resource: Resource;
   readonly isIncomplete?: (key: string) => boolean;
   readonly keyOf: (value: Value) => string;
   readonly store: ObjectStore<Cached>;
   readonly beforeStore?: (object: KubeObject) => Promise<void>;
-  /** @returns milliseconds after which to reconcile again, or undefined */
+  /** Updates the status of one object. Returns the milliseconds after which it must run again, if it must. */
   readonly reconcile: (key: string, cached: Cached, signal: AbortSignal) => Promise<number | undefined>;
   readonly onChange?: (type: 'added' | 'updated' | 'deleted', key: string) => void;
   readonly onPermanentFailure?: (cached: Cached, error: unknown, rejected: readonly Value[]) => void;
@@ -129,12 +137,18 @@ export function createStatusWriter<Cached extends { readonly object: KubeObject 
   const selfWrites = createSelfWriteFilter(enqueue);
   const needsReconcile = (key: string): boolean => kind === 'policy' || pending.has(key) || isIncomplete(key);
   let roundStartMs: number | undefined;
-  /** For an object whose writes are under way, the time up to which they store its entries. Later ones wait. */
+  /**
+   * For each object that is being written, the time at which its series of writes began. Entries that were read before
+   * that time get further writes at once, and later entries wait for the next interval.
+   */
   const dueUntilMs = new Map<string, number>();
-  /** The objects whose running reconcile has made a full write. */
+  /** The objects whose current write took the maximum number of entries, so that more may be left. */
   const fullWrites = new Set<string>();
   let lastTurn = Promise.resolve();
-  /** One reconcile for each turn of the event loop, so that a review waits for one and not for all that are due. */
+  /**
+   * Lets only one reconcile begin in each iteration of the event loop. A webhook request then has to wait for one
+   * reconcile at most, instead of all that are due.
+   */
   const takeTurn = (): Promise<void> => (lastTurn = lastTurn.then(() => nextTurn()));
 
   const queue = createWorkQueue({
@@ -168,7 +182,7 @@ export function createStatusWriter<Cached extends { readonly object: KubeObject 
         pending.rejectAll(key, 'NotStored');
         onPermanentFailure?.(cached, err, rejected);
       }
-      // The minimum interval takes the place of a backoff.
+      // The retry needs no backoff, because the queue already waits for one interval between reconciles of an object.
       if (needsReconcile(key)) queue.add(key);
       else failures.end(key);
     },
@@ -206,8 +220,8 @@ export function createStatusWriter<Cached extends { readonly object: KubeObject 
     onChange({ type, key, value }) {
       onChange?.(type, key);
       if (type === 'added') {
-        // Entries that were read before the object existed are about an earlier one of the same name. Later ones can be
-        // too, which only their validation shows.
+        // Entries that were read well before this object was created belong to a deleted object of the same name. Later
+        // entries can belong to that object too, but only their validation shows that.
         pending.rejectAll(key, 'UnknownObject', createdAtMs(value.object) - CACHE_DELAY_MS);
         enqueue(key);
       } else if (type === 'updated') selfWrites.observe(key, value.object.metadata.resourceVersion);
@@ -232,7 +246,7 @@ export function createStatusWriter<Cached extends { readonly object: KubeObject 
         (current) => {
           const computed = current.metadata.uid === uid ? compute(current) : undefined;
           if (computed?.status === undefined) return { wanted: undefined, result: computed };
-          // The API server ignores the spec in a status update.
+          // The spec is left out, because the API server ignores it in a status update.
           return { wanted: { ...current, spec: undefined, status: computed.status }, result: computed };
         },
       );
@@ -258,11 +272,14 @@ export function createStatusWriter<Cached extends { readonly object: KubeObject 
   return { store, watch, queue, pending, enqueue, flush, add, update };
 }
 
-/** Finds objects whose status can never be written, so that their pending entries are not kept for ever. */
+/**
+ * Tracks failed writes to find objects whose status cannot be written at all, for example because it is too large. The
+ * violations or observations for such an object would otherwise stay in memory for ever.
+ */
 export interface StatusWriteFailures {
-  /** Returns whether the object's pending entries are to be rejected. */
+  /** Records a failed write, and returns whether the violations or observations for the object must be discarded. */
   add(key: string, error: unknown, isAgentHeldBack: boolean): boolean;
-  /** The status was written, or the object was deleted. */
+  /** Forgets the failures of an object, because its status was written or the object was deleted. */
   end(key: string): void;
 }
 
@@ -286,7 +303,10 @@ export function createStatusWriteFailures(now = () => performance.now()): Status
   };
 }
 
-/** Whether writes to all objects fail with this error at present. */
+/**
+ * Returns whether an error would hit a write to any object, as an outage of the API server or a missing permission
+ * does.
+ */
 function isGeneral(error: unknown): boolean {
   if (!(error instanceof ApiError))
     return error instanceof ConnectionError || error instanceof NotLeaderError;
@@ -296,30 +316,31 @@ function isGeneral(error: unknown): boolean {
 }
 
 /**
- * Filters the watch events that the controller's own writes cause. A reconcile that ends with a write has seen every
- * change before it, so that the written version needs no further reconcile.
+ * Recognizes the watch events that the controller's own status writes cause, so that they trigger no reconcile.
+ * Ignoring them is safe, because a write succeeds only if the reconcile has seen every earlier change of the object.
  */
 export interface SelfWriteFilter {
-  /** A reconcile of the object begins. */
+  /** Notes that a reconcile of the object begins. */
   begin(key: string): void;
-  /** Ends a reconcile. `written` is the resource version that it wrote; undefined if it wrote nothing. */
+  /** Notes that a reconcile has ended. `written` is the resource version that it wrote, if it wrote anything. */
   end(key: string, written: string | undefined): void;
-  /** The watch delivered this resource version. */
+  /** Notes that the watch has delivered this resource version of the object. */
   observe(key: string, version: string | undefined): void;
-  /** The object was deleted. */
+  /** Forgets an object that was deleted. */
   forget(key: string): void;
 }
 
-/** @param onForeign called with the key of an object that another client may have written */
+/** Creates a filter that calls `onForeign` with the key of each object that another client may have written. */
 export function createSelfWriteFilter(onForeign: (key: string) => void): SelfWriteFilter {
-  /** Versions written here that the watch has not delivered yet. */
+  /** For each object, the resource version that this controller wrote and that the watch has not delivered yet. */
   const awaited = new Map<string, string>();
-  /** Objects being reconciled, with the last version that the watch delivered meanwhile. */
+  /** The objects that are being reconciled, each with the last resource version that the watch delivered meanwhile. */
   const reconciling = new Map<string, string | undefined>();
 
   return {
     begin(key) {
-      // If the cache lacks the last write, this reconcile compares with an outdated status and must be repeated.
+      // If the watch has not delivered the previous write yet, this reconcile works with an outdated status. The event
+      // of that write must then trigger another reconcile, so it is no longer treated as our own.
       awaited.delete(key);
       reconciling.set(key, undefined);
     },
@@ -342,7 +363,7 @@ export function createSelfWriteFilter(onForeign: (key: string) => void): SelfWri
   };
 }
 
-/** On the monotonic clock, and never in the future. */
+/** Converts an object's creation time to the clock of `performance.now()`. A time in the future becomes the present. */
 function createdAtMs({ metadata }: KubeObject): number {
   const ageMs = Date.now() - Date.parse(String(metadata['creationTimestamp']));
   return Number.isNaN(ageMs) ? -Infinity : performance.now() - Math.max(0, ageMs);

@@ -1,28 +1,37 @@
-// Limits the early writes of statuses. Tenants cause them, so a workload has a budget within that of its namespace, and
-// the cluster keeps a reserve for namespaces that have used little of theirs.
+// Limits how many statuses are written before their regular interval. Any tenant can cause such writes with violations,
+// so each workload, each namespace and the cluster have a budget. The cluster also keeps a reserve for namespaces that
+// have caused few writes, so that noisy namespaces cannot delay their violations.
 
 import { deleteExpired, setNewest } from '@runtime-enforcer/api/base/bounded-map';
 import { createTokenBucket } from '@runtime-enforcer/api/base/token-bucket';
 import { parsePolicyKey } from '@runtime-enforcer/api/resources/policy-key';
 
-/** For one workload in one policy. */
+/** The number of early status writes that one workload can cause for one policy, until it pauses for an interval. */
 export const MAX_EARLY_WRITES = 25;
 const MAX_NAMESPACE_WRITES = 50;
-/** Only the first writes of a namespace can use the reserve. */
+/** A namespace may use the cluster's reserve only while it has asked for at most this many early writes. */
 const MAX_RESERVE_WRITES = 10;
-/** Together 60 at once and one each second, because every agent receives a row for each write. */
+/**
+ * The rates of early writes in the whole cluster, without and within the reserve. Together they allow 60 writes at
+ * once, and then one each second. They are low because each write sends a watch event to every agent.
+ */
 const SHARED_RATE = { burst: 40, refillMs: 1_500 };
 const RESERVE_RATE = { burst: 20, refillMs: 3_000 };
-/** A forgotten workload or namespace starts again with a full budget. */
+/**
+ * The number of workloads, and of namespaces, whose writes are counted. One that is forgotten gets a full budget again.
+ */
 const MAX_USAGES = 10_000;
 
-/** Counts since the last pause of one interval, and so for the whole of a storm. */
+/**
+ * The early writes of a workload or a namespace. The count is reset only after a whole interval without a request, so a
+ * continuous burst of violations never gets a new budget.
+ */
 interface Usage {
   writes: number;
   requestedMs: number;
 }
 
-/** Times are on a monotonic clock. */
+/** The budgets for early status writes. Each `nowMs` must come from a monotonic clock, such as `performance.now()`. */
 export class WriteBudget {
   readonly #intervalMs: number;
   readonly #shared = createTokenBucket(SHARED_RATE);
@@ -34,26 +43,33 @@ export class WriteBudget {
     this.#intervalMs = intervalMs;
   }
 
-  /** Pays for one write. Returns false if a budget is used up. */
+  /**
+   * Takes one write from the budgets of the workload, its namespace and the cluster. Returns false if one is used up.
+   */
   take(policy: string, workload: string, nowMs: number): boolean {
     const own = this.#usageOf(this.#workloads, `${policy} ${workload}`, nowMs);
-    // A workload beyond its budget must not keep that of its namespace from being restored.
+    // Return before the namespace's usage is touched. Otherwise one noisy workload would keep the namespace from ever
+    // pausing, and the other workloads there would never get a new budget.
     if (own.writes >= MAX_EARLY_WRITES) return false;
     const tenant = this.#usageOf(this.#namespaces, parsePolicyKey(policy).namespace, nowMs);
     if (tenant.writes >= MAX_NAMESPACE_WRITES) return false;
-    // Both count even if the cluster has no write left, or a storm would keep its claim on the reserve.
+    // The request counts even if the cluster has no write left. Otherwise a noisy namespace would keep a low count, and
+    // could keep using the reserve.
     own.writes++;
     tenant.writes++;
     if (this.takeShared(nowMs)) return true;
     return tenant.writes <= MAX_RESERVE_WRITES && this.#reserve.take(nowMs);
   }
 
-  /** Pays for a write that only the limit of the cluster applies to. */
+  /** Takes one write from the cluster's budget alone, without charging a workload or a namespace. */
   takeShared(nowMs: number): boolean {
     return this.#shared.take(nowMs);
   }
 
-  /** A request that shares a write costs nothing, but it ends a pause. Returns whether the workload has budget left. */
+  /**
+   * Notes a request that shares an already scheduled write. It costs nothing, but it postpones the reset of the
+   * workload's budget. Returns whether the workload has budget left.
+   */
   noteRequest(policy: string, workload: string, nowMs: number): boolean {
     return this.#usageOf(this.#workloads, `${policy} ${workload}`, nowMs).writes < MAX_EARLY_WRITES;
   }
