@@ -152,9 +152,12 @@ async function cross(situation: Situation, places: readonly string[]): Promise<s
       !situation.records.some((each) => each.arguments?.[2]?.includes(';id')) &&
       situation.others === undefined
     )
-      expect(printed.replace('If this is an attack', '').replace('This may be an attack in', '')).not.toMatch(
-        /attack|payload|injection/i,
-      );
+      expect(
+        printed
+          .replaceAll('including a command that an attacker has injected', '')
+          .replace('If this is an attack', '')
+          .replace('This may be an attack in', ''),
+      ).not.toMatch(/attack|payload|injection/i);
     for (const line of printed.match(/(?<=kubectl runtime-enforcer )policy (?:allow|set) .*/g) ?? []) {
       if (line.includes('violationArguments=Omit')) continue;
       const words = execFileSync('sh', ['-c', String.raw`printf '%s\0' ${line}`], { encoding: 'utf8' });
