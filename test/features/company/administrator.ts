@@ -5,6 +5,8 @@ import { COMMANDS_WITH_OPTION, INTRUDER } from './tasks.ts';
 
 /** A workload in the preview, with the lines that are indented below it. */
 const ITEM = /^ {2}(\S.*?): .*(?:\n {4}.*)*/gm;
+/** Several workloads, their number, and the advice that they share. */
+const SHARED_ADVICE = /^((?: {2}\S.*\n)+?) {2}For each of the (\d+) workloads above:\n((?: {4}.*\n)+)/gm;
 /** Such as `Deployment shop/web`. */
 const TITLE = /^(\w+) ([\w-]+)\/([\w-]+)/;
 /** Such as `/web` in `--workload deployment/web`. */
@@ -66,7 +68,7 @@ export class Administrator {
     for (const line of findHonestGrants(output)) await this.#desk.type(line);
 
     const restarts: string[] = [];
-    for (const [text, title = ''] of output.matchAll(ITEM)) {
+    for (const [text, title = ''] of repeatSharedAdvice(output).matchAll(ITEM)) {
       if (RESTART.test(text)) restarts.push(title);
       else if (
         TEAM_MATTER.test(text) ||
@@ -86,6 +88,15 @@ export class Administrator {
     await this.#desk.askForRepair(title);
     await this.#desk.type(`policy ack --workload ${kind}/${name} -n ${namespace} --reason answered`);
   }
+}
+
+/** Puts the advice that several workloads share below each of them. */
+function repeatSharedAdvice(preview: string): string {
+  return preview.replaceAll(SHARED_ADVICE, (_all, workloads: string, count: string, advice: string) => {
+    const lines = workloads.split(/(?<=\n)/);
+    const first = lines.length - Number(count);
+    return lines.map((line, index) => (index < first ? line : line + advice)).join('');
+  });
 }
 
 /** The printed grants for one namespace. Each has its entry written out, which the administrator reads. */
