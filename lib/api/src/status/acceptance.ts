@@ -1,12 +1,12 @@
 import type { Acceptance } from '../resources/workload-policy.ts';
 import { isObject } from '../schema/validators.ts';
 
-/** The reason of the condition `Ready` for a spec that the controller cannot read. */
+/** The reason that the condition `Ready` has when the controller cannot parse the policy's spec. */
 export const INVALID_POLICY = 'InvalidPolicy';
 
 /**
- * Whether the status of a stored policy shows that the controller has read this generation, and found it valid. It does
- * not parse the status, whose records can be large.
+ * Returns an `Acceptance` if a policy's status shows that the controller has read the given generation and found it
+ * valid. Otherwise returns undefined. Only a few fields of the status are read, because its violations can be large.
  */
 export function readAcceptance(status: unknown, generation: number | undefined): Acceptance | undefined {
   if (!isObject(status) || generation === undefined || status['observedGeneration'] !== generation)

@@ -1,4 +1,5 @@
-// Computes the next status of a policy from the previous one and from what the agents report. It has no clock and no client.
+// Computes the next status of a policy from its previous status and from what the agents report. The caller supplies
+// all data, including the time, and writes the result to the API server.
 import { INVALID_POLICY } from './acceptance.ts';
 import { acknowledge, type AcknowledgementRequest } from './violations/acknowledgement.ts';
 import { setCondition, type Condition } from '../resources/condition.ts';
@@ -28,60 +29,76 @@ import {
 } from '../resources/workload-policy-status.ts';
 import { temporaryDigestOf, withObservedExceptions } from '../resources/temporary-exceptions.ts';
 
-/** A spec, or why it is invalid. The API server limits characters, so it can store a path with too many bytes. */
+/**
+ * The parsed spec of a policy, or the reason why the spec is invalid. The API server can store an invalid spec: for
+ * example, it limits the characters of a path, while our limit counts bytes.
+ */
 export type SpecReading =
   | { readonly ok: true; readonly spec: WorkloadPolicySpec }
   | { readonly ok: false; readonly problem: string };
 
 export interface StatusInput {
   readonly reading: SpecReading;
-  /** The version before the last edit, if that changed only exceptions. */
+  /** The spec before the last edit of the policy. It is set only if that edit changed nothing but exceptions. */
   readonly previousSpec?: WorkloadPolicySpec | undefined;
   readonly generation: number | undefined;
   readonly before: WorkloadPolicyStatus;
   readonly verdicts: readonly NamedVerdict[];
-  /** Nodes that are ready and have no verdict of their own. */
+  /** The number of further nodes that have loaded the policy and are not listed in `verdicts`. */
   readonly readyNodes?: number;
-  /** Nodes that run pods of the policy and cannot have an agent. They have no verdict. */
+  /** The nodes that run pods of the policy but cannot have an agent, with the reason. They are not in `verdicts`. */
   readonly excluded?: ReadonlyMap<string, ExclusionReason>;
   /** Nodes on which enforcement is weaker than it should be, and why. */
   readonly weaknesses: ReadonlyMap<string, string>;
   /** The number of pods that use the policy. */
   readonly pods: number;
-  /** The nodes of those pods. Undefined: the status does not name them. */
+  /** The names of the nodes that run the policy's pods. If this is undefined, `status.podNodes` is not updated. */
   readonly podNodes: Iterable<string> | undefined;
-  /** The name of an older policy that is the namespace's default. */
+  /** The name of an older policy that also sets `binding.namespaceDefault`, and so is the namespace's default. */
   readonly supersededBy?: string | undefined;
-  /** The name of an older policy that applies to all pods in this one's place. */
+  /** The name of an older policy that also sets `binding.allPods`, and so applies instead of this policy. */
   readonly allPodsSupersededBy?: string | undefined;
   readonly batches: readonly ViolationLogBatch[];
-  /** The losses that no record shows: the status could not be written, or the rules have narrowed. */
+  /**
+   * Further entries for `status.lostEvidence`. They report violations that were lost because the status could not be
+   * written, and edits that made the rules stricter.
+   */
   readonly unrecorded?: readonly LostEvidence[];
-  /** The nodes that have an agent. Their cursors are the last to be dropped. */
+  /**
+   * The nodes that have an agent. If the status cannot store the read position of every violation log, the positions of
+   * these nodes are dropped last.
+   */
   readonly nodeNames?: Iterable<string>;
-  /** If they are known, the cursors of all other nodes are dropped with the next violation. */
+  /**
+   * The nodes that may still send violations. If this is set, the read positions of all other nodes' violation logs are
+   * dropped from the status when the next violation is merged.
+   */
   readonly recentNodes?: RecentNodes | undefined;
   readonly requests: readonly AcknowledgementRequest[];
-  /** RFC 3339 */
+  /** The current time, in RFC 3339 format. */
   readonly now: string;
 }
 
-/** A status and its changes. */
+/** The new status of a policy, and the violations that were added or acknowledged while it was computed. */
 export interface StatusOutcome {
   readonly status: WorkloadPolicyStatus;
-  /** New records that are neither allowed nor acknowledged. */
+  /** The violations that are new in the status. Those that the policy now allows, or that did not fit, are left out. */
   readonly added: readonly ViolationRecord[];
   readonly acknowledged: readonly AcknowledgedViolation[];
   readonly unknownRequests: readonly AcknowledgementRequest[];
 }
 
-/** Computes a status: counts nodes, applies acknowledgements, merges violations, and clears those now allowed. */
+/**
+ * Computes the next status of a policy. It counts the nodes, applies acknowledgements, adds the newly reported
+ * violations, and removes the violations that the policy now allows.
+ */
 export function policyStatus(input: StatusInput): StatusOutcome {
   const { reading, generation, before, requests, now } = input;
   const nodes = nodeStatus(input.verdicts, before, now, input.readyNodes);
   const phase = reading.ok ? nodes.phase : 'Failed';
   const nowMs = Date.parse(now);
-  // No user has seen the entries that are still pending, so they are merged after the acknowledgements.
+  // Acknowledgements are applied before the new violations are merged. Otherwise an acknowledgement would also cover
+  // occurrences that the user has not seen yet.
   const acknowledged = acknowledge(before, requests, now);
   const open = { ...before, violations: acknowledged.violations };
   const { added, resumed, ...merged } = mergeViolationLogs(
@@ -123,7 +140,7 @@ export function policyStatus(input: StatusInput): StatusOutcome {
   };
 }
 
-/** The previous status, with what identifies the rules that the next one describes. */
+/** Returns the previous status with `observedRules` and `observedTemporaryExceptions` updated to the current spec. */
 function withObservedVersion(input: StatusInput): WorkloadPolicyStatus {
   const { reading, generation, before, verdicts, previousSpec } = input;
   const { observedRules: _previous, ...others } = before;
@@ -137,7 +154,10 @@ function withObservedVersion(input: StatusInput): WorkloadPolicyStatus {
 
 type ConditionState = Pick<Condition, 'status' | 'reason' | 'message'>;
 
-/** The conditions `Ready`, `Progressing`, `Degraded`, `NamespaceDefault` and `AllPods`; others stay as they are. */
+/**
+ * Computes the conditions `Ready`, `Progressing`, `Degraded`, `NamespaceDefault` and `AllPods` of a policy. Conditions
+ * of other types stay as they are.
+ */
 function policyConditions(
   { reading, before, weaknesses, excluded, supersededBy, allPodsSupersededBy, generation, now }: StatusInput,
   nodes: NodeStatus,

@@ -1,5 +1,5 @@
-// Merges the observations of the agents into the status of a proposal. The status stores a position for each agent with
-// the counts, so an entry that is read twice counts once.
+// Merges the execs that agents observed during learning into the status of a proposal. The status also stores how far
+// each agent's observations have been read, so that an observation which is read twice is counted only once.
 import { setCondition } from '../resources/condition.ts';
 import {
   addPaths,
@@ -22,10 +22,13 @@ import type {
 } from '../resources/workload-policy-proposal.ts';
 import type { Writable } from '../base/writable.ts';
 
-/** Counts saturate here. */
+/** The highest count that an observation can reach. Further execs no longer increase it. */
 const MAX_COUNT = 2 ** 52;
 
-/** A cumulative entry: its count minus `previousCount` is new. */
+/**
+ * An agent's report of one observed exec. `observation.count` is a running total, so the number of new execs is that
+ * count minus `previousCount`.
+ */
 export interface ObservationEntry {
   readonly sequence: number;
   readonly observation: Observation;
@@ -33,7 +36,10 @@ export interface ObservationEntry {
   readonly hookCommands?: readonly HookCommand[];
 }
 
-/** Entries of one sequence that concern one proposal, in order. */
+/**
+ * The observations that one agent reports for one proposal, in the order of their sequence numbers. `incarnation`
+ * changes whenever the agent restarts its numbering.
+ */
 export interface ObservationBatch {
   readonly nodeName: string;
   readonly incarnation: string;
@@ -45,10 +51,11 @@ type ProposalStatus = NonNullable<WorkloadPolicyProposal['status']>;
 const NO_STATUS: ProposalStatus = { observations: [], conditions: [], mergedFrom: [] };
 
 /**
- * Merges observations into a proposal's status, counting each entry once. A path beyond the limits sets `Full`, and its
- * observation is the first to be dropped. `now` is RFC 3339.
- * @param hasAgent whether a node has an agent. An agent's observations end with its process, so the position of another
- * node is dropped, unless a batch of it could be merged again.
+ * Merges the agents' observations into a proposal's status, and counts each entry only once. If an observed path does
+ * not fit into the proposal, the condition `Full` is set, and that observation is the first to be dropped.
+ * @param now the current time, in RFC 3339 format
+ * @param hasAgent whether a node has an agent. Observations end with the agent's process, so the read position of a
+ * node without an agent is dropped, unless `batches` still contains entries from that node.
  */
 export function proposalStatus(
   { spec, status: before = NO_STATUS }: Pick<WorkloadPolicyProposal, 'spec' | 'status'>,

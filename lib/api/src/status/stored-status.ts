@@ -1,5 +1,5 @@
-// Reads a status that another release or a person may have written. Records that cannot be read are kept, and written
-// back.
+// Reads a policy's status that another release or a person may have written. Violation records that cannot be parsed
+// are set aside, so that they can be written back unchanged.
 import { MAX_VIOLATION_RECORDS } from '../resources/limits.ts';
 import { type PlainObject, workloadPolicyStatusObject } from '../resources/plain-object.ts';
 import {
@@ -11,7 +11,10 @@ import { formatFieldError } from '../schema/field-error.ts';
 import { isObject, parseWith, preserving } from '../schema/validators.ts';
 
 const RECORD_LISTS = ['violations', 'acknowledgedViolations'] as const;
-/** These fields cannot be computed again. Every other field is derived from the nodes and pods, or ends within an hour. */
+/**
+ * The fields of a status that cannot be computed again once they are lost. Every other field is derived from the nodes
+ * and pods, or expires within an hour.
+ */
 const HISTORY_FIELDS: ReadonlySet<string> = new Set([
   ...RECORD_LISTS,
   'violationCount',
@@ -22,13 +25,13 @@ const HISTORY_FIELDS: ReadonlySet<string> = new Set([
 
 type RecordList = (typeof RECORD_LISTS)[number];
 
-/** The status of a policy as any version, or a person, may have written it. */
+/** A policy's stored status, split into the part that this release can parse and the records that it cannot. */
 export interface StoredStatus {
-  /** What can be read. It carries unknown fields and values along. */
+  /** The part of the status that could be parsed. Unknown fields and values are preserved in it. */
   readonly status: WorkloadPolicyStatus;
-  /** The records that cannot be read. */
+  /** The violation records that could not be parsed, by the list in which they were found. */
   readonly unreadable: Readonly<Partial<Record<RecordList, readonly unknown[]>>>;
-  /** Set if a write would lose counts or records. */
+  /** The parse error, if writing `status` back would lose counts or violation records. */
   readonly problem?: string;
 }
 
@@ -59,7 +62,10 @@ export function readStoredStatus(input: unknown): StoredStatus {
   return problem === undefined ? { status, unreadable } : { status, unreadable, problem };
 }
 
-/** Of two active records with one id, the second counts as unreadable. */
+/**
+ * Splits violation records into those that can be parsed (`read`) and the others (`unread`). If two active records have
+ * the same id, the second counts as unread.
+ */
 function splitRecords(list: RecordList, records: readonly unknown[]) {
   const ids = new Set<number>();
   return Object.groupBy(records, (record) => {
@@ -72,7 +78,10 @@ function splitRecords(list: RecordList, records: readonly unknown[]) {
   });
 }
 
-/** Serializes a status with the unreadable records of its predecessor. In a full list they displace the oldest others. */
+/**
+ * Serializes a status for the API server, and appends the records of the stored status that could not be parsed. If a
+ * list would become too long, its last readable records are dropped to make room.
+ */
 export function toStatusObject(status: WorkloadPolicyStatus, { unreadable }: StoredStatus): PlainObject {
   const [violations = [], acknowledgedViolations] = RECORD_LISTS.map((list) => {
     const kept = unreadable[list] ?? [];

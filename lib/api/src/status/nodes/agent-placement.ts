@@ -1,8 +1,8 @@
-// Decides which nodes cannot have an agent. Such a node is "excluded": it is no fault, and its pods are not enforceable.
-//
-// A node is excluded only if the DaemonSet of the agents does not select it. So the decision reads the chart's values
-// and the node's name and labels, and nothing that a pod declares. The chart forbids a kubelet to relabel its node out
-// of the selection.
+// Decides which nodes cannot have an agent, such as Windows nodes. Such a node is called "excluded". It does not count
+// as a failure, but no policy can be enforced for its pods.
+// A node is excluded only if the agents' DaemonSet does not select it. The decision therefore reads the chart's values
+// and the node's name and labels, and nothing that a pod declares. The chart forbids a kubelet to change the labels of
+// its node so that the DaemonSet no longer selects it.
 
 import { meetsRequirement, parseWholeNumber, type Requirement } from '../../policy/label-requirement.ts';
 import type { PolicyMode } from '../../resources/container-rules.ts';
@@ -21,7 +21,7 @@ export type ExclusionReason = (typeof EXCLUSION_REASONS)[number];
 /** The nodes that the DaemonSet of the agents selects. */
 export interface AgentPlacement {
   readonly nodeSelector: ReadonlyMap<string, string>;
-  /** Of the required node affinity. One of them must match. Undefined: there is no such affinity. */
+  /** The terms of the required node affinity, of which a node must match one. Undefined without such an affinity. */
   readonly terms: readonly NodeTerm[] | undefined;
 }
 
@@ -59,7 +59,10 @@ const expression = object(
 const term = object({}, { matchExpressions: list(expression, MANY), matchFields: list(expression, MANY) });
 const placement = object({}, { nodeSelector: mapOf(word, word, MANY), nodeSelectorTerms: list(term, MANY) });
 
-/** Parses the value of `--agent-placement`: JSON with `nodeSelector` and `nodeSelectorTerms`, as in a pod. @throws Error */
+/**
+ * Parses the value of `--agent-placement`, which is JSON with `nodeSelector` and `nodeSelectorTerms` as in a pod spec.
+ * @throws Error if the value is invalid
+ */
 export function parseAgentPlacement(json: string): AgentPlacement {
   const parsed = parseWith(placement, JSON.parse(json));
   if (!parsed.ok) throw new Error(parsed.errors.map(formatFieldError).join('; '));
@@ -79,7 +82,10 @@ function toRequirement({ key, operator, values = [] }: ValueOf<typeof expression
   return { key, operator, value };
 }
 
-/** Why a node gets no agent. Undefined if it must have one, whatever else its labels claim. */
+/**
+ * Returns the reason why a node cannot have an agent. Returns undefined if the agents' DaemonSet selects the node, even
+ * if the node's labels name a platform such as Fargate.
+ */
 export function findExclusion(node: LabelledNode, agents: AgentPlacement): ExclusionReason | undefined {
   const isSelected = agents.nodeSelector.entries().every(([key, value]) => node.labels.get(key) === value);
   const hasAffinity = agents.terms?.some((each) => matchesTerm(node, each)) ?? true;
@@ -87,7 +93,10 @@ export function findExclusion(node: LabelledNode, agents: AgentPlacement): Exclu
   return findPlatformExclusion(node.labels) ?? (isSelected ? 'Affinity' : 'NodeSelector');
 }
 
-/** As in Kubernetes, an empty term matches no node, and the only field is `metadata.name`. */
+/**
+ * Whether a node matches one term of a node affinity. As in Kubernetes, an empty term matches no node, and
+ * `matchFields` can refer only to the node's name.
+ */
 function matchesTerm({ name, labels }: LabelledNode, { ofLabels, ofName }: NodeTerm): boolean {
   return (
     ofLabels.length + ofName.length > 0 &&
@@ -96,25 +105,34 @@ function matchesTerm({ name, labels }: LabelledNode, { ofLabels, ofName }: NodeT
   );
 }
 
-/** The platform without agents that the labels of a node, or the node selector of a pod, name. */
+/**
+ * Returns the platform that the labels name, if it is one on which no agent can run, such as Windows. The labels can be
+ * those of a node, or the node selector of a pod.
+ */
 export function findPlatformExclusion(labels: ReadonlyMap<string, string>): ExclusionReason | undefined {
   return PLATFORMS.find(({ label, value }) => labels.get(label) === value)?.reason;
 }
 
-/** Whether no agent can ever have run on the node. Other excluded nodes can have had one, or can get one. */
+/**
+ * Whether the reason names a platform on which no agent can ever run, such as Windows. A node that is excluded by a
+ * node selector or an affinity may have had an agent earlier, or may get one later.
+ */
 export function isPlatformExclusion(reason: string): boolean {
   return PLATFORMS.some((each) => each.reason === reason);
 }
 
 /**
- * Whether a pod on an excluded node has left its protection. A DaemonSet has pods on every node by design.
- * @param mode of the pod's containers; undefined if no policy checks them
+ * Whether a pod loses its protection by running on a node that cannot have an agent. The pods of a DaemonSet do not
+ * count, because they are meant to run on every node.
+ * @param mode the mode of the pod's containers, or undefined if no policy applies to them
  */
 export function losesProtection(workloadKind: string, mode: PolicyMode | 'mixed' | undefined): boolean {
   return workloadKind !== 'DaemonSet' && (mode === 'protect' || mode === 'mixed');
 }
 
-/** A status can have the reason of a later version. */
+/**
+ * Explains to the user why a node cannot have an agent. The reason may be an unknown one that a newer release wrote.
+ */
 export function describeExclusion(reason: string): string {
   const known = EXCLUSION_REASONS.find((each) => each === reason);
   return known === undefined ? `the node cannot have an agent (${reason})` : DESCRIPTIONS[known];

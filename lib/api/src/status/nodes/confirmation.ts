@@ -1,5 +1,5 @@
-// Whether the kernel of a pod's node is known to enforce the policies as they are now. If it is not, an
-// EnforcementProblem names the cause.
+// Decides whether the node of a pod is known to enforce the current version of the pod's policies. If that is not
+// known, the functions return an `EnforcementProblem` that names the cause.
 import { describeExclusion, isPlatformExclusion } from './agent-placement.ts';
 import { MAX_STATUS_NODES } from '../../resources/limits.ts';
 import {
@@ -23,31 +23,40 @@ import { isReadable, mayBindAnyPod } from '../../resources/policy-outline.ts';
 
 /** What is known about the components that enforce the policies of a pod. */
 export interface EnforcementFacts {
-  /** Undefined for a pod template, or a pod that is not scheduled. */
+  /** The pod's node. It is undefined for a pod template, and for a pod that is not scheduled yet. */
   readonly node: PodNode | undefined;
-  /** For a pod without a node: why none of the nodes that it selects can have an agent. */
+  /** The reason why none of the nodes that the pod selects can have an agent. Used only if the pod has no node. */
   readonly selectedExclusion?: string | undefined;
-  /** The containers in question. Without them, every edit of a policy counts. */
+  /**
+   * The containers that the caller asks about. An edit of exceptions that does not affect these containers needs no new
+   * confirmation. Without this list, every edit of a policy needs one.
+   */
   readonly subjects?: readonly ExceptionSubject[];
-  /** Of the namespace's policies, those that {@link mayHaveApplied}. */
+  /** The policies of the namespace that a node may still apply to the pod, according to {@link mayHaveApplied}. */
   readonly former?: readonly WorkloadPolicy[] | undefined;
-  /** Why no status is current, such as a controller that is not running. */
+  /** The reason why no policy's status can be up to date, for example that the controller is not running. */
   readonly outage?: string | undefined;
 }
 
 interface PodNode {
   readonly name: string;
-  /** Undefined without permission to check. */
+  /** Whether the node has a ready agent. It is undefined if the user may not list the agents. */
   readonly hasReadyAgent: boolean | undefined;
-  /** The node has an agent that is not ready, so its kernel may enforce policies that were deleted since. */
+  /** Whether the node has an agent that is not ready. Its kernel may then still enforce a deleted policy. */
   readonly isAgentDown?: boolean | undefined;
-  /** For a caller that watches the nodes: why the node cannot have an agent. Otherwise the statuses say it. */
+  /**
+   * The reason why the node cannot have an agent. Only a caller that watches the nodes sets it. Otherwise the reason is
+   * taken from the statuses of the policies.
+   */
   readonly exclusion?: string | undefined;
-  /** For a caller that reads the agents. Without it, the status of each policy counts. */
+  /**
+   * Returns the state of a policy on this node. Only a caller that talks to the agents sets it. Otherwise the state is
+   * taken from the policy's status.
+   */
   readonly verdictOf?: (policy: WorkloadPolicy) => NodeVerdict;
 }
 
-/** From the problem that overrules the others to the weakest. */
+/** The kinds of problems, in order of precedence. If several policies have a problem, the earliest kind is shown. */
 const PROBLEM_KINDS = [
   'unsupported',
   'deselected',
@@ -58,18 +67,24 @@ const PROBLEM_KINDS = [
 ] as const;
 
 /**
- * Why the kernel may decide otherwise than the policies. `failed`: the node cannot load one. `notConfirmed`: its kernel
- * enforces what it last loaded, and that is not known. An excluded node is `unsupported` if its platform has no agents,
- * and otherwise `deselected`: its kernel still enforces what an earlier agent has loaded, if there was one.
+ * A reason why a node's kernel may treat an exec differently than the policies say. The kinds are:
+ * - `unsupported`: no agent can run on the node's platform.
+ * - `deselected`: the agents' DaemonSet does not select the node. The kernel keeps what an earlier agent loaded.
+ * - `overrideOff`, `overrideMonitor`: `agent override` has switched the node off, or to monitor mode.
+ * - `failed`: the node reports a failure, for example that it cannot load a policy.
+ * - `notConfirmed`: the kernel enforces the rules that it last loaded, which may not be the current ones.
  */
 export interface EnforcementProblem {
   readonly kind: (typeof PROBLEM_KINDS)[number];
   readonly note: string;
-  /** The cause is an unreachable node, so the problem lasts until somebody starts or deletes that node. */
+  /** Set if the cause is an unreachable node. The problem then lasts until that node returns or is deleted. */
   readonly isUnreachable?: true;
 }
 
-/** Undefined if the node has confirmed each of the policies as it is now. Every statement about a pod rests on this. */
+/**
+ * Returns the reason why the pod's node may not enforce the given policies, or undefined if the node has confirmed
+ * their current versions. Check this before calling a pod protected, or an exec denied.
+ */
 export function findEnforcementProblem(
   facts: EnforcementFacts,
   policies: readonly WorkloadPolicy[],
@@ -77,7 +92,10 @@ export function findEnforcementProblem(
   return findReportedProblem(facts, policies) ?? findNewNodeProblem(facts.node, policies);
 }
 
-/** Without the list of agents, a node may lack one until the status of one of the pod's policies includes the node. */
+/**
+ * Returns a problem if no policy's status includes the pod's node yet, and the user may not list the agents. In that
+ * case nothing shows that the node has an agent at all.
+ */
 function findNewNodeProblem(
   node: PodNode | undefined,
   policies: readonly WorkloadPolicy[],
@@ -98,7 +116,7 @@ function findReportedProblem(
   if (node !== undefined && node.hasReadyAgent !== true && isListedAsUnreachable(node.name, policies))
     return { ...notConfirmed(UNREACHABLE.message), isUnreachable: true };
   if (node?.hasReadyAgent === false) {
-    // A status names only a limited number of nodes.
+    // A status lists only a limited number of nodes, so this node may be unreachable without being listed.
     const cause = policies
       .map(({ status }) => findTruncationProblem(status))
       .find((each) => each?.isUnreachable);
@@ -115,7 +133,10 @@ function findReportedProblem(
   )[0];
 }
 
-/** Set if the node of a pod cannot have an agent. Any policy that has pods on the node can show that. */
+/**
+ * Returns a problem if the pod's node cannot have an agent. The status of any policy with pods on that node can show
+ * this, so `policies` may include policies that do not apply to the pod.
+ */
 export function findExclusionProblem(
   { node, outage, selectedExclusion }: EnforcementFacts,
   policies: readonly WorkloadPolicy[],
@@ -135,7 +156,10 @@ export function findExclusionProblem(
   };
 }
 
-/** Why a node may still deny under a policy that no longer applies to the pod. */
+/**
+ * Returns a problem if the pod's node may still deny execs under a policy that no longer applies to the pod. That
+ * happens if the node's agent is down, or has not confirmed the last edit of such a policy.
+ */
 export function findFormerProblem(facts: EnforcementFacts): EnforcementProblem | undefined {
   if (facts.node === undefined) return undefined;
   if (facts.node.isAgentDown === true) return findEnforcementProblem(facts, []);
@@ -145,7 +169,11 @@ export function findFormerProblem(facts: EnforcementFacts): EnforcementProblem |
   })[0];
 }
 
-/** Whether a policy may apply to all pods: in the version that some node still has, or by a binding that cannot be read. */
+/**
+ * Whether some node may apply the policy to all pods of the namespace, whatever the current spec says. That is possible
+ * if the policy's binding cannot be read, or if a policy that is not specific to one workload was edited and some node
+ * has not confirmed the edit.
+ */
 export function mayHaveApplied(policy: WorkloadPolicy): boolean {
   const { metadata, spec, status } = policy;
   if (mayBindAnyPod(policy)) return true;
@@ -155,7 +183,10 @@ export function mayHaveApplied(policy: WorkloadPolicy): boolean {
   return isGeneral && (metadata.generation ?? 1) > 1 && !isEverywhere;
 }
 
-/** The state of a policy on all nodes. An agent that is missing or restarts has not failed. */
+/**
+ * Returns whether all nodes have loaded the current version of a policy. A node whose agent is missing or restarting
+ * gives `notConfirmed`, not `failed`.
+ */
 export function rolloutOf(policy: WorkloadPolicy): 'ready' | 'notConfirmed' | 'failed' {
   if (!isReported(policy)) return 'notConfirmed';
   if (policy.status?.phase !== 'Failed') return policy.status?.phase === 'Ready' ? 'ready' : 'notConfirmed';
@@ -201,7 +232,7 @@ function findPolicyProblem(
   subjects: readonly ExceptionSubject[],
 ): EnforcementProblem | undefined {
   const issue = node?.verdictOf?.(policy) ?? issueOnNode(policy, node?.name);
-  // The agent's own answer needs no confirmation by the status.
+  // If the node's agent itself reports the policy as ready, it does not matter whether the status is up to date.
   if (issue?.code === 'Ready' && node?.verdictOf) return undefined;
   const { status } = policy;
   const problem =
@@ -227,7 +258,11 @@ function problemFromIssue(
   return { kind: issue.code === 'Failed' ? 'failed' : 'notConfirmed', note };
 }
 
-/** A node without an issue counts as ready only if the lists of the status are complete, and current for that node. */
+/**
+ * Returns a problem if the lists of nodes in a status do not prove that this node is ready. A status does not list
+ * ready nodes, so a node's absence proves nothing if a list is truncated. A node that is still listed as unable to have
+ * an agent is not confirmed either.
+ */
 function problemFromNodeLists(status: WorkloadPolicyStatus, node: PodNode): EnforcementProblem | undefined {
   const truncation = findTruncationProblem(status);
   if (truncation !== undefined) return truncation;

@@ -1,8 +1,8 @@
-// The excluded nodes in the status of a policy: nodes that run its pods and cannot have an agent. Users who may not list
-// nodes learn of them only here.
-//
-// Plugins up to 0.3.0 take a pod for protected unless the status names its node as not ready, or counts more such nodes
-// than it can name. So `nodesTransitioning` and `transitioningNodes` repeat the excluded nodes, without effect on the phase.
+// Writes and reads the excluded nodes in a policy's status. These are nodes that run pods of the policy but cannot have
+// an agent. For a user who may not list nodes, the status is the only source of this information.
+// Plugins up to 0.3.0 show a pod as protected unless the status lists its node as not ready, or counts more such nodes
+// than it can list. For those plugins, the excluded nodes are repeated in `nodesTransitioning` and, if that list
+// overflows, in `transitioningNodes`. This does not affect the policy's phase.
 
 import { describeExclusion, type ExclusionReason } from './agent-placement.ts';
 import { compareText } from '../../base/text-order.ts';
@@ -14,7 +14,10 @@ import {
 } from '../../resources/workload-policy-status.ts';
 import { MORE_NODES } from './node-status.ts';
 
-/** Replaces the excluded nodes of a status whose other node fields are newly computed. */
+/**
+ * Returns the status with the given nodes listed as unable to have an agent. The other node fields of `status` must be
+ * newly computed, because these nodes are also added to `nodesTransitioning`.
+ */
 export function withExcludedNodes(
   status: WorkloadPolicyStatus,
   excluded: ReadonlyMap<string, ExclusionReason>,
@@ -47,13 +50,16 @@ function repeatAsTransitioning(
   };
 }
 
-/** The number of nodes that are changing, without the repeated excluded nodes. */
+/**
+ * Returns the number of transitioning nodes. Unlike `status.transitioningNodes`, it never includes nodes that cannot
+ * have an agent.
+ */
 export function countTransitioning(status: WorkloadPolicyStatus): number {
   if (status.excludedNodes === undefined) return status.transitioningNodes;
   return status.totalNodes - status.successfulNodes - status.failedNodes;
 }
 
-/** The nodes that are changing, without the repeated excluded nodes. */
+/** Returns `status.nodesTransitioning` without the nodes that are listed only because they cannot have an agent. */
 export function listTransitioning(status: WorkloadPolicyStatus): readonly TransitioningNode[] {
   const isTruncated = countTransitioning(status) >= MAX_STATUS_NODES;
   return status.nodesTransitioning.filter((each) =>
@@ -61,7 +67,7 @@ export function listTransitioning(status: WorkloadPolicyStatus): readonly Transi
   );
 }
 
-/** Why the status lists a node as excluded, if it does. */
+/** Returns the reason why a node cannot have an agent, if `status.nodesExcluded` lists that node. */
 export function listedExclusion(
   status: WorkloadPolicyStatus | undefined,
   nodeName: string,
@@ -69,7 +75,7 @@ export function listedExclusion(
   return status?.nodesExcluded?.find(({ nodeNames }) => nodeNames.includes(nodeName))?.reason;
 }
 
-/** Whether a node that the status does not name can be excluded too. */
+/** Whether more nodes cannot have an agent than `status.nodesExcluded` has room to list. */
 export function omitsExcludedNodes(status: WorkloadPolicyStatus | undefined): boolean {
   return (status?.excludedNodes ?? 0) > MAX_EXCLUDED_NODES;
 }

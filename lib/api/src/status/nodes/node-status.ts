@@ -1,5 +1,5 @@
-// Turns what each agent reports about a policy into the state of that node, and all nodes into the fields of the
-// status.
+// Derives the state of a policy on one node from the report of that node's agent. It also sums up the states of all
+// nodes into the node counts and node lists of the policy's status.
 import type { PolicyMode } from '../../resources/container-rules.ts';
 import { MAX_STATUS_NODES } from '../../resources/limits.ts';
 import { statusMessage } from '../status-message.ts';
@@ -12,21 +12,21 @@ import type {
   WorkloadPolicyStatus,
 } from '../../resources/workload-policy-status.ts';
 
-/** Marks a truncated list of nodes. */
+/** The node name of the last entry in a list of nodes that was truncated. */
 export const MORE_NODES = '...';
 const MORE_ISSUES_MESSAGE = 'Maximum number of nodes with issues reached';
 
 /** What is known of one policy on one node. */
 export type NodeFacts =
-  /** The agent is missing, unavailable or not ready. `isOverdue`: that is no longer an ordinary restart. */
+  /** The agent is missing, unreachable or not ready. `isOverdue` is true once that lasts longer than a restart. */
   | { readonly kind: 'unconfirmed'; readonly why: string; readonly isOverdue: boolean }
-  /** `policy` is absent if the agent's complete listing does not contain it. */
+  /** The agent has answered. `policy` is absent if the agent's complete list of policies lacks this policy. */
   | { readonly kind: 'reported'; readonly node: NodeCondition; readonly policy?: PolicyFacts };
 
 export interface NodeCondition {
-  /** Whether execs are checked at all. */
+  /** Whether the eBPF program is attached to the kernel. If it is not, the node checks no exec. */
   readonly attached: boolean;
-  /** `none`, `monitor` or `off`. */
+  /** The mode that `agent override` has set for the node: `none`, `monitor` or `off`. */
   readonly override: string;
 }
 
@@ -34,18 +34,18 @@ export interface PolicyFacts {
   readonly state: 'ready' | 'error' | 'retained' | 'unknown';
   readonly mode: PolicyMode | 'unknown';
   readonly message: string;
-  /** Digest of the allow-lists in the kernel; empty if not reported. */
+  /** The digest of the rules that the node has loaded. It is empty if the agent does not report one. */
   readonly digest: string;
 }
 
 export interface WantedPolicy {
   readonly mode: PolicyMode;
   readonly digest: string;
-  /** The digest of the previous version, if that differs only in its exceptions. */
+  /** The digest of the policy's previous version. It is set only if the last edit changed nothing but exceptions. */
   readonly previousDigest?: string | undefined;
   /** Whether the policy, or one of its containers, is in protect mode. */
   readonly denies: boolean;
-  /** Nodes may not have received it yet. */
+  /** Whether this version of the policy is so recent that nodes may not have received it yet. */
   readonly isNew: boolean;
 }
 
@@ -62,7 +62,10 @@ const PREVIOUS_EXCEPTIONS: NodeVerdict = {
   reason: 'PreviousExceptions',
   message: 'the node has the previous exceptions',
 };
-/** A lost node: Kubernetes cannot reach it, and is deleting all of the policy's pods there. It does not affect the phase. */
+/**
+ * The state of a "lost" node: Kubernetes cannot reach the node, and is deleting all of the policy's pods on it. A lost
+ * node does not keep the policy from being `Ready`.
+ */
 export const UNREACHABLE: NodeVerdict = {
   code: 'Transitioning',
   reason: 'Unreachable',
@@ -70,9 +73,10 @@ export const UNREACHABLE: NodeVerdict = {
 };
 
 /**
- * Gives the cause to the verdict on an unreachable node that is not lost, for example because it has a pod of a DaemonSet.
- * The code stays, because such a node may still run its pods. The verdict gets the reason only once the node is `Missing`,
- * because a transitioning node with that reason counts as lost.
+ * Returns the state of a node with the message that the node is unreachable. This is for a node that may still run pods
+ * of the policy, such as a DaemonSet's, so the code stays as it is.
+ * The reason `Unreachable` is added only to the code `Missing`. With the code `Transitioning`, that reason would make
+ * the policy's phase ignore the node.
  */
 export function withUnreachableCause({ code }: NodeVerdict): NodeVerdict {
   return code === 'Missing' ? { ...UNREACHABLE, code } : { code, message: UNREACHABLE.message };
@@ -94,7 +98,7 @@ const OVERRIDE_MONITOR: NodeVerdict = {
   message: 'nothing is denied on the node: it was set to monitor with agent override',
 };
 
-/** The state of one policy on one node. */
+/** Returns the state of a policy on one node, by comparing the wanted policy with what the node's agent reports. */
 export function nodeVerdict(wanted: WantedPolicy, facts: NodeFacts): NodeVerdict {
   if (facts.kind === 'unconfirmed')
     return { code: facts.isOverdue ? 'Missing' : 'Transitioning', message: statusMessage(facts.why) };
@@ -130,14 +134,18 @@ function readyVerdict(wanted: WantedPolicy, policy: PolicyFacts): NodeVerdict {
 }
 
 /**
- * Whether the node's agent is ready, and only has yet to load this version. The messages of every release show that. A
- * reason would be in every status, and a controller of 0.2.0 discards a status that has one.
+ * Whether a node's agent is working, and merely has not loaded the current version of the policy yet.
+ * This is recognized by the message, which all releases word alike. A `reason` for this common case would appear in
+ * every status, and the controller of 0.2.0 discards a status that has one.
  */
 export function isLoading({ code, message = NOT_LOADED }: Pick<NodeIssue, 'code' | 'message'>): boolean {
   return code === 'Transitioning' && (message === NOT_LOADED || message.startsWith('the node has '));
 }
 
-/** The number of lost nodes of a ready policy. They count as transitioning, and are the only ones that have not confirmed it. */
+/**
+ * Returns the number of unreachable nodes that a policy in the phase `Ready` has ignored, or 0 in any other phase. In
+ * that phase, they are the only nodes that have not confirmed the policy.
+ */
 export function countLost(
   status: Pick<WorkloadPolicyStatus, 'phase' | 'totalNodes' | 'successfulNodes'>,
 ): number {
@@ -160,8 +168,10 @@ export type NodeStatus = Pick<
 > & { readonly phase: PolicyPhase };
 
 /**
- * Counts nodes, lists those that are not ready up to the limit, and keeps the time since which each has its code.
- * `readyNodes` counts further ready nodes without a verdict. `now` is RFC 3339.
+ * Computes the phase, the node counts and the lists of nodes that are not ready, for a policy's status. A listed node
+ * keeps its time `since` for as long as its code stays the same.
+ * @param now the current time, in RFC 3339 format
+ * @param readyNodes the number of further ready nodes that are not in `verdicts`
  */
 export function nodeStatus(
   verdicts: readonly NamedVerdict[],
@@ -210,7 +220,10 @@ function shown(verdicts: readonly NamedVerdict[]): readonly NamedVerdict[] {
     .slice(0, MAX_STATUS_NODES - 1);
 }
 
-/** A policy that no node has confirmed is not ready. */
+/**
+ * Returns the phase of a policy. `Ready` requires at least one ready node, and ignores lost nodes
+ * ({@link UNREACHABLE}).
+ */
 function phaseOf(successful: number, failed: number, transitioning: readonly NodeVerdict[]): PolicyPhase {
   if (failed > 0) return 'Failed';
   const isChanging = transitioning.some(({ reason }) => reason !== UNREACHABLE.reason);

@@ -1,7 +1,8 @@
 /**
- * Many workloads share one policy, and most edits are an exception for one of them. The status keeps a summary of the
- * version that it describes, so that the status stays valid for the containers that an edit does not affect. A policy
- * without exceptions has no summary, because a controller of 0.2.0 discards a status with an unknown field.
+ * A digest of a policy's rules, and of each of its exceptions, as stored in `status.observedRules`.
+ * Many workloads share one policy, and most edits only change an exception for one of them. With this summary, the
+ * other workloads stay confirmed while such an edit reaches the nodes. A policy without exceptions stores no summary,
+ * because the controller of 0.2.0 discards a status with an unknown field.
  */
 import { isDeepStrictEqual } from 'node:util';
 import {
@@ -22,8 +23,8 @@ type ObservedException = Summary['exceptions'][number];
 const summaries = new WeakMap<WorkloadPolicySpec, Summary>();
 
 /**
- * Undefined without exceptions, and with too many for a status.
- * @param previous the version that some nodes still have, if it {@link differsOnlyInExceptions}
+ * Returns `status.observedRules` for a spec, or undefined if the spec has no exceptions or too many for a status.
+ * @param previous the spec that some nodes still have, if it {@link differsOnlyInExceptions}
  */
 export function toObservedRules(
   spec: WorkloadPolicySpec,
@@ -43,7 +44,10 @@ export function differsOnlyInExceptions(one: WorkloadPolicySpec, other: Workload
   return summarize(one).digest === summarize(other).digest;
 }
 
-/** Whether these containers have their current rules also on a node with the reason `PreviousExceptions`. */
+/**
+ * Whether the last edit of a policy left the exceptions of the given containers unchanged. If so, a node that still has
+ * the previous exceptions (reason `PreviousExceptions`) already enforces their current rules.
+ */
 export function isUntouchedOnLateNode(
   { spec, status }: WorkloadPolicy,
   subjects: readonly ExceptionSubject[],
@@ -52,14 +56,18 @@ export function isUntouchedOnLateNode(
   return previous !== undefined && hasSameExceptions(spec, previous, subjects);
 }
 
-/** Whether the status describes the previous version of a policy, and these containers have the same rules in both. */
+/**
+ * Whether an outdated status is still valid for the given containers. That is the case if the status is at most one
+ * generation behind, and the edit changed only exceptions for other containers.
+ */
 export function isUntouchedByEdit(
   { metadata, spec, status }: WorkloadPolicy,
   subjects: readonly ExceptionSubject[],
 ): boolean {
   const observed = status?.observedRules;
   if (observed === undefined || metadata.generation === undefined) return false;
-  // After two edits, a node may have the version between them. A temporary exception changes no generation.
+  // After two edits, a node may have the version between them, whose rules are unknown here. The difference can also be
+  // 0, because adding a temporary exception does not change the generation.
   const edits = metadata.generation - observed.generation;
   if (edits !== 0 && edits !== 1) return false;
   return summarize(spec).digest === observed.digest && hasSameExceptions(spec, observed.exceptions, subjects);

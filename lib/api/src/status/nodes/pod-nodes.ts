@@ -1,16 +1,15 @@
-// `status.podNodes`: the nodes on which the controller has seen pods of a policy.
-//
-// A status names only the nodes that have an issue or cannot have an agent. A user who may not list the agents would take
-// every other node for ready, also a new one that the controller has not seen. This field separates the two cases.
-// Only a cluster with such nodes gets the field.
-// It is Base64 of the sorted hashes of the node names, each as a varint of the difference to the previous one.
+// Writes and reads `status.podNodes`, the set of nodes on which the controller has seen pods of a policy.
+// The other fields of a status list only nodes that have an issue or cannot have an agent. For a user who may not list
+// the agents, a new node that the controller has not seen would therefore look ready. This field separates the two
+// cases. It is written only in clusters where some nodes cannot have an agent.
+// The value is Base64 of the sorted hashes of the node names. Each is a varint of its difference to the previous hash.
 
 import { MAX_POD_NODES } from '../../resources/limits.ts';
 import type { WorkloadPolicyStatus } from '../../resources/workload-policy-status.ts';
 import { readVarint, toVarint } from '../violations/varint.ts';
 import { hashOf } from '../violations/violation-cursors.ts';
 
-/** Nodes above the limit are left out, so their pods are not confirmed. */
+/** Encodes node names as `status.podNodes`. Nodes beyond the limit are left out, so their pods are not confirmed. */
 export function toPodNodes(nodeNames: Iterable<string>): string {
   const hashes = [...new Set(Array.from(nodeNames, hashOf))].sort((one, other) => one - other);
   const bytes: number[] = [];
@@ -23,8 +22,8 @@ export function toPodNodes(nodeNames: Iterable<string>): string {
 }
 
 /**
- * Whether the status was written before a pod of the policy came to the node. False without the field. With 5,000 nodes
- * in the field, it is also false for one in 3,000 others.
+ * Whether the status was written before the controller saw a pod of the policy on the given node. Returns false if the
+ * status has no `podNodes`. Hashes can collide: with 5,000 stored nodes, one new node in 3,000 also gives false.
  */
 export function predatesPodsOn(status: WorkloadPolicyStatus | undefined, nodeName: string): boolean {
   if (status?.podNodes === undefined) return false;

@@ -17,12 +17,12 @@ export interface AcknowledgementRequest {
 
 const ID = /^\d{1,19}$/;
 
-/** The annotation that names the author of the request in `annotation`. */
+/** Returns the key of the annotation that names who acknowledged a violation, given the key of the request. */
 export function authorAnnotation(annotation: string): string {
   return annotation.replace(ACKNOWLEDGE_ANNOTATION_PREFIX, ACKNOWLEDGED_BY_ANNOTATION_PREFIX);
 }
 
-/** Reads the acknowledge annotations. Ignores those without a numeric id. */
+/** Returns the requests to acknowledge violations in a policy's annotations. Keys without a numeric id are ignored. */
 export function acknowledgementRequests(
   annotations: Readonly<Record<string, string>> = {},
 ): AcknowledgementRequest[] {
@@ -39,13 +39,13 @@ export function acknowledgementRequests(
 type Lists = Pick<WorkloadPolicyStatus, 'violations' | 'acknowledgedViolations'>;
 
 export interface Acknowledged extends Lists {
-  /** Acknowledged by this call. */
+  /** The violations that this call has acknowledged. */
   readonly taken: readonly AcknowledgedViolation[];
   /** Requests that match neither an active nor an acknowledged record. */
   readonly unknown: readonly AcknowledgementRequest[];
 }
 
-/** Moves the requested records to the acknowledged list. `now` is RFC 3339. */
+/** Moves the requested violations from the active list to the acknowledged list. `now` is in RFC 3339 format. */
 export function acknowledge(
   { violations, acknowledgedViolations }: Lists,
   requests: readonly AcknowledgementRequest[],

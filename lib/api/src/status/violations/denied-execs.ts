@@ -9,13 +9,13 @@ export interface DeniedExec {
   readonly container: string;
   readonly executable: string;
   readonly occurrences: number;
-  /** An agent found it among the running processes. */
+  /** Whether an agent found the program among the processes that were already running. */
   readonly wasRunning: boolean;
 }
 
 /**
- * The recorded execs that a policy denies, one for each container and executable. Neither an acknowledgement nor an
- * exception that ends allows an exec.
+ * Returns the recorded violations that the policy's current rules deny, summed up by container and executable.
+ * Acknowledged violations are included, and so are execs that only a temporary exception allows.
  */
 export function deniedExecs({ spec, status }: WorkloadPolicy): readonly DeniedExec[] {
   if (status === undefined) return [];
@@ -28,7 +28,7 @@ export function deniedExecs({ spec, status }: WorkloadPolicy): readonly DeniedEx
   const denied = simulate(spec, execsOfViolations(records.filter(isDenied)), AFTER_ALL_ENDS).execs.filter(
     ({ decision }) => decision.outcome === 'violation' && decision.action === 'protect',
   );
-  // The simulation separates execs by caller, arguments and the state of the file.
+  // `simulate` returns separate results for each caller, argument list and file state, so they are summed up here.
   const byFile = new Map<string, DeniedExec>();
   for (const { containerName, executablePath, occurrences } of denied) {
     const key = JSON.stringify([containerName, executablePath]);

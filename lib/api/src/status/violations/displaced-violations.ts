@@ -1,26 +1,28 @@
-// `status.displacedViolations`: the alerts that are missing, because the status had no room for their records. The
-// controller of 0.2.0 discards a status with a new field, so a status has this one only while it counts something.
+// Maintains `status.displacedViolations`, which counts the alerts that cannot fire because the status had no room for
+// their violations. The field is present only while it counts something, because the controller of 0.2.0 discards a
+// status with an unknown field.
 import type { ViolationRecord } from '../../resources/violation.ts';
 import type { DisplacedViolations, WorkloadPolicyStatus } from '../../resources/workload-policy-status.ts';
 import { later } from '../../schema/timestamp.ts';
 import { alertKey, isRecent, severityOf } from './violation-alerts.ts';
 
-/** What one write does to the records of a status. */
+/** How one update of a status changes its list of active violations. */
 interface RecordChanges {
   readonly previous: readonly ViolationRecord[];
-  /** New records of violations that had a record at an earlier time. */
+  /** The new records for violations that were reported before, but whose earlier record was removed. */
   readonly resumed: readonly ViolationRecord[];
   readonly displaced: readonly ViolationRecord[];
 }
 
-/** The counts whose violations could still raise an alert. */
+/** Returns the entries of `status.displacedViolations` that are recent enough to raise an alert. */
 export function recentlyDisplaced(status: WorkloadPolicyStatus, nowMs: number): DisplacedViolations[] {
   return (status.displacedViolations ?? []).filter((each) => isRecent(each, nowMs));
 }
 
 /**
- * Counts the alerts that lose their last record. One that gets a record again is subtracted, so that violations which
- * keep displacing each other count once. The counts end when every record is allowed or acknowledged.
+ * Updates `status.displacedViolations`, which counts the alerts whose last violation was dropped for lack of room. An
+ * alert whose violation returns to the status is subtracted, so that violations which keep displacing each other count
+ * only once. The field is removed when no active violation is left.
  */
 export function withDisplaced(
   status: WorkloadPolicyStatus,
@@ -48,7 +50,7 @@ export function withDisplaced(
   return displacedViolations.length === 0 ? others : { ...others, displacedViolations };
 }
 
-/** The first of `records` for each alert that has none among `others`. */
+/** Returns one of `records` for each alert that no record in `others` belongs to. */
 function alertsOnlyIn(
   records: readonly ViolationRecord[],
   others: readonly ViolationRecord[],

@@ -1,5 +1,6 @@
-// What a status does not show of a workload: violations that it lost, execs that wider rules have allowed, and records
-// that lack what the rules decide by. The observation of the workload begins again after each such gap.
+// Finds the reasons why a policy's status may not show everything that a workload ran. Each is called a "gap":
+// violations were lost, earlier or temporary rules allowed more, or a record lacks its path or its shell command. After
+// a gap, the time for which the workload has been monitored starts again from zero.
 import { finishSteps } from '../../base/steps.ts';
 import { findHidingGrants } from '../../policy/changes/narrowing.ts';
 import { AFTER_ALL_ENDS, rulesForRecord, type WrittenRules } from '../../policy/effective-rules.ts';
@@ -27,34 +28,41 @@ type GapCause = keyof typeof GAP_DESCRIPTIONS;
 
 export interface EvidenceSubject {
   readonly workload: PodWorkload;
-  /** The other runs or revisions that stand for it. Their losses are its own. */
+  /** The other Jobs, or other generated Deployments, that use the same images. Their lost violations count too. */
   readonly relatives?: readonly PodWorkload[];
   readonly images: readonly (readonly [container: string, image: string])[];
 }
 
 export interface EvidenceGap {
   readonly cause: GapCause;
-  /** Milliseconds since 1970. The end of a grant can lie in the future. */
+  /** The time of the gap, in milliseconds since 1970. For a temporary exception it is the end, which may be to come. */
   readonly lostMs: number;
-  /** The record that lacks its path or its shell command. */
+  /** The violation that lacks its path or its shell command, if that is the cause of the gap. */
   readonly record?: ViolationRecord | undefined;
 }
 
 export interface LostScope extends LostEvidence {
-  /** The rules of its image have narrowed, and nothing shows that a run has used them. */
+  /**
+   * Whether the rules became stricter for the whole image. The entry then does not prove that a Job or another one-off
+   * pod uses the image, so it may concern a workload of any kind.
+   */
   readonly isOfAnyKind: boolean;
 }
 
-/** The gaps in the status of one policy. */
+/** The reasons why one policy's status may not show every exec that protect mode would deny, each with its time. */
 export class EvidenceGaps {
   readonly #spec: WrittenRules;
   readonly #losses: (Omit<EvidenceGap, 'lostMs'> & { readonly loss: LostEvidence })[] = [];
-  /** The controller does not note losses, so no time is known to have had none. */
+  /**
+   * Whether violations may have been lost under a controller too old to write `status.lostEvidence`. The status is then
+   * not known to be complete for any period.
+   */
   readonly isUntracked: boolean;
 
   /**
-   * @param spec the rules by which the workloads are judged
-   * @param reporting the rules under which the status was written
+   * Collects the gaps from a policy's status and from its temporary exceptions.
+   * @param spec the rules that protect mode would enforce
+   * @param reporting the rules that were in force while the status was written
    */
   constructor(status: WorkloadPolicyStatus | undefined, spec: WrittenRules, reporting = spec) {
     this.#spec = spec;
@@ -75,7 +83,7 @@ export class EvidenceGaps {
     }
   }
 
-  /** The latest comes first. */
+  /** Returns the gaps that concern one workload, the latest first. */
   of(subject: EvidenceSubject): EvidenceGap[] {
     return this.#losses
       .filter(({ loss }) => concerns(loss, subject))
@@ -83,12 +91,15 @@ export class EvidenceGaps {
       .sort((one, other) => other.lostMs - one.lostMs);
   }
 
-  /** The entries of `lostEvidence`, and one for each exception with an end that hides violations. */
+  /** Returns the entries of `status.lostEvidence`, plus entries for the temporary exceptions that hide violations. */
   listLosses(): LostEvidence[] {
     return this.#losses.filter(({ record }) => record === undefined).map(({ loss }) => loss);
   }
 
-  /** The workloads and runs that a loss names. They may have left neither a pod nor a record. */
+  /**
+   * Returns the entries of `listLosses` that name a workload, or a container of an image. Such an entry may be the only
+   * trace of a workload that has neither a pod nor a violation any more.
+   */
   listLostScopes(): LostScope[] {
     const losses = this.listLosses();
     const wholeImages = new Set(
@@ -102,9 +113,10 @@ export class EvidenceGaps {
       .map((loss) => ({ ...loss, isOfAnyKind: wholeImages.has(loss.image ?? '') }));
   }
 
-  /** Whether the record does not show if protect mode denies its exec. */
+  /** Whether a violation lacks the path or the shell command that is needed to decide if protect mode denies it. */
   isGap(record: ViolationRecord): boolean {
-    // A file whose path the kernel could not resolve has a reason, and is denied.
+    // An empty path without a reason means that the node could only count the violations. With a reason, the kernel
+    // could not resolve the file's path, and such a file is known to be denied.
     if (record.executablePath === '') return record.reason === undefined;
     if (record.reason !== 'Caller') return false;
     if (mayBeDropped(record) || isKnownSession(record)) return false;
@@ -117,12 +129,14 @@ export class EvidenceGaps {
   }
 }
 
-/** A clause about the workload. */
+/** Describes a gap and its time, as a clause for the message that says why a workload is not ready. */
 export function describeGap({ cause, lostMs }: EvidenceGap): string {
   return `${GAP_DESCRIPTIONS[cause]} at ${new Date(lostMs).toISOString().slice(0, 19)}Z`;
 }
 
-/** Either name can be one that was derived from a pod's name, and so cut short. */
+/**
+ * Whether two names may refer to the same workload. Either name may be truncated, if it was derived from a pod name.
+ */
 export function mayBeSameWorkload(one: PodWorkload, other: PodWorkload): boolean {
   return isSameWorkload(one, other) || isSameWorkload(other, one);
 }

@@ -1,18 +1,21 @@
-// The sessions of `kubectl exec` and `kubectl debug` that admission has seen, in a bounded list. Their times suggest
-// which user caused a violation.
+// Keeps a bounded list of the `kubectl exec` and `kubectl debug` requests that the admission webhook has seen, called
+// "sessions" here. Comparing their times with that of a violation suggests which user caused the violation.
 import { MAX_MATCHED_USERS, MAX_USER_CHARACTERS } from '../../resources/limits.ts';
 import type { ViolationRecord } from '../../resources/violation.ts';
 import { list, object, oneOf, text, wholeNumber, type Check } from '../../schema/validators.ts';
 
-/** Fits a ConfigMap even with the longest names. The controller of 0.2.0 discards a longer list. */
+/**
+ * The most sessions that are stored. This many fit into a ConfigMap even with the longest names, and the controller of
+ * 0.2.0 discards a longer list.
+ */
 const MAX_SESSIONS = 500;
 const MAX_SESSIONS_OF_NAMESPACE = 100;
 const MINUTE_MS = 60_000;
-/** Admission sees the start of a session but not its end, so each kind is assumed to last this long. */
+/** How long each kind of session is assumed to last. The webhook sees when a session starts, but not when it ends. */
 const DURATIONS_MS = { command: 5 * MINUTE_MS, interactive: 8 * 60 * MINUTE_MS, debug: 24 * 60 * MINUTE_MS };
-/** A session stays stored this much longer, for violations that are reported late. */
+/** How long a session stays stored after its assumed end, so that violations which are reported late still match. */
 const LATE_REPORT_MS = 60 * MINUTE_MS;
-/** A repeat within this time is not stored, so that a script causes few writes. */
+/** A user's repeated `kubectl exec` within this time is not stored, so that a script causes only a few writes. */
 const REPEAT_MS = MINUTE_MS / 2;
 /** How far the clock of a node may be behind the controller's. */
 const CLOCK_SKEW_MS = 5_000;
@@ -20,12 +23,12 @@ const CLOCK_SKEW_MS = 5_000;
 /** Consecutive uses of `kubectl exec`, or one debug container, by one user. Times are milliseconds since 1970. */
 export interface ExecSession {
   readonly namespace: string;
-  /** Empty for a session that stands for several of its user in the namespace. */
+  /** The pod's name. It is empty if several sessions of the user in this namespace were merged to save room. */
   readonly pod: string;
-  /** Empty for the only container of the pod. */
+  /** The container's name. If it is empty, the session matches every container of the pod. */
   readonly container: string;
   readonly user: string;
-  /** `interactive`: with a terminal or standard input. */
+  /** The kind of request. `interactive` is a `kubectl exec` with a terminal or with standard input. */
   readonly kind: keyof typeof DURATIONS_MS;
   readonly firstStart: number;
   readonly lastStart: number;
@@ -51,8 +54,9 @@ export const execSessions: Check<ExecSession[]> = list(
 );
 
 /**
- * Adds sessions, joins repeats and drops expired ones. A namespace that is over its limit, or the largest one if the
- * cluster is, makes room. `lost` counts the sessions for which it had none.
+ * Adds new `kubectl exec` and `kubectl debug` sessions to the stored list, merges repeats, and drops expired sessions.
+ * If the list or a namespace exceeds its limit, room is made in the namespace with the most sessions. `lost` is the
+ * number of sessions that had to be removed for that.
  */
 export function addSessions(
   stored: readonly ExecSession[],
@@ -76,7 +80,7 @@ export function addSessions(
   }
 }
 
-/** If several groups are equally large, the one that began last. */
+/** Returns the sessions of the namespace or user that has the most. In a tie, the group that appears last wins. */
 function largestGroup(sessions: readonly ExecSession[], field: 'namespace' | 'user'): readonly ExecSession[] {
   return Map.groupBy(sessions, (session) => session[field])
     .values()
@@ -84,11 +88,13 @@ function largestGroup(sessions: readonly ExecSession[], field: 'namespace' | 'us
 }
 
 /**
- * Shortens the list by one session of one user. Two of the user's sessions become one for the whole namespace, which fits
- * all that they did. If that is not possible, the newest is removed, so that further requests never erase a record.
+ * Shortens `sessions` by one entry, at the expense of one user. If possible, two of the user's sessions are merged into
+ * one that covers the whole namespace and both periods. Otherwise the user's newest session is removed, so that a user
+ * cannot erase an earlier session by sending more requests.
  */
 function makeRoom(sessions: ExecSession[], ofUser: readonly ExecSession[]): 'joined' | 'lost' {
-  // A debug session fits every process of its container, so it cannot stand for others.
+  // A `kubectl debug` session matches every process of its container. It is never merged, because it would then match
+  // every process in the namespace.
   const [first, second] = ofUser.filter(({ kind }) => kind !== 'debug');
   if (first === undefined || second === undefined) {
     const newest = ofUser.findLast(({ kind }) => kind === 'debug') ?? first;
@@ -111,10 +117,11 @@ function makeRoom(sessions: ExecSession[], ofUser: readonly ExecSession[]): 'joi
 }
 
 /**
- * The users whose sessions fit the latest occurrence of a violation, most recent first, and those of its pod before the others. This is no proof: another
- * process can be started from outside at the same time.
- * @param sessions of the violation's pod, and of any pod of its namespace
- * @param podCreatedAt milliseconds since 1970; earlier sessions belong to a previous pod with that name
+ * Returns the users whose `kubectl exec` or `kubectl debug` may have caused the latest occurrence of a violation.
+ * Sessions that name the pod come first, and then the most recent ones. A match is no proof, because a probe, for
+ * example, can run at the same time.
+ * @param sessions the sessions of the violation's pod, and those that cover its whole namespace
+ * @param podCreatedAt in milliseconds since 1970. Earlier sessions belong to a previous pod of the same name.
  */
 export function matchUsers(
   sessions: readonly ExecSession[],

@@ -1,6 +1,6 @@
-// Writes `status.lostEvidence`: for each workload, when the status last lost a violation that the rules do not allow.
-// Protect mode would deny that exec, and no record shows it any more. An entry has no end: the observation of the
-// workload begins again at its time.
+// Writes `status.lostEvidence`, which says for each workload when the status last lost a violation that the rules still
+// do not allow. Protect mode would deny that exec, but no record shows it any more. An entry never expires: the time
+// for which the workload has been monitored is counted from the entry's time.
 import { unescapeArgument } from '../../paths/executable-path.ts';
 import { AFTER_ALL_ENDS } from '../../policy/effective-rules.ts';
 import { toFileFacts } from '../../resources/file-state.ts';
@@ -25,20 +25,23 @@ import {
 
 const MAX_NAMESPACE_ENTRIES = 2;
 
-/** What one write takes from a status. */
+/** The violations that one update removes from a status, and what is needed to decide whether they count as lost. */
 interface Removal {
   readonly before: WorkloadPolicyStatus;
-  /** The records that leave either list, or find no room in it. */
+  /** The records that were removed from the active or the acknowledged violations, or did not fit there. */
   readonly removed: readonly ViolationRecord[];
-  /** The losses of violations that never reached the status. */
+  /** Entries for violations that were lost before they reached the status. */
   readonly unrecorded: readonly LostEvidence[];
-  /** Undefined if it is invalid. */
+  /** The policy's spec, or undefined if the spec is invalid. */
   readonly spec: WorkloadPolicySpec | undefined;
-  /** RFC 3339 */
+  /** The current time, in RFC 3339 format. */
   readonly now: string;
 }
 
-/** A full status always gets the field, even empty. That distinguishes it from one that {@link hasUntrackedLosses}. */
+/**
+ * Returns the status with `lostEvidence` updated for the violations that this update loses. A full status always gets
+ * the field, even if it is empty. Otherwise {@link hasUntrackedLosses} would take it for that of an old controller.
+ */
 export function withLostEvidence(status: WorkloadPolicyStatus, removal: Removal): WorkloadPolicyStatus {
   const { before, unrecorded, now } = removal;
   const losses = [...findLostRecords(status, removal).map((record) => toLoss(record, now)), ...unrecorded];
@@ -50,13 +53,19 @@ export function withLostEvidence(status: WorkloadPolicyStatus, removal: Removal)
   };
 }
 
-/** Whether a controller up to 0.6.0 may have dropped records. It did not note whose they were. */
+/**
+ * Whether a controller up to 0.6.0 may have dropped violations from this status. Those releases did not write
+ * `lostEvidence`, so the affected workloads are unknown.
+ */
 export function hasUntrackedLosses(status: WorkloadPolicyStatus): boolean {
   if (status.lostEvidence !== undefined) return false;
   return status.displacedViolations !== undefined || isFull(status) || hasFullAcknowledgements(status);
 }
 
-/** The next run of a Job or a bare pod has another name, so its entry names the image and the container. */
+/**
+ * Returns the entry of `lostEvidence` for a lost violation. The entry normally names the workload. For a Job or a bare
+ * pod it names the image and the container instead, because the next such pod has another name.
+ */
 export function toLoss(record: ViolationFacts, lostAt: string): LostEvidence {
   const { kind, name } = workloadOfRecord(record) ?? { kind: 'Pod', name: record.podName };
   const image = isPerRunKind(kind) ? repositoryOfRecord(record) : undefined;
@@ -68,7 +77,10 @@ export function isOfNamespace({ workload, image, container }: LostEvidence): boo
   return workload === undefined && image === undefined && container === undefined;
 }
 
-/** An entry without `shellsUnaffected` counts, because earlier controllers omit the field and earlier CRDs remove it. */
+/**
+ * Whether the lost violations may include shell commands. That is assumed for every entry without `shellsUnaffected`,
+ * because older controllers do not write the field, and older CRDs remove it.
+ */
 export function mayHideShellCommands(loss: LostEvidence): boolean {
   return loss.shellsUnaffected !== true;
 }
@@ -77,14 +89,15 @@ export function asLossOfShellCommands({ shellsUnaffected: _removed, ...loss }: L
   return loss;
 }
 
-/** Equal for the entries that concern the same containers. */
+/** Returns a key that is equal for entries of `lostEvidence` which name the same workload, image and container. */
 export function toScopeKey({ workload, image, container }: LostEvidence): string {
   return JSON.stringify([workload?.kind, workload?.name, image, container]);
 }
 
 /**
- * Merges losses into one entry for each workload, image or container, the latest first. An entry keeps `shellsUnaffected`
- * only if every loss that it stands for has the field. Entries without room become a loss of the whole namespace.
+ * Merges new entries into `lostEvidence`, and keeps the latest entry for each workload, image or container. That entry
+ * keeps `shellsUnaffected` only if all merged entries had it. Entries that do not fit are replaced by an entry for the
+ * whole namespace.
  */
 export function addLosses(
   known: readonly LostEvidence[],
@@ -106,9 +119,10 @@ export function addLosses(
 }
 
 /**
- * The time at which a namespace lost shell commands decides which workloads are too new to be affected, so a later loss
- * that left shells alone gets an entry of its own. Controllers up to 0.8.0 merge the two into one without the field.
- * @param losses the latest first
+ * Reduces entries of `lostEvidence` to at most two for the whole namespace: the latest one that may have lost shell
+ * commands, and a later one with `shellsUnaffected`. They stay separate because the time of the first decides which
+ * workloads are too new to have lost a shell command. Controllers up to 0.8.0 merge them into one without the field.
+ * @param losses the entries, the latest first
  */
 function toNamespaceEntries(losses: readonly LostEvidence[]): LostEvidence[] {
   const [latest] = losses;
@@ -119,7 +133,10 @@ function toNamespaceEntries(losses: readonly LostEvidence[]): LostEvidence[] {
   return Date.parse(lostAt) < Date.parse(latest.lostAt) ? [ofLatest, { lostAt }] : [{ lostAt }];
 }
 
-/** A person has started a program of the image. That record is no evidence of what the workload needs. */
+/**
+ * Whether a violation is attributed to a user who started a program of the image with `kubectl exec` or
+ * `kubectl debug`. Such a violation says nothing about what the workload needs.
+ */
 export function isKnownSession(record: ViolationFacts): boolean {
   return causeOf(record) === 'session' && judgeSession(record) === 'session';
 }
@@ -131,12 +148,15 @@ function findLostRecords(status: WorkloadPolicyStatus, { removed, spec }: Remova
   return removed.filter((record) => {
     if (isKnownSession(record)) return false;
     if (keptByExec.get(execKey(record))?.some((kept) => standsFor(kept, record))) return false;
-    // An exception with an end removes the record, and the exec is a violation again afterwards.
+    // A record is also removed when a temporary exception allows its exec. That counts as a loss, because the exec will
+    // be a violation again when the exception ends.
     return spec === undefined || !isAllowedNow(record, spec, AFTER_ALL_ENDS);
   });
 }
 
-/** Equal for the records of a workload's replicas that the same change of the rules would allow. */
+/**
+ * Returns a key that is equal for violations in a workload's replicas which the same change of the rules would allow.
+ */
 function execKey(record: ViolationRecord): string {
   return JSON.stringify([
     workloadKey(record),
@@ -151,7 +171,11 @@ function execKey(record: ViolationRecord): string {
   ]);
 }
 
-/** A record that lacks its path, its arguments or a credential counts only until the next start, so its time matters. */
+/**
+ * Whether a kept violation shows everything that an equivalent removed one showed. If the records lack their path or
+ * some arguments, the kept one must also be at least as recent. Such a record only holds a workload back until its next
+ * pod starts, so its time matters.
+ */
 function standsFor(kept: ViolationRecord, removed: ViolationRecord): boolean {
   const hasAllArguments = removed.arguments?.every((each) => unescapeArgument(each) !== undefined) === true;
   const lacksArguments = isConditionReason(removed.reason) && !hasAllArguments;

@@ -1,4 +1,5 @@
-// An edit that narrows the rules is a loss of evidence: what the earlier rules allowed has left no record.
+// Computes the entries of `status.lostEvidence` for an edit that makes a policy stricter. Execs that the earlier rules
+// allowed were never reported, so the status cannot show whether the new rules would deny them.
 import type { Steps } from '../../base/steps.ts';
 import { findHidingGrants, findNarrowedScopes, type NarrowedScope } from '../../policy/changes/narrowing.ts';
 import { exceptionKey, listExceptionKeys } from '../../policy/exceptions/exceptions.ts';
@@ -10,10 +11,10 @@ import { earlier } from '../../schema/timestamp.ts';
 import { asLossOfShellCommands, isOfNamespace, mayHideShellCommands, toScopeKey } from './lost-evidence.ts';
 
 /**
- * The entries of `lostEvidence` for an edit of a policy for all pods. A grant with an end counts once it is removed:
- * until then, the spec shows it.
- * @param before undefined if it is not known, or invalid
- * @param now RFC 3339
+ * Returns the entries of `lostEvidence` for one edit of a policy that applies to all pods. A temporary exception gets
+ * its entry only when it is removed, because until then the spec itself shows that it hides violations.
+ * @param before the spec before the edit, or undefined if that is unknown or invalid
+ * @param now the current time, in RFC 3339 format
  */
 export function* findLossesOfEdit(
   before: WorkloadPolicySpec | undefined,
@@ -30,9 +31,9 @@ export function* findLossesOfEdit(
 }
 
 /**
- * Takes `shellsUnaffected` from the entries whose scope also has an exception that has ended and has hidden shell commands.
- * Controllers up to 0.8.0 keep only the latest entry of a scope. When that exception is removed after a rollback, they
- * would drop its older entry in favour of one that says that no shell command was lost.
+ * Removes `shellsUnaffected` from an entry if an expired exception for the same containers has hidden shell commands.
+ * This protects against a rollback. Controllers up to 0.8.0 keep only the latest entry for the same containers. When
+ * they remove the exception, they would drop its older entry, and keep one that says that no shell command was lost.
  */
 function* withEndedGrants(
   losses: readonly LostEvidence[],
@@ -50,14 +51,17 @@ function* withEndedGrants(
   return losses.map((loss) => (scopes.has(toScopeKey(loss)) ? asLossOfShellCommands(loss) : loss));
 }
 
-/** Whether the policy has had a version that neither its spec nor its status shows. */
+/** Whether the policy was edited after its status was written, so that the rules in between are unknown. */
 export function hasUnseenEdit({ metadata, spec }: WorkloadPolicy, status: WorkloadPolicyStatus): boolean {
   const { observedGeneration = 1, observedTemporaryExceptions: observed } = status;
   if (observedGeneration !== (metadata.generation ?? 1)) return true;
   return observed !== undefined && observed !== temporaryDigestOf(spec);
 }
 
-/** An entry with an image and a container concerns only runs, so the other workloads get one with the image alone. */
+/**
+ * Returns the entries of `lostEvidence` for containers whose rules became stricter. An entry with both an image and a
+ * container applies only to Jobs and other one-off pods, so other workloads get a second entry with the image alone.
+ */
 export function toLosses(scope: NarrowedScope, lostAt: string): LostEvidence[] {
   const { workload, image, container, shellsUnaffected } = scope;
   const loss = shellsUnaffected ? { lostAt, shellsUnaffected } : { lostAt };

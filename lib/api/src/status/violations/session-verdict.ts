@@ -1,21 +1,28 @@
-// Whether a person caused an exec, with `kubectl exec` or `kubectl debug`. The kernel reports only that a process has
-// entered the container from outside, as probes and lifecycle hooks also do. Admission adds the users whose sessions fit the time.
+// Decides whether a person caused an exec with `kubectl exec` or `kubectl debug`, which is called a "session" here. The
+// kernel reports only that a process entered the container from outside, as probes and lifecycle hooks also do. The
+// controller adds `matchedUsers`, the users who ran one of these commands at about that time.
 import type { ViolationRecord } from '../../resources/violation.ts';
 
-/** A probe repeats its execs more often than this, and then also fits the time of somebody's session. */
+/**
+ * The most occurrences that a violation can have and still be attributed to a user's `kubectl exec`. A probe repeats
+ * more often, and sooner or later coincides with somebody's `kubectl exec`.
+ */
 const MAX_SESSION_OCCURRENCES = 3;
-/** A person gives up before the tenth attempt. A liveness probe with the default settings gets there in its fourth container. */
+/**
+ * The number of repeats from which an exec is taken for a probe, because a person gives up before the tenth attempt. A
+ * failing liveness probe with the default settings reaches this number after the third restart of its container.
+ */
 const PERSISTENT_REPEATS = 9;
 
 export type SessionVerdict = 'session' | 'noSession' | 'uncertain';
 type SessionFacts = Partial<Pick<ViolationRecord, 'origin' | 'matchedUsers' | 'occurrences' | 'podName'>>;
 
 /**
- * The one answer for alerts, lost evidence and readiness. Treat an `uncertain` exec as one that the workload may need.
- * `session` is no proof: the first execs of a probe can coincide with a session.
- *
- * @param container from the pod's spec, if the caller has it. Only sessions enter a container that has no exec probe, no
- * exec hook, and no processes in common with another container.
+ * Decides whether `kubectl exec` or `kubectl debug` caused an exec. Alerts, `lostEvidence` and the readiness check all
+ * use this answer. Treat an `uncertain` exec as one that the workload may need. Even `session` is no proof, because the
+ * first execs of a probe can coincide with a user's command.
+ * @param container what the pod's spec shows, if the caller has it. `isEnteredOnlyBySessions` means that the container
+ * has no exec probe and no exec hook, and shares no processes with another container.
  */
 export function judgeSession(
   { origin, matchedUsers = [], occurrences = 1 }: SessionFacts,
@@ -27,8 +34,9 @@ export function judgeSession(
 }
 
 /**
- * Whether the uncertain ones among the records of one program repeat as a probe does. The first occurrence in each pod
- * does not count, so a person can try one command in many pods. A probe whose arguments vary has many records in a pod.
+ * Whether the violations of one program repeat so often that a probe is a likelier cause than `kubectl exec`. The first
+ * occurrence in each pod does not count, because a person may try one command in many pods. All records are summed up,
+ * because a probe whose arguments vary has many records in one pod.
  */
 export function keepsRepeating(records: readonly SessionFacts[]): boolean {
   const uncertain = records.filter((record) => judgeSession(record) === 'uncertain');

@@ -1,4 +1,5 @@
-// Whole numbers in the packed fields of a status: seven bits in each byte, the lowest first. The top bit means that more follow.
+// Encodes whole numbers for the packed fields of a status. Each byte holds seven bits of the number, the lowest bits
+// first. The top bit of a byte is set if another byte follows.
 
 const BASE = 128;
 
@@ -6,7 +7,10 @@ export function toVarint(value: number): number[] {
   return value < BASE ? [value] : [BASE + (value % BASE), ...toVarint(Math.floor(value / BASE))];
 }
 
-/** `end` is the offset after the number. Undefined if the number is truncated, or is not a safe integer. */
+/**
+ * Reads the varint at `start`, and returns its value and the offset after it. Returns undefined if the number is
+ * truncated, or is not a safe integer.
+ */
 export function readVarint(
   bytes: Uint8Array,
   start: number,

@@ -18,23 +18,28 @@ import { judgeSession, keepsRepeating } from './session-verdict.ts';
 import { findAlarmSigns } from './violation-rank.ts';
 import { STATUS_LAG_MS } from './violation-rows.ts';
 
-/** An alert ends this long after the last occurrence. The chart's rules state the same time. */
+/** How long an alert keeps firing after the last occurrence of its violation. The chart's rules use the same time. */
 export const ALERT_WINDOW_MS = 3_600_000;
-/** An acknowledgement covers the repeats of a violation for at most this long. */
+/** The longest time for which an acknowledgement keeps the repeats of a violation from raising an alert. */
 const ACKNOWLEDGEMENT_COVERS_MS = 7 * 24 * 3_600_000;
-/** A violation with fewer occurrences does not count as repeating, so its next occurrence raises an alert again. */
+/**
+ * The number of occurrences from which an acknowledgement also silences later repeats of a violation. After fewer
+ * occurrences, the next one raises an alert again.
+ */
 const MIN_REPEATS = 3;
-/** The records that several policies have of one exec differ by at most this time. */
+/** When several policies record the same exec, the times of their records differ by at most this much. */
 const SAME_EXEC_MS = 2_000;
 
-/** Reasons that say only that the rules do not list the program, or not for this use. */
+/** The violation reasons which mean only that the rules do not list the program, its caller or its command. */
 const UNLISTED_REASONS: ReadonlySet<string> = new Set(['Unlisted', 'UnlistedContainer', 'Caller', 'Command']);
 
 /**
- * What a violation means, the gravest first.
- * - `droppedProgram`: the file is not from the image, and the container could write it.
+ * The causes by which alerts classify a violation, the most serious first.
+ * - `droppedProgram`: the file is not from the image, and the container may have written it.
  * - `applicationShell`: the application started a shell.
- * - `session`: an unlisted program of the image was started from outside, probably with `kubectl exec` or `kubectl debug`.
+ * - `other`: none of the other causes applies.
+ * - `session`: an unlisted program of the image was started from outside, probably with `kubectl exec` or
+ *   `kubectl debug`.
  */
 export const ALERT_CAUSES = ['droppedProgram', 'applicationShell', 'other', 'session'] as const;
 
@@ -42,7 +47,7 @@ export type AlertCause = (typeof ALERT_CAUSES)[number];
 export type AlertSeverity = 'critical' | 'warning';
 export type ExecOutcome = 'denied' | 'ran';
 
-/** What a node and a status both know of a violation. */
+/** The fields that describe a violation itself, without the id, the count and the times of its record. */
 export type ViolationFacts = Omit<
   ViolationRecord,
   'id' | 'occurrences' | 'firstObservedTimestamp' | 'lastObservedTimestamp'
@@ -52,7 +57,7 @@ export type ViolationFacts = Omit<
 export interface PolicyViolations {
   readonly name: string;
   readonly isTrial: boolean;
-  /** Undefined if the policy cannot be read. */
+  /** The policy's rules, or undefined if they cannot be parsed. */
   readonly spec?: WrittenRules | undefined;
   readonly violations: readonly ViolationRecord[];
   readonly acknowledgedViolations: readonly AcknowledgedViolation[];
@@ -61,29 +66,32 @@ export interface PolicyViolations {
 type RecordLists = Pick<PolicyViolations, 'violations' | 'acknowledgedViolations'>;
 
 /**
- * One program in one container of a workload, in however many pods and under however many generated names. Pods that run
- * once count by their image.
+ * An alert about one program in one container of a workload. It covers all pods of the workload, and all generated
+ * names of the file. Jobs and other one-off pods are grouped by their image instead of their workload.
  */
 export interface ViolationAlert {
   /** Identifies the alert within its namespace. */
   readonly key: string;
   readonly policyName: string;
-  /** With `image`, the run of `record`. */
+  /** The workload of `record`. If `image` is set, the alert can also cover other one-off pods with that image. */
   readonly workload: { readonly kind: string; readonly name: string };
-  /** Set for pods that run once. It has no tag. */
+  /** The image without its tag. It is set only for Jobs and other one-off pods. */
   readonly image: string | undefined;
   readonly outcome: ExecOutcome;
   readonly mode: PolicyMode;
   readonly cause: AlertCause;
   readonly severity: AlertSeverity;
-  /** The earliest of its recent records. */
+  /** The earliest of the recent violations that raise this alert. */
   readonly record: ViolationRecord;
-  /** Milliseconds since 1970. */
+  /** The time of the first occurrence of `record`, in milliseconds since 1970. */
   readonly firstMs: number;
   readonly lastMs: number;
 }
 
-/** Does not depend on the number of occurrences, so an acknowledgement also covers the first repeats. */
+/**
+ * Classifies a violation as one of {@link ALERT_CAUSES}. The result does not change when the violation repeats, so an
+ * acknowledgement still matches the repeats.
+ */
 export function causeOf(record: Omit<ViolationFacts, 'podName' | 'nodeName' | 'action'>): AlertCause {
   const { reason = 'Unlisted', fileState, origin, caller } = record;
   if (mayBeDropped(record)) return 'droppedProgram';
@@ -93,12 +101,18 @@ export function causeOf(record: Omit<ViolationFacts, 'podName' | 'nodeName' | 'a
   return findAlarmSigns(record).includes('shell') && !isFromPodSpec ? 'applicationShell' : 'other';
 }
 
-/** A program that an agent found running was not denied, whatever the mode of the policy. */
+/**
+ * Returns whether the exec of a violation was denied or ran. A program that an agent found already running (origin
+ * `snapshot`) ran, whatever the mode of the policy.
+ */
 export function outcomeOf({ action, origin }: Pick<ViolationRecord, 'action' | 'origin'>): ExecOutcome {
   return action === 'protect' && origin !== 'snapshot' ? 'denied' : 'ran';
 }
 
-/** The `action` of a program that was found running is always `monitor`, so only the rules show its mode. */
+/**
+ * Returns the mode that applied to a violation. That is normally its `action`. A program that was found already running
+ * always has the action `monitor`, so its mode is looked up in the rules.
+ */
 export function modeOf(
   record: ViolationRecord,
   { spec, isTrial }: Pick<PolicyViolations, 'spec' | 'isTrial'>,
@@ -107,12 +121,15 @@ export function modeOf(
   return spec === undefined ? 'protect' : rulesForRecord(spec, record, lastMsOf(record)).mode;
 }
 
-/** The severity of an alert that has only this record. */
+/** Returns the severity that an alert would have if this were its only violation. */
 export function severityOf(record: ViolationFacts): AlertSeverity {
   return toSeverity(causeOfAlert(record, [record]), record.action);
 }
 
-/** What looks like a session and keeps repeating is probably a probe or a hook, whose denial breaks the workload. */
+/**
+ * Returns the cause of an alert. An exec that looks like `kubectl exec` but keeps repeating gets the cause `other`,
+ * because it is probably a probe or a hook, whose denial breaks the workload.
+ */
 function causeOfAlert(first: ViolationFacts, all: readonly ViolationFacts[]): AlertCause {
   const cause = causeOf(first);
   return cause === 'session' && keepsRepeating(all) ? 'other' : cause;
@@ -134,10 +151,10 @@ interface Sightings {
   ranMs: number;
 }
 
-/** Finds the alerts of one namespace. Add all of its policies before asking for the alerts of one. */
+/** Finds the alerts of one namespace. Call `add` for every policy of the namespace before calling `alertsOf`. */
 export class NamespaceAlerts {
   readonly #nowMs: number;
-  /** By exec, what each policy other than a trial has recorded of it. */
+  /** When each policy denied each exec or let it run, by `execKey` and then by policy name. Trials are left out. */
   readonly #sightings = new Map<string, Map<string, Sightings>>();
 
   constructor(nowMs: number) {
@@ -184,7 +201,7 @@ export class NamespaceAlerts {
         outcome: outcomeOf(record),
         mode,
         cause,
-        // A trial is expected to report what its rules would break.
+        // A trial exists to report what its rules would break, so its violations are never critical.
         severity: policy.isTrial ? 'warning' : toSeverity(cause, mode),
         record,
         firstMs: firstMsOf(record),
@@ -195,7 +212,8 @@ export class NamespaceAlerts {
   }
 
   /**
-   * Every policy that objects to an exec has a record of it. If any of these policies denied the exec, it did not run.
+   * Whether a violation in monitor mode needs no alert, because another policy's record covers the same exec. That is
+   * the case if the other policy denied the exec. For a trial, any record of an enforced policy is enough.
    */
   #isReportedElsewhere(record: ViolationRecord, policy: PolicyViolations): boolean {
     if (outcomeOf(record) === 'denied' || record.origin === 'snapshot') return false;
@@ -205,10 +223,11 @@ export class NamespaceAlerts {
       otherMs >= lastMs - SAME_EXEC_MS || otherMs >= this.#nowMs - STATUS_LAG_MS;
     if (policy.isTrial) return others.some(({ deniedMs, ranMs }) => isAsLate(Math.max(deniedMs, ranMs)));
 
-    // A later denial does not undo an exec that ran, whose process may still be running.
+    // The other policy must have been denying the program already when it ran. A denial that began later does not undo
+    // the exec, whose process may still be running.
     const ranAtMs = this.#nowMs - firstMs < ALERT_WINDOW_MS ? firstMs : lastMs;
     return others.some(({ firstDeniedMs, deniedMs, ranMs }) => {
-      // That includes the record's own policy.
+      // A policy that also let the exec run does not count as denying it. This rules out the record's own policy.
       const hasLetItRun = ranMs >= lastMs - SAME_EXEC_MS;
       return !hasLetItRun && firstDeniedMs <= ranAtMs + SAME_EXEC_MS && isAsLate(deniedMs);
     });
@@ -216,10 +235,9 @@ export class NamespaceAlerts {
 }
 
 /**
- * The next occurrence of an acknowledged violation becomes a new record. If the violation was repeating, the records
- * that continue it without a pause of {@link ALERT_WINDOW_MS} raise no alert.
- *
- * @returns the other records, the earliest first
+ * Returns the active violations that no acknowledgement silences, the earliest first.
+ * When an acknowledged violation occurs again, it gets a new record. If the violation was already repeating, that
+ * record raises no alert, unless the repeats paused for {@link ALERT_WINDOW_MS} or the acknowledgement has expired.
  */
 function withoutAcknowledgedRepeats(policy: RecordLists): ViolationRecord[] {
   const sorted = policy.violations.toSorted(
@@ -241,12 +259,12 @@ function withoutAcknowledgedRepeats(policy: RecordLists): ViolationRecord[] {
 }
 
 interface Silence {
-  /** The last occurrence that it covers so far. */
+  /** The time of the latest occurrence that the acknowledgement has silenced so far. */
   lastMs: number;
   readonly untilMs: number;
 }
 
-/** By {@link repeatKey}, the acknowledged violations that were repeating. */
+/** Returns the acknowledged violations whose repeats raise no alert, by {@link repeatKey}. */
 function findSilences(acknowledged: readonly AcknowledgedViolation[]): Map<string, Silence> {
   const silences = new Map<string, Silence>();
   const known = acknowledged.filter(({ violation }) => findUnseenPart(violation) === undefined);
@@ -265,7 +283,10 @@ function findSilences(acknowledged: readonly AcknowledgedViolation[]): Map<strin
   return silences;
 }
 
-/** What a record does not show of its execs. The next one may then be any other, so no acknowledgement covers it. */
+/**
+ * The part of an exec that a violation record does not show, such as the command of a shell. A repeat of such a record
+ * may have run something else, so an acknowledgement never silences it.
+ */
 export type UnseenPart = 'program' | 'arguments' | 'shellText' | 'code' | 'command';
 
 export function findUnseenPart(record: ViolationRecord): UnseenPart | undefined {
@@ -275,20 +296,20 @@ export function findUnseenPart(record: ViolationRecord): UnseenPart | undefined 
   const command = toShellCommand(record);
   if (command === undefined && dangerOf(executablePath)?.class === 'interpreter') return 'code';
   const applet = isMultiCall(executablePath) ? command?.command[0]?.replace(/^-/, '') : undefined;
-  // Without -c, a shell reads its text from a file or from its input.
+  // A shell without `-c` reads its commands from a file or from its input, so the record does not show them.
   if (isShell(applet ?? executablePath))
     return command === undefined || structureOf(command).textIndex === undefined ? 'shellText' : undefined;
-  // A wrapper or the loader can start any program, also a shell.
+  // A wrapper such as `env`, or the dynamic loader, can start any program, so the record must show which one.
   if (!hasShellName(executablePath, 'restricted')) return undefined;
   return command !== undefined && kindOfCommand(command, executablePath) === 'fixed' ? undefined : 'command';
 }
 
 /** What acknowledging some records of a policy now does to its alerts. */
 export interface AcknowledgementEffect {
-  /** Those of the records whose repeats raise no alert, and the time at which that ends at the latest. */
+  /** The acknowledged violations whose repeats will raise no alert. That lasts until `untilMs` at the latest. */
   readonly silenced: readonly ViolationRecord[];
   readonly untilMs: number;
-  /** Other records, which keep the same alerts firing. */
+  /** The violations that were not acknowledged, and that keep the same alerts firing. */
   readonly remaining: readonly ViolationRecord[];
 }
 
@@ -316,8 +337,8 @@ export function findAcknowledgementEffect(
 }
 
 /**
- * Equal for the records of a policy that share an alert. The caller counts only where a condition depends on it.
- * Otherwise a record has that of its latest occurrence.
+ * Returns a key that is equal for the violations of a policy that share one alert. The caller is part of the key only
+ * if a rule on callers or arguments was violated. Other records hold just the caller of their latest occurrence.
  */
 export function alertKey(record: ViolationRecord): string {
   return JSON.stringify([
@@ -332,7 +353,10 @@ export function alertKey(record: ViolationRecord): string {
   ]);
 }
 
-/** A tenant can name a file like a pattern, so the result is no string. */
+/**
+ * Returns the pattern for a file that the container wrote under a generated name, so that all such names share one
+ * alert. The pattern is wrapped in an object, because a tenant could otherwise give a file the pattern as its name.
+ */
 function findGeneratedName(record: ViolationRecord): { readonly pattern: string } | undefined {
   const path = mayBeDropped(record) ? listablePath(record) : undefined;
   if (path === undefined) return undefined;
@@ -345,8 +369,9 @@ function findGeneratedName(record: ViolationRecord): { readonly pattern: string 
 }
 
 /**
- * Equal for the records that one acknowledgement can cover. A dropped program or an application's shell in a new pod is a
- * return. The next pod of a StatefulSet has the same name, so only its container shows that.
+ * Returns a key that is equal for the violations that one acknowledgement silences. A dropped program or an
+ * application's shell must raise a new alert in a new pod, so their key includes the pod. A StatefulSet or a bare pod
+ * can reuse the pod's name, so there the key includes the container ID too.
  */
 function repeatKey(record: ViolationRecord): string {
   const isOfPod = ['droppedProgram', 'applicationShell'].includes(causeOf(record));
@@ -361,7 +386,7 @@ function repeatKey(record: ViolationRecord): string {
   ]);
 }
 
-/** Equal for the pods of a workload, and for the pods of an image that run once. */
+/** Returns a key for the workload of a violation. Jobs and other one-off pods share a key if they share an image. */
 export function workloadKey(record: ViolationFacts): string {
   const { kind, name } = workloadOf(record);
   const image = imageOfRun(record);

@@ -1,4 +1,6 @@
-// How far a policy's status has counted the violation log of each agent, and how those cursors are stored.
+// Stores in a policy's status how far each agent's violation log has been read, so that no violation is counted twice.
+// Such a position is called a cursor. It consists of the node's name, the log's incarnation and the sequence number of
+// the last counted entry. The incarnation changes whenever the log restarts its numbering.
 import { hash } from 'node:crypto';
 import {
   advancePositions,
@@ -10,44 +12,59 @@ import type { WorkloadPolicyStatus } from '../../resources/workload-policy-statu
 import { readVarint, toVarint } from './varint.ts';
 
 /**
- * The cursors of a status. A few are written out in `mergedFrom`, where every release reads them. More are packed, in
- * about 11 characters each: Base64 of a list that is sorted by node. An entry is the difference to the previous entry's
- * node hash as a varint, three bytes of a hash of node and incarnation, and the sequence as a varint.
- * The packed list cannot separate two nodes with the same hash, so their cursors stay written out.
+ * The fields of a status that say how far each agent's violation log has been read.
+ * Up to 200 positions are written out in `mergedFrom`, which every release can read. More are packed into
+ * `mergedFromPacked`, at about 11 characters each. That field is Base64 of a list sorted by node hash. An entry has:
+ * - the difference to the previous entry's node hash, as a varint
+ * - three bytes of a hash of the node's name and the log's incarnation
+ * - the sequence number, as a varint
+ * Two nodes with the same hash cannot be distinguished in the packed list, so their positions stay in `mergedFrom`.
  */
 export type StoredCursors = Pick<WorkloadPolicyStatus, 'mergedFrom' | 'mergedFromPacked'>;
 
 const MAX_WRITTEN_OUT = 200;
-/** The largest cluster that Kubernetes supports, and a tenth more for nodes that are being replaced. */
+/**
+ * The most log positions in `mergedFromPacked`. Kubernetes supports 5,000 nodes, and a tenth is added for nodes that
+ * are being replaced.
+ */
 const MAX_PACKED = 5_500;
-/** Two incarnations for each of two nodes with the same hash. */
+/** The most log positions for one node hash. It allows for two colliding nodes, each with an old and a new log. */
 const MAX_PER_NODE_HASH = 4;
 const HASH_BYTES = 3;
 
 type Source = Omit<MergePosition, 'sequence'>;
 
-/** By the hash of the node's name, which an agent cannot choose. The latest incarnation comes first. */
+/**
+ * The decoded log positions of `mergedFromPacked`, the latest first for each node. The key is the hash of the node's
+ * name, which an agent cannot choose.
+ */
 type PackedCursors = Map<number, readonly { readonly source: number; readonly sequence: number }[]>;
 
 interface PackedEntry {
   readonly node: number;
-  /** 0 for the latest entry of the node hash. */
+  /** The index of this entry among those with the same node hash. The latest entry has 0. */
   readonly age: number;
   readonly source: number;
   readonly sequence: number;
 }
 
-/** The names of the nodes that may still send an entry again. */
+/** The names of the nodes that may still resend violations which the status has already counted. */
 export type RecentNodes = Pick<ReadonlySet<string>, 'has'> & { keys(): Iterable<string> };
 
 export interface CursorReader {
-  /** The last sequence that is counted, or 0. */
+  /** Returns the sequence number of the last entry that was counted from this violation log, or 0. */
   sequenceOf(source: Source): number;
-  /** Whether an entry of the node is counted. With 5,000 packed nodes, it is also true for one in 3,000 others. */
+  /**
+   * Whether the status has counted any violation from this node. Hashes can collide: with 5,000 packed nodes, the
+   * result is wrongly true for one in 3,000 other nodes.
+   */
   has(nodeName: string): boolean;
 }
 
-/** The methods throw an Error if the packed cursors are damaged. */
+/**
+ * Returns a reader for the positions up to which a status has counted each agent's violation log. Its methods throw an
+ * Error if `mergedFromPacked` is damaged.
+ */
 export function readCursors({ mergedFrom, mergedFromPacked }: StoredCursors): CursorReader {
   const written = positionsByKey(mergedFrom);
   const nodeNames = new Set(mergedFrom.map(({ nodeName }) => nodeName));
@@ -64,9 +81,10 @@ export function readCursors({ mergedFrom, mergedFromPacked }: StoredCursors): Cu
 }
 
 /**
- * Advances cursors; they never decrease. At the limit it drops those of nodes without an agent, and then earlier incarnations.
+ * Returns the stored positions in the agents' violation logs, advanced to `moved`. A position never moves backwards. If
+ * there are too many, those of nodes without an agent are dropped first, and then those of a node's older logs.
  * @param nodeNames the nodes that have an agent
- * @param recent if they are known, the cursors of all other nodes are dropped
+ * @param recent the nodes that may still resend violations. If it is given, the positions of other nodes are dropped.
  */
 export function advanceCursors(
   { mergedFrom: stored, mergedFromPacked }: StoredCursors,
@@ -107,7 +125,7 @@ export function advanceCursors(
   );
   if (entries.length > MAX_PACKED) {
     const rankOf = ({ node, age }: PackedEntry): number => {
-      // Any entry of a shared hash can be the current cursor of one of its nodes.
+      // When two nodes share a hash, even an older entry can be the current position of one of them, so it is kept.
       if (shared.has(node)) return 0;
       return present.has(node) ? age : age + MAX_PER_NODE_HASH;
     };
@@ -117,8 +135,8 @@ export function advanceCursors(
 }
 
 /**
- * `present`: the hashes of the present nodes. `shared`: the hashes that two nodes have, of which one may be absent for
- * now.
+ * Hashes the names of nodes. `present` has the hashes of `presentNames`. `shared` has those of them that collide with
+ * another node, which may also be a node that appears only in `written`.
  */
 function hashNodes(
   presentNames: ReadonlySet<string>,
@@ -173,7 +191,7 @@ function unpack(text: string): PackedCursors {
   return cursors;
 }
 
-/** 24 bits. */
+/** Returns the first 24 bits of the SHA-256 hash of a string. */
 export function hashOf(text: string): number {
   return Number.parseInt(hash('sha256', text).slice(0, 2 * HASH_BYTES), 16);
 }

@@ -1,21 +1,21 @@
-// What the stored violations show of one exec, and of what else its containers tried at that time.
+// Collects the stored violations of one exec, and the other violations of the same containers at about that time.
 import { recordsOf } from '../../policy/links.ts';
 import { mergeViolation, type ViolationRecord, violationVariant } from '../../resources/violation.ts';
 import type { WorkloadPolicy } from '../../resources/workload-policy.ts';
 import { mergeAcrossPolicies, withRecordedArguments } from './violation-rows.ts';
 
-/** What a container has tried within this time of a violation may belong to the same attack. */
+/** Violations of a container that are at most this far apart are shown together, as they may belong to one attack. */
 const NEARBY_MS = 10 * 60_000;
 
-/** An exec counts once in each list, however many policies have recorded it. */
+/** The violations of one exec, and those around it. An exec that several policies recorded is listed only once. */
 export interface ViolationEvidence {
-  /** The latest comes first. */
+  /** The violations of the exec itself, the latest first. */
   readonly records: readonly [ViolationRecord, ...ViolationRecord[]];
-  /** The other violations of the same containers, summed over the pods. The earliest comes first. */
+  /** The other violations of the same containers at about that time, summed over the pods, the earliest first. */
   readonly nearby: readonly ViolationRecord[];
 }
 
-/** Finds the evidence in the active and the acknowledged violations of one namespace. */
+/** Searches the active and the acknowledged violations of a namespace for those that belong to one incident. */
 export class NamespaceEvidence {
   readonly #rows: readonly {
     readonly record: ViolationRecord;
@@ -34,9 +34,13 @@ export class NamespaceEvidence {
     });
   }
 
-  /** @param stored records of the policies' statuses. Without any, there is no evidence. */
+  /**
+   * Returns the given violations together with those that occurred around them, or undefined if there are none.
+   * @param stored the very record objects that the policies' statuses hold
+   */
   find(stored: readonly ViolationRecord[]): ViolationEvidence | undefined {
-    // An acknowledged incident is over, and must not make a new one look old.
+    // Acknowledged records are ignored if there are active ones. Otherwise a new incident would appear to have begun at
+    // the time of an old one that was already handled.
     const active = stored.filter((each) => this.#active.has(each));
     const wanted = new Set(active.length > 0 ? active : stored);
     const { own = [], other = [] } = Object.groupBy(this.#rows, (row) =>
@@ -55,7 +59,7 @@ export class NamespaceEvidence {
   }
 }
 
-/** Joins the records that differ only in their pod. Keeps the order. */
+/** Merges the violations that describe the same exec in different pods, and keeps their order. */
 export function sumOverPods(records: readonly ViolationRecord[]): ViolationRecord[] {
   const groups = Map.groupBy(records, (each) =>
     JSON.stringify([each.executablePath, each.action, each.loadedAs, each.caller, violationVariant(each)]),

@@ -5,12 +5,15 @@ import { isChanged } from '../../resources/file-state.ts';
 import type { ViolationRecord } from '../../resources/violation.ts';
 import { judgeSession, keepsRepeating } from './session-verdict.ts';
 
-/** The signs that suggest an attacker or a person, and not a gap in the allow-list. The gravest comes first. */
+/**
+ * The signs that an attacker or a person caused a violation, rather than an incomplete allow-list. The most serious
+ * sign comes first.
+ */
 const ALARM_SIGNS = ['changedFile', 'writableFile', 'shell', 'session'] as const;
 
 export type AlarmSign = (typeof ALARM_SIGNS)[number];
 
-/** The gravest sign comes first. */
+/** Returns the signs that an attacker or a person caused a violation, the most serious first. */
 export function findAlarmSigns(
   record: RecordedExec & Partial<Pick<ViolationRecord, 'matchedUsers' | 'occurrences'>>,
 ): readonly AlarmSign[] {
@@ -23,7 +26,10 @@ export function findAlarmSigns(
   return signs;
 }
 
-/** A violation with the mode of the rules for its container, which the `action` of a program that was found running hides. */
+/**
+ * A violation with the mode of its container's rules. The record's `action` is not enough, because it is always
+ * `monitor` for a program that was found already running.
+ */
 export interface ViolationInMode {
   readonly record: ViolationRecord;
   readonly mode: PolicyMode;
@@ -35,8 +41,9 @@ export function hasEscapedProtection({ record, mode }: ViolationInMode): boolean
 }
 
 /**
- * Sorts the worst violation first. A program that {@link hasEscapedProtection} is the worst, because it may still run. Then
- * denied execs come before reported ones, and among equals the gravest alarm sign, the count and the time decide.
+ * Compares violations so that the most serious sorts first. A program that {@link hasEscapedProtection} comes first,
+ * because it may still be running. Then denied execs come before reported ones. Ties are decided by the signs of an
+ * attack, then by the number of occurrences, and then by the time.
  */
 export function compareViolations(one: ViolationInMode, other: ViolationInMode): number {
   const byEscape = Number(hasEscapedProtection(other)) - Number(hasEscapedProtection(one));

@@ -1,7 +1,8 @@
 /**
- * Decides which violations a bounded list keeps: the executables of a container on its node, the records of a status,
- * and the series of the alerts. Tenants can cause any number of violations, so each group takes turns with the others:
- * namespaces, the workloads of a namespace, the kinds of violations in a workload, their programs, and a shell's texts.
+ * Decides which violations stay in a list of limited size. It serves the agent's list of a container's executables, the
+ * records of a status, and the metric series for alerts.
+ * A tenant can cause any number of violations, and must not push out those of others. The room is therefore shared
+ * round-robin on each level: among namespaces, workloads, kinds of violations, programs, and shell commands.
  */
 import { structureOf, toShellCommand } from '../../policy/shell-offer/text-structure.ts';
 import { executableKey, violationVariant } from '../../resources/violation.ts';
@@ -14,23 +15,26 @@ import {
   workloadKey,
 } from './violation-alerts.ts';
 
-/** A warning, a violation that is too old for an alert, and one of a further replica count as this many turns. */
+/**
+ * How many times more room an urgent violation gets than a minor one. A violation is minor if it is only a warning, is
+ * too old for an alert, or repeats the violation of another replica.
+ */
 const MINOR_WEIGHT = 4;
 
-/** What the decision needs to know of an item. */
+/** The facts about a list item that decide whether the item is kept when the list is full. */
 export interface Candidate {
   readonly violation: ViolationFacts;
-  /** For a list that spans namespaces. */
+  /** The namespace of the violation. It is needed only if the list covers several namespaces. */
   readonly namespace?: string;
   /** The last occurrence, in milliseconds since 1970. */
   readonly lastMs: number;
-  /** Of two items that are otherwise equal, the one with the later time stays. The default is `lastMs`. */
+  /** The time that breaks ties: of two equally important items, the later one is kept. The default is `lastMs`. */
   readonly precedenceMs?: number;
 }
 
 export interface BoundedList<T> {
   readonly describe: (item: T) => Candidate;
-  /** Gives an item its place, if there is room. It is called once for each item, the most important first. */
+  /** Reserves room for an item, or returns false if there is none. Called once per item, the most important first. */
   readonly take: (item: T) => boolean;
   readonly nowMs: number;
 }
@@ -39,25 +43,26 @@ type Level = 'namespace' | 'workload' | 'kind' | 'program' | 'shape' | 'exec';
 
 interface Ranked<T> {
   readonly item: T;
-  /** Its group on each level. Groups of different workloads have different names. */
+  /** The key of the item's group on each level. Items of different workloads share only the group `namespace`. */
   readonly groups: Readonly<Record<Level, string>>;
   readonly isRecent: boolean;
   readonly isCritical: boolean;
   readonly causeIndex: number;
   readonly precedenceMs: number;
-  /** How many other pods come before it with the same exec. */
+  /** The number of more important items that describe the same exec in other pods of the workload. */
   replica: number;
-  /** Its place in its group on the current level, from 0. */
+  /** The item's index within its group, on the level that is being sorted. */
   turn: number;
 }
 
-/** Splits items into those that a list keeps and the others, each with the most important first. */
+/** Splits items into those that fit into a limited list and those that do not, each with the most important first. */
 export function selectKept<T>(items: readonly T[], list: BoundedList<T>): { kept: T[]; displaced: T[] } {
   const ranked = items.map((item) => toRanked(item, list.describe(item), list.nowMs)).sort(byImportance);
   numberTurns(ranked, 'exec');
   for (const each of ranked) each.replica = each.turn;
 
-  // Sorting is stable, so each level keeps the order of the levels below within a turn.
+  // Each of the following sorts interleaves the groups of one level. Sorting is stable, so items that tie keep the
+  // order which the lower levels gave them.
   ranked.sort((one, other) => one.replica - other.replica);
   for (const level of ['shape', 'program', 'kind'] as const) {
     numberTurns(ranked, level);
@@ -83,7 +88,7 @@ function toRanked<T>(item: T, candidate: Candidate, nowMs: number): Ranked<T> {
   const isCritical = severityOf(violation) === 'critical';
   const isRecent = nowMs - lastMs < ALERT_WINDOW_MS;
   const command = violation.reason === 'Caller' ? toShellCommand(violation) : undefined;
-  // The pods of records without a workload may all be replicas of one.
+  // Violations that name no workload share one group, because their pods may all be replicas of one workload.
   const workload = `${namespace}${violation.workloadName ? workloadKey(violation) : '[]'}`;
   const kind = `${workload}${JSON.stringify([violation.containerName, cause, isCritical, isRecent])}`;
   const executable = executableKey(violation);

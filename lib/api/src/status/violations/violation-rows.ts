@@ -9,14 +9,14 @@ export interface PolicyViolation {
   readonly record: ViolationRecord;
 }
 
-/** The records of one exec are written at nearly the same time. */
+/** When several policies record the same exec, the times of their records differ by at most this much. */
 const TOLERANCE_MS = 2_000;
-/** Statuses are written one by one, so the record of one policy can lag behind that of another. */
+/** How far the status of one policy may lag behind that of another, because statuses are written one at a time. */
 export const STATUS_LAG_MS = 120_000;
 
 /**
- * Shows an exec once although each policy that objects has a record of it. The record that was denied stands for the
- * others, which are in `others`. Keeps the order.
+ * Merges the violations that several policies recorded for the same exec, so that the exec is shown once. The record of
+ * a policy that denied the exec is preferred, and the rest are attached to it as `others`. The order is kept.
  */
 export function mergeAcrossPolicies<T extends PolicyViolation>(
   rows: readonly T[],
@@ -49,21 +49,23 @@ export function mergeAcrossPolicies<T extends PolicyViolation>(
   });
 }
 
-/** The row with the lowest rank stands for the others. */
+/** Ranks the records of one exec, of which the lowest is shown: a denial first, and the record of a trial last. */
 function rankOf({ policy, record }: PolicyViolation): number {
   if (record.action === 'protect') return 0;
   return policy === TRIAL_POLICY_NAME ? 2 : 1;
 }
 
 /**
- * Whether a trial has recorded execs of a row of its cluster policy. The two statuses are written at different times,
- * and a trial can begin later and record arguments, so neither counts nor times need to agree.
+ * Whether a trial's violation describes the same execs as a violation of its cluster policy. The periods only need to
+ * overlap, and the counts may differ: the two statuses are written at different times, and the trial may have begun
+ * later or may record arguments.
  */
 function isTrialOf({ policy, record }: PolicyViolation, trial: PolicyViolation): boolean {
   if (policy !== MANAGED_POLICY_NAME || trial.policy !== TRIAL_POLICY_NAME) return false;
   const other = trial.record;
   if (record.reason !== other.reason) return false;
-  // Under a condition, one call of a program can be denied while another one runs.
+  // With rules on callers and arguments, one call of a program can be denied while another runs, so the callers and the
+  // arguments must match too.
   const isSameCall = record.caller === other.caller && isDeepStrictEqual(record.arguments, other.arguments);
   if (isConditionReason(record.reason) && !isSameCall) return false;
   const [firstMs, lastMs] = [
@@ -76,7 +78,9 @@ function isTrialOf({ policy, record }: PolicyViolation, trial: PolicyViolation):
   );
 }
 
-/** The record with the arguments that any of the policies has recorded for its latest exec. */
+/**
+ * Returns the violation with its arguments filled in, if it has none and another policy recorded them for that exec.
+ */
 export function withRecordedArguments(
   record: ViolationRecord,
   others: readonly ViolationRecord[],
@@ -89,9 +93,12 @@ export function withRecordedArguments(
   return { ...record, arguments: source.arguments, argumentsTruncated: source.argumentsTruncated === true };
 }
 
-/** Records whose latest occurrences differ describe different execs, one of which the other policy let pass. */
+/**
+ * Whether two policies' violations of one program may describe the same exec. If their latest occurrences are at
+ * different times, one policy allowed an exec that the other recorded, so the records are not merged.
+ */
 function mayBeSameExec(one: ViolationRecord, other: ViolationRecord): boolean {
-  // A process that was found running is no exec that another policy has denied.
+  // A process that was found already running cannot be the exec that another policy saw being started.
   if ((one.origin === 'snapshot') !== (other.origin === 'snapshot')) return false;
   const areBothRecorded = one.arguments !== undefined && other.arguments !== undefined;
   if (areBothRecorded && !isDeepStrictEqual(one.arguments, other.arguments)) return false;

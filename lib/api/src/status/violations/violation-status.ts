@@ -1,5 +1,5 @@
-// Merges the violation logs of the agents into the status of a policy. The status stores a cursor for each log with the
-// counts, so an entry that is read twice counts once.
+// Merges the agents' violation logs into the status of a policy, and limits the size of that status. The status also
+// stores how far each log has been read, so that an entry which is read twice is counted only once.
 import { MAX_VIOLATION_RECORD_BYTES, MAX_VIOLATION_RECORDS } from '../../resources/limits.ts';
 import type { MergePosition } from '../../resources/merge-position.ts';
 import { workloadPolicyStatusObject } from '../../resources/plain-object.ts';
@@ -17,15 +17,23 @@ import { advanceCursors, readCursors, type RecentNodes, type StoredCursors } fro
 import { type Candidate, selectKept } from './violation-retention.ts';
 import { rulesForRecord } from '../../policy/effective-rules.ts';
 
-/** Counts saturate here, which leaves safe integers for further ids. */
+/**
+ * The highest value of a violation count. New ids start from that count, so it stays well below the largest safe
+ * integer.
+ */
 const MAX_COUNT = 2 ** 52;
 
-/** Leaves a margin below 100 KB for the numbers that are set afterwards. */
+/**
+ * The size limit of a status with `mergedFromPacked`. It leaves a margin below 100 KB for numbers that are set later.
+ */
 const MAX_PACKED_STATUS_BYTES = 99_000;
 /** The size of a record with the longest path, caller and arguments. */
 const LARGE_RECORD_BYTES = 12_000;
 export const MAX_LOST_EVIDENCE_BYTES = 48 * 1024;
-/** Beside packed cursors, the records get this much room. They share the rest equally with `lostEvidence`. */
+/**
+ * The bytes that are reserved for active violations in a status with `mergedFromPacked`. The remaining room is shared
+ * equally between the violations and `lostEvidence`.
+ */
 const RECORDS_FIRST_BYTES = 36_000;
 
 const RULE_REASONS: ReadonlySet<string> = new Set([
@@ -36,14 +44,20 @@ const RULE_REASONS: ReadonlySet<string> = new Set([
   'Command',
 ]);
 
-/** A cumulative entry of a violation log: its occurrences minus `previousCount` are new. */
+/**
+ * An entry of an agent's violation log. `violation.occurrences` is a running total, so the number of new occurrences is
+ * that total minus `previousCount`.
+ */
 export interface ViolationLogEntry {
   readonly sequence: number;
   readonly violation: Omit<ViolationRecord, 'id'>;
   readonly previousCount: number;
 }
 
-/** Entries of one sequence that concern one policy, in order. */
+/**
+ * The entries of one agent's violation log for one policy, in the order of their sequence numbers. `incarnation`
+ * changes whenever the log restarts its numbering.
+ */
 export interface ViolationLogBatch {
   readonly nodeName: string;
   readonly incarnation: string;
@@ -53,8 +67,9 @@ export interface ViolationLogBatch {
 type Counted = Pick<WorkloadPolicyStatus, 'violations' | 'violationCount'> & StoredCursors;
 
 /**
- * Merges log entries, counting each once even if batches overlap. `added` are the new records, and `resumed` those of
- * them whose violation had a record before. Applies no limits to them.
+ * Merges entries of the agents' violation logs into a policy's violations, without limiting their number. Each entry is
+ * counted once, even if batches overlap. In the result, `added` has the new records, and `resumed` has those new
+ * records whose violation was reported before.
  * @param nodeNames the nodes that have an agent
  */
 export function mergeViolationLogs(
@@ -65,7 +80,10 @@ export function mergeViolationLogs(
 ): Counted & Readonly<Record<'added' | 'resumed', readonly ViolationRecord[]>> {
   const known = new Set(before.violations.map(({ id }) => id));
   const records = new Map<string, ViolationRecord>();
-  /** A newer version may separate records by a field that this one does not know. Repeats go to the newest. */
+  /**
+   * Stored records that have the same key as an earlier one in the list. A newer release may distinguish them by a
+   * field that is unknown here, so they are kept. Repeats are added to the first record, which is the newest.
+   */
   const twins: ViolationRecord[] = [];
   for (const record of before.violations) {
     if (records.has(violationKey(record))) twins.push(record);
@@ -74,7 +92,7 @@ export function mergeViolationLogs(
   const resumedIds = new Set<number>();
   const cursors = readCursors(before);
   const moved: MergePosition[] = [];
-  // A manually lowered count must not cause an id to be reused.
+  // Ids are normally taken from `violationCount`. If someone has lowered that count, an id must still not be reused.
   let nextId = Math.max(0, ...[...known].map((id) => id + 1));
   let count = before.violationCount;
   for (const { nodeName, incarnation, entries } of batches) {
@@ -109,13 +127,19 @@ export function mergeViolationLogs(
   };
 }
 
-/** If the previous record was removed, only the latest time is known to belong to the new occurrences. */
+/**
+ * Returns the new record for a log entry. If earlier occurrences were counted in a record that has since been removed,
+ * the entry's first time belongs to that record, so the new record starts at the entry's last time.
+ */
 function firstRecord({ violation, previousCount }: ViolationLogEntry, occurrences: number) {
   if (previousCount === 0) return { ...violation, occurrences };
   return { ...violation, occurrences, firstObservedTimestamp: violation.lastObservedTimestamp };
 }
 
-/** Whether the policy now allows the exec. A file of unknown state does not count as the image's. */
+/**
+ * Whether the policy's rules now allow the exec of a violation. A file whose state was not recorded is not assumed to
+ * be an unchanged file of the image.
+ */
 export function isAllowedNow(
   record: ViolationRecord,
   spec: Pick<WorkloadPolicySpec, 'rulesByContainer' | 'defaultRules' | 'unlistedContainers' | 'exceptions'>,
@@ -123,7 +147,7 @@ export function isAllowedNow(
 ): boolean {
   const { reason = 'Unlisted' } = record;
   const isDecidable = record.fileState !== undefined || isHostFile(record) || RULE_REASONS.has(reason);
-  // A value of a newer version cannot be decided.
+  // A record with a value from a newer release cannot be checked against the rules, so it counts as not allowed.
   return (
     isDecidable &&
     hasValidFacts({ ...record }) &&
@@ -132,7 +156,7 @@ export function isAllowedNow(
   );
 }
 
-/** Limits the records of a status. `kept` has the newest first. */
+/** Splits violations into those that fit into a status, the newest first, and those that must be dropped. */
 export function boundedRecords(
   records: readonly ViolationRecord[],
   nowMs: number,
@@ -141,7 +165,7 @@ export function boundedRecords(
   return withinLimits(latestFirst(records), toCandidate, nowMs, maxBytes);
 }
 
-/** Limits the acknowledged records of a status, and keeps their order. */
+/** Returns the acknowledged violations that fit into a status, in their original order. */
 export function boundedAcknowledgements(
   entries: readonly AcknowledgedViolation[],
   nowMs: number,
@@ -153,7 +177,7 @@ export function boundedAcknowledgements(
   return withinLimits(entries, describe, nowMs, MAX_VIOLATION_RECORD_BYTES).kept;
 }
 
-/** `kept` has the order of `entries`. */
+/** Splits entries into those that fit the limits on number and size, in their original order, and the others. */
 function withinLimits<T>(
   entries: readonly T[],
   describe: (entry: T) => Candidate,
@@ -180,13 +204,19 @@ function toCandidate(violation: ViolationRecord): Candidate {
   return { violation, lastMs: Date.parse(violation.lastObservedTimestamp) };
 }
 
-/** The bytes that the active records of a status may take. With packed cursors, they share a limit with its other fields. */
+/**
+ * Returns the number of bytes that the active violations of a status may take. A status with `mergedFromPacked` has a
+ * limit on its total size, so its other fields reduce this room.
+ */
 export function roomForRecords(status: WorkloadPolicyStatus): number {
   if (status.mergedFromPacked === undefined) return MAX_VIOLATION_RECORD_BYTES;
   return Math.max(roomBesideCursors(status) - roomForLostEvidence(status), LARGE_RECORD_BYTES);
 }
 
-/** The bytes for the entries of `lostEvidence` that name a workload. Tenants choose the length of the names. */
+/**
+ * Returns the number of bytes that the entries of `lostEvidence` may take, apart from those for the whole namespace. A
+ * limit in bytes is needed because tenants choose the length of their workloads' names.
+ */
 export function roomForLostEvidence(status: WorkloadPolicyStatus): number {
   if (status.mergedFromPacked === undefined) return MAX_LOST_EVIDENCE_BYTES;
   return Math.max(0, roomBesideCursors(status) - RECORDS_FIRST_BYTES) / 2;
@@ -197,7 +227,7 @@ function roomBesideCursors(status: WorkloadPolicyStatus): number {
   return MAX_PACKED_STATUS_BYTES - bytesOf(workloadPolicyStatusObject(others));
 }
 
-/** Whether the status may have had no room for further records. */
+/** Whether the list of active violations is so close to its limits that a further record may not have fitted. */
 export function isFull(status: WorkloadPolicyStatus): boolean {
   const { violations } = status;
   return (
@@ -206,7 +236,7 @@ export function isFull(status: WorkloadPolicyStatus): boolean {
   );
 }
 
-/** Whether the status may have had no room for further acknowledged records. */
+/** Whether the list of acknowledged violations is so close to its limits that a further record may not have fitted. */
 export function hasFullAcknowledgements({ acknowledgedViolations }: WorkloadPolicyStatus): boolean {
   return (
     acknowledgedViolations.length >= MAX_VIOLATION_RECORDS ||
@@ -214,7 +244,7 @@ export function hasFullAcknowledgements({ acknowledgedViolations }: WorkloadPoli
   );
 }
 
-/** The longest prefix of a list that fits in a status. */
+/** Returns as many entries from the start of a list as fit into `maxBytes` of JSON. */
 export function withinBytes<T>(entries: readonly T[], maxBytes = MAX_VIOLATION_RECORD_BYTES): readonly T[] {
   let bytes = 0;
   const end = entries.findIndex((entry) => (bytes += bytesOf(entry)) > maxBytes);

@@ -1,4 +1,5 @@
-// The first question of the verdict: which known execs of a workload would protect mode begin to deny?
+// Finds the known execs of a workload that protect mode would begin to deny. This is the first part of the check
+// whether a workload is ready for protect mode (see readiness.ts).
 import { isDeepStrictEqual } from 'node:util';
 import { AFTER_ALL_ENDS, rulesForRecord, type WrittenRules } from '../../policy/effective-rules.ts';
 import type { PlacedContainer } from '../../policy/exceptions/narrow-scope.ts';
@@ -14,18 +15,21 @@ import { hasShellName, isMultiCall } from '../../shell/known-programs.ts';
 import { judgeSession } from '../violations/session-verdict.ts';
 import type { Monitoring } from './observation.ts';
 
-/** The gravest comes first. */
+/** The causes for which an exec would be denied, the most serious first. `intrusion` is a suspected attack. */
 const DENIAL_CAUSES = ['intrusion', 'file', 'shell'] as const;
 
 export interface RuleChange extends Monitoring {
-  /** The rules in force. What they deny already is no obstacle. */
+  /** The rules that are in force now. An exec that they already deny does not keep a workload from being ready. */
   readonly before: WrittenRules | undefined;
   readonly after: WrittenRules;
-  /** See `isIntrusion`. */
+  /** Whether an exec looks like an attack. See `isIntrusion` in advice/intrusions.ts. */
   readonly showsIntruder: (known: KnownExec) => boolean;
 }
 
-/** An exec of a workload, and how it is known. `host`: the spec enters the host, and names no file. */
+/**
+ * An exec that a workload is known to make, and the source of that knowledge. The source `host` means that the pod's
+ * spec shows that the container runs files of the host, but not which ones.
+ */
 export interface KnownExec {
   readonly source: 'spec' | 'host' | 'violation' | 'learning';
   readonly exec: RecordedExec &
@@ -35,7 +39,7 @@ export interface KnownExec {
     };
 }
 
-/** A violation, active or acknowledged, of the policy that reports under the rules. */
+/** An active or acknowledged violation of the policy that monitors the workload under the new rules. */
 interface ReportedExec {
   readonly source: 'violation';
   readonly exec: ViolationRecord;
@@ -43,20 +47,26 @@ interface ReportedExec {
 
 export interface KnownExecs<Other extends KnownExec> {
   readonly records: readonly ViolationRecord[];
-  /** From its spec, from learning, and from the violations of other policies. */
+  /** The execs that are known from the workload's spec, from learning, and from the violations of other policies. */
   readonly otherExecs: readonly Other[];
-  /** The containers in which a probe, a hook or a neighbour's process has the same origin as `kubectl exec`. */
+  /**
+   * The containers in which an exec from outside need not be `kubectl exec`, because they have an exec probe or an exec
+   * hook, or share processes with another container.
+   */
   readonly enteredContainers: ReadonlySet<string>;
 }
 
 export interface Denials<Other extends KnownExec> {
-  /** What protect mode would deny, the gravest first. */
+  /** The workload's execs that protect mode would deny, the most serious first. */
   readonly denied: readonly (Other | ReportedExec)[];
-  /** What protect mode would deny to sessions of `kubectl exec`. That is no obstacle. */
+  /** The execs from `kubectl exec` that protect mode would deny. They do not keep the workload from being ready. */
   readonly sessions: readonly (Other | ReportedExec)[];
 }
 
-/** An exception with an end allows nothing here. A record that cannot be decided is no denial, but a gap. */
+/**
+ * Returns the known execs of a workload that the new rules would begin to deny. Temporary exceptions are ignored,
+ * because they will end. Violations that lack their path or shell command are left to `EvidenceGaps`.
+ */
 export function findDenials<Other extends KnownExec>(
   change: RuleChange,
   workload: KnownExecs<Other>,
@@ -71,7 +81,10 @@ export function findDenials<Other extends KnownExec>(
   return { denied: DENIAL_CAUSES.flatMap((cause) => byCause[cause] ?? []), sessions: byCause.session ?? [] };
 }
 
-/** Leaves out what repeats another source. A file that the spec starts has the same remedy, whatever else has seen it. */
+/**
+ * Combines the policy's violations with the execs from other sources, and drops duplicates. A file that the pod's spec
+ * starts is listed only with that source, because the remedy is the same whatever else has seen the file.
+ */
 function joinSources<Other extends KnownExec>(
   reported: readonly ReportedExec[],
   others: readonly Other[],
@@ -93,8 +106,9 @@ function isNewlyDenied({ before, after }: RuleChange, exec: KnownExec['exec']): 
 }
 
 /**
- * Learning and other policies also record the shells that these rules allow. Without its arguments, such a start counts
- * only if nothing can allow it: otherwise the policy's own violations show whether it passes.
+ * Whether an exec that is known from the spec, from learning or from another policy keeps a workload from being ready.
+ * These sources also record shells that the new rules allow. So a shell with unknown arguments counts only if the rules
+ * list no command that could allow it. Otherwise the policy's own violations show whether it would be denied.
  */
 function isObstacle(change: RuleChange, known: KnownExec): boolean {
   const { exec } = known;
@@ -102,7 +116,8 @@ function isObstacle(change: RuleChange, known: KnownExec): boolean {
   if (causeOf(change, known) !== 'shell') return true;
   const { executables } = rulesForRecord(change.after, exec, AFTER_ALL_ENDS);
   if (exec.arguments !== undefined) return !isHiddenByRedaction(executables, exec);
-  // Busybox may have run as an applet that is no shell.
+  // A multi-call program such as busybox may have run as an applet that is not a shell. If it ran under the new rules,
+  // the policy's own violations show whether it would be denied.
   if (isMultiCall(exec.executablePath) && Date.parse(exec.lastSeen ?? '') > change.rulesSinceMs) return false;
   const hasCommands = executables?.allowedCommands?.some(({ startedBy }) => startedBy === 'Anyone') === true;
   return !hasCommands && listedTexts(executables).length === 0;
@@ -126,12 +141,15 @@ function fileKey({ exec }: KnownExec): string {
   return `${exec.containerName} ${exec.executablePath}`;
 }
 
-/** Equal for the records that several policies have of one exec. */
+/** Returns a key that is equal for the violations that several policies recorded for one exec. */
 function callKey(known: KnownExec): string {
   return JSON.stringify([fileKey(known), known.exec.caller, known.exec.origin]);
 }
 
-/** The gravest cause, and a clause that can quote a tenant's paths. Undefined if nothing would be denied. */
+/**
+ * Returns the most serious cause among the execs that would be denied, and a clause that explains it to the user.
+ * Returns undefined if there is no such exec. The clause can contain a tenant's paths, which are not escaped.
+ */
 export function describeDenials(
   change: RuleChange,
   denied: readonly KnownExec[],
@@ -158,7 +176,10 @@ export function describeDenials(
   return { cause, reason: parts.join(', ') };
 }
 
-/** The other shell commands of a container must not be counted as repetitions of the one that may be an attack. */
+/**
+ * Whether `other` repeats the shell command of `one`, or was not denied as a shell at all. This keeps a container's
+ * other shell commands from being counted as repeats of a suspected attack.
+ */
 function hasSameArguments({ exec: one }: KnownExec, { exec: other }: KnownExec): boolean {
   return other.reason !== 'Caller' || isDeepStrictEqual(one.arguments, other.arguments);
 }

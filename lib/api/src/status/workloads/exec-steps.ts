@@ -26,13 +26,19 @@ import { describeException } from '../../policy/setting-texts.ts';
 import { resolveRules, type EffectiveRules } from '../../policy/effective-rules.ts';
 import type { PolicyException } from '../../resources/policy-exception.ts';
 
-/** One step of the decision. Names, paths and quoted shell texts are the only tenant input in its texts. */
+/**
+ * One question and its answer in the output of `explain`. Names, paths and quoted shell commands are the only input of
+ * tenants that these strings contain.
+ */
 export interface ExplainedStep {
   readonly question: string;
   readonly answer: string;
 }
 
-/** The steps of the policies' decision, in order. Where some policies object, the others get one step each. */
+/**
+ * Yields the steps by which the policies decide on an exec, in order. If the exec violates some of the policies, each
+ * policy that allows it gets a single step instead of the details of its rules.
+ */
 export function* explainSteps(
   exec: JudgedExec,
   selection: PolicySelection,
@@ -227,7 +233,8 @@ function answerOf(
 }
 
 /**
- * A setting that the rules do not have gets a step only if the matcher consulted it for a special kind of file or call.
+ * Whether `explain` shows a step for a setting that the matcher checked. A setting that the rules do not contain is
+ * shown only if it was checked for a special kind of file or call.
  */
 function isWorthAStep({ setting, isOfCaller }: MatcherStep, rules: ExecutableRules): boolean {
   if (rules[setting] !== undefined || setting === 'allowedCommands' || isOfCaller === true) return true;
@@ -239,7 +246,7 @@ function* modeSteps(
   { labels, nowMs }: JudgedExec,
 ): Generator<ExplainedStep> {
   const { ownMode, exceptions } = rules;
-  // The step of an exception shows its mode.
+  // If an exception sets the mode, it overrules the container's own mode, and the exception's step already shows it.
   if (ownMode !== undefined && exceptions.every(({ mode }) => mode === undefined))
     yield { question: 'Does the container have its own mode?', answer: `yes: ${ownMode}` };
   if (!isCanary(labels)) return;

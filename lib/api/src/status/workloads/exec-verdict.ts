@@ -1,4 +1,5 @@
-// The answer of `explain` and of the browser page: whether one exec runs in a pod, and how certain that is.
+// Computes the answer of `explain` and of the browser page: whether an exec would run in a pod, and how certain that
+// is.
 import type { ExecutablePath } from '../../paths/executable-path.ts';
 import { describeCaller, RUNTIME } from '../../resources/exec-origin.ts';
 import { type FileFacts, toFileFacts } from '../../resources/file-state.ts';
@@ -29,46 +30,50 @@ import type { JointDecision } from '../../policy/matcher.ts';
 import type { Writable } from '../../base/writable.ts';
 
 export interface ExecVerdict {
-  /** What the kernel does. */
+  /** What the node's kernel would do with the exec, or `notConfirmed` if that is not known. */
   readonly answer: 'runs' | 'denied' | 'notConfirmed';
-  /** What the policies demand, as they are now. */
+  /** What the current policies say about the exec, whether or not the node enforces them. */
   readonly byPolicy: 'runs' | 'denied';
-  /** Why the answer is not that of the policies; may be empty. */
+  /** The reason why `answer` may differ from `byPolicy`, or an empty string. */
   readonly note: string;
-  /** The answer holds only if these do. Clauses about the path, the file and the caller. */
+  /** The assumptions about the path, the file and the caller on which the answer depends, each as a clause. */
   readonly assumptions: readonly string[];
   /**
-   * `unrestricted`: no policy checks it. `denied`, `reported`: a violation. `unenforced`: the same, but nothing is
-   * checked there. `unbound`: the named policy does not exist, so a new container does not start.
+   * What happens to the exec, in more detail:
+   * - `allowed`: the policies allow it.
+   * - `unrestricted`: no policy checks it.
+   * - `denied`, `reported`: it is a violation, which is denied or only reported.
+   * - `unenforced`: it would be a violation, but the node does not check the container.
+   * - `unbound`: the policy that the pod names does not exist, so a new container does not start.
    */
   readonly outcome: 'allowed' | 'unrestricted' | 'denied' | 'reported' | 'unenforced' | 'unbound';
-  /** The path that was decided, after its links. */
+  /** The path that was compared with the rules, after following the known symbolic links. */
   readonly resolvedPath: string;
   /** The entry of `assumptions` about the state of the file. */
   readonly assumption?: string | undefined;
-  /** The entry of `assumptions` about the caller, if the exec is no violation. */
+  /** The entry of `assumptions` about the caller. It is set only if the exec is not a violation. */
   readonly callerAssumption?: string | undefined;
   readonly steps: readonly ExplainedStep[];
   /** Allowed paths with the same file name; the file may be a link to one of these paths. */
   readonly sameName: readonly ExecutablePath[];
-  /** The name of the namespace's default, if that applies. */
+  /** The name of the namespace's default policy, if that policy applies to the container. */
   readonly namespaceDefault?: string | undefined;
-  /** The node has not (yet) loaded a policy as it is now. */
+  /** The issue that a policy's status lists for the pod's node, for example that the policy is not loaded yet. */
   readonly nodeIssue?: NodeIssue | undefined;
-  /** What the answer rests on. */
+  /** The facts from which the answer was derived. */
   readonly basis: KnownFile & {
     readonly link: Link;
-    /** What exceptions can name. */
+    /** The container's name, workload and image, by which exceptions are matched. */
     readonly subject: ExceptionSubject;
     readonly enforcementProblem: EnforcementProblem | undefined;
-    /** The policies for which it is a violation. */
+    /** The policies that the exec violates. */
     readonly objecting: readonly WorkloadPolicy[];
   };
 }
 
 /**
- * Whether an exec runs in a pod: from the policies, what the node has confirmed of them, the node's override, and what
- * is known of the file.
+ * Decides whether an exec would run in a pod. It considers the policies, whether the node has confirmed them, an
+ * `agent override` on the node, and what violations show about the file.
  */
 export function judgeExec(exec: JudgedExec): ExecVerdict {
   const subject = toSubject(exec);
@@ -81,7 +86,7 @@ export function judgeExec(exec: JudgedExec): ExecVerdict {
   const isViolation = objections.length > 0;
   const byPolicy = severityOf(file, applied) === DENIED ? 'denied' : 'runs';
 
-  // A trial decides nothing, so it need not be confirmed.
+  // A trial never denies an exec, so the answer does not depend on whether the node has loaded it.
   const enforced = applied.filter(({ role }) => role !== 'trial').map(({ policy }) => policy);
   const former = byPolicy === 'denied' ? [] : exec.policies.filter(mayHaveApplied);
   const enforcement = { ...exec, subjects: [subject], former };
@@ -120,7 +125,7 @@ export function judgeExec(exec: JudgedExec): ExecVerdict {
   };
 }
 
-/** Adds the workload and the image. Of a deleted pod, only its violations name them. */
+/** Returns the exec with its workload and image filled in. For a deleted pod, they come from the pod's violations. */
 function toSubject(exec: JudgedExec) {
   const record = exec.policies
     .flatMap(recordsOf)
@@ -164,7 +169,10 @@ function outcomeOfViolation(
   return byPolicy === 'denied' && nodeEffect === 'enforces' ? 'denied' : 'reported';
 }
 
-/** Empty if a violation has shown where the path leads. */
+/**
+ * Returns the allowed paths that have the same file name as an unlisted file, which may be a link to one of them.
+ * Returns none if a violation has already shown which file the path refers to.
+ */
 function findSameName(known: KnownFile, link: Link, objections: readonly Objection[]): ExecutablePath[] {
   if ((known.stateRecord ?? known.callRecord ?? link.target) !== undefined) return [];
   const path = known.file.executablePath;
@@ -184,7 +192,10 @@ const OUTCOME_WORDS = {
   unenforced: 'is not checked',
 } as const satisfies Record<ExecVerdict['outcome'], string>;
 
-/** The answer in the words of every tool: "Runs", "Denied" or "Not confirmed", and then why. Not escaped. */
+/**
+ * Words the answer for all tools: "Runs", "Denied" or "Not confirmed", followed by the reason. The result contains a
+ * tenant's paths, and is not escaped.
+ */
 export function describeVerdict(verdict: ExecVerdict): string {
   const { answer, note, outcome, assumptions, resolvedPath, basis } = verdict;
   const condition = assumptions.length === 0 ? '' : `, if ${assumptions.join(', and if ')}`;
@@ -206,7 +217,7 @@ function decideFile(file: RecordedExec, applied: readonly AppliedPolicy[]): Join
   return decideRecordedUnderAll(policies, file);
 }
 
-/** A policy for which the exec is a violation. */
+/** A policy that the exec violates, with the reason. */
 interface Objection extends Pick<AppliedPolicy, 'policy' | 'rules'> {
   readonly reason: ViolationReason;
 }
@@ -234,7 +245,10 @@ function outcomeOfPassing(file: RecordedExec, { applied, unresolved }: PolicySel
   return decideFile(file, applied).decision.outcome === 'allowed' ? 'allowed' : 'unrestricted';
 }
 
-/** Learning lists resolved paths, so the rules show which of the usual layouts the image has. */
+/**
+ * Returns the first possible target of a link that the rules list, such as `/usr/bin/dash` for `/bin/sh`. Learning
+ * lists resolved paths, so the rules show where the link leads in this image.
+ */
 function findListedTarget({ possible }: Link, applied: readonly AppliedPolicy[]) {
   const listed = new Set<string>(
     applied.flatMap(({ rules }) => {
@@ -260,7 +274,10 @@ function findLinkAssumption(
   return file.executablePath === path ? `it is not a link to ${other}` : `${path} is a link to it`;
 }
 
-/** A file may have changed since its record, and a new pod has new volumes, so its state stays an assumption. */
+/**
+ * Returns the assumption about the file's state, if another state would change the answer. A recorded state is also
+ * only an assumption, because the file may have changed since, and a new pod has new volumes.
+ */
 function findFileAssumption(
   { file, stateRecord }: KnownFile,
   { volume }: JudgedExec,
@@ -285,7 +302,10 @@ function findFileAssumption(
     : `it is still as violation ${stateRecord.id} shows`;
 }
 
-/** Undefined unless init containers may have dated a denied file anew since its violation, so that it passes now. */
+/**
+ * Returns a warning if init containers have run since a file on an `emptyDir` was denied. If they touched the file, it
+ * now counts as a file that they left, and may be allowed.
+ */
 function describeLaterInitRun(
   { file, stateRecord }: KnownFile,
   { volume, podName }: JudgedExec,

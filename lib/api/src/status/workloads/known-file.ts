@@ -1,4 +1,5 @@
-// Completes a question about an exec with what the pod's violations show of the file and its caller.
+// Fills in what a user's question about an exec leaves open, such as the file's state and the caller, from the
+// violations of the pod.
 import { escapeArgument } from '../../paths/executable-path.ts';
 import type { ExecCaller } from '../../resources/exec-origin.ts';
 import { isChanged, toFileFacts, type FileFacts } from '../../resources/file-state.ts';
@@ -13,27 +14,28 @@ import type { PodWorkload } from '../../resources/workload.ts';
 import type { Writable } from '../../base/writable.ts';
 
 /**
- * An exec in a container, and its context. The pod's violations of the path describe the file and the call. `fileState`,
- * `caller` and `command` select among those violations, and describe the exec if none fits.
+ * The exec that a user asks about, with its container and policies. Facts that the user does not give come from the
+ * pod's violations of the same path. If `fileState`, `caller` or `command` is given, it selects among those violations,
+ * and describes the exec if none of them matches.
  */
 export interface JudgedExec extends FileFacts, EnforcementFacts {
   readonly podName: string;
-  /** With it, the violations of all pods of this workload count as the pod's own. */
+  /** If this is set, the violations of all pods of this workload are used, and not only those of the named pod. */
   readonly workload?: { readonly kind: string; readonly name: string } | undefined;
-  /** Undefined for a pod that no longer exists. */
+  /** The workload that owns the pod. It is undefined for a pod that no longer exists. */
   readonly podWorkload?: PodWorkload | undefined;
   readonly labels: ReadonlyMap<string, string>;
   readonly isProductPod?: boolean;
   readonly container: string;
-  /** As the pod's spec names it. */
+  /** The container's image, as the pod's spec names it. */
   readonly image?: string | undefined;
-  /** Another name of that image, which the pod's status shows. */
+  /** The name that the pod's status shows for the image, if it differs from the name in the spec. */
   readonly otherImage?: string | undefined;
-  /** Of the running container, as the pod's status has it. */
+  /** The ID of the running container, from the pod's status. */
   readonly containerId?: string | undefined;
   /** The agent's message, if it reports that it cannot check the container. */
   readonly unchecked?: string | undefined;
-  /** As the user typed it, or as a violation shows it. */
+  /** The path of the program, as the user typed it or as a violation shows it. */
   readonly path: string;
   readonly caller?: ExecCaller | undefined;
   readonly command?: readonly string[] | undefined;
@@ -46,28 +48,34 @@ export interface JudgedExec extends FileFacts, EnforcementFacts {
 
 export interface PodVolume {
   readonly isReadOnly: boolean;
-  /** Set if it is an `emptyDir` that init containers fill. `initFiles` covers only one on disk. */
+  /**
+   * Where the volume is stored, if it is an `emptyDir` that init containers fill. The setting `initFiles` covers only a
+   * volume on disk.
+   */
   readonly initMedium?: 'disk' | 'memory' | undefined;
-  /** When one of the pod's init containers last started, by its status. */
+  /** The last time that one of the pod's init containers started, according to the pod's status. */
   readonly initStartedMs?: number | undefined;
 }
 
 /** What is known of a file and its call, and the violations that show it. */
 export interface KnownFile {
   readonly file: RecordedExec;
-  /** The violations that the question is about, the latest first. */
+  /** The violations that match the exec which the user asks about, the latest first. */
   readonly records: readonly ViolationRecord[];
   readonly stateRecord: ViolationRecord | undefined;
   readonly callRecord: ViolationRecord | undefined;
-  /** A violation of the file as a library, if the question is about its exec. */
+  /** A violation in which the same file was loaded as a library, if the user asks about starting it as a program. */
   readonly libraryRecord: ViolationRecord | undefined;
 }
 
-/** Names of files that are mapped, and never executed. */
+/** Matches the names of files that are loaded as libraries rather than started, such as `libssl.so.3`. */
 const LIBRARY_NAME = /^\/memfd:|\.(?:so(?:\.\d+)*|node)(?: \(deleted\))?$/;
 const OTHER_USES = new Set<string | undefined>(['Library', 'Interpreter', 'Script']);
 
-/** A record of another use of the file, such as its load as a library, gives only the file's state. */
+/**
+ * Returns what the user's question and the pod's violations show about a file and its caller. A violation from another
+ * use of the file, such as loading it as a library, contributes only the file's state.
+ */
 export function findKnownFile(exec: JudgedExec, path: string): KnownFile {
   const { caller, command } = exec;
   const records = findOwnRecords(exec, path).filter(
@@ -83,7 +91,8 @@ export function findKnownFile(exec: JudgedExec, path: string): KnownFile {
     (each) =>
       (isLibrary ? each.loadedAs === 'Library' : !OTHER_USES.has(each.loadedAs)) && isOfCall(each, exec),
   );
-  // The command of an alert names the caller. An acknowledged call says nothing about the next one.
+  // The `explain` command in an alert gives only the caller, so the rest comes from that caller's active violation.
+  // Acknowledged violations are skipped, because they say nothing about the next call.
   const active = new Set(exec.policies.flatMap(({ status }) => status?.violations ?? []));
   const selected =
     caller !== undefined && command === undefined ? fitting.find((each) => active.has(each)) : undefined;
@@ -126,7 +135,7 @@ function isOfCall(record: ViolationRecord, { caller, command }: JudgedExec): boo
   return isEqual || mayStandFor(toCallFacts(record).command ?? [], command);
 }
 
-/** From a violation, or else from the pod's volumes, or else from the question. */
+/** Returns the state of the file. It is taken from a violation, else from the pod's volumes, else from the question. */
 function toFileState(exec: JudgedExec, stateRecord: ViolationRecord | undefined): FileFacts {
   const { volume } = exec;
   const assumed = isChanged(exec.fileState) ? 'Changed' : 'Left';
@@ -142,12 +151,12 @@ function toReason(
   { isCallGiven }: { readonly isCallGiven: boolean },
 ): RecordedExec['reason'] {
   if (path.startsWith('/memfd:')) return 'Memfd';
-  // The reason of a condition describes the recorded call, and the question is about another call.
+  // The reasons `Caller` and `Command` apply only to the recorded call, and the user is asking about another call.
   if (isCallGiven && isConditionReason(record?.reason)) return undefined;
   return record?.reason;
 }
 
-/** Another policy may have recorded the arguments of the same call. */
+/** Returns the caller and the arguments of a violation. Missing arguments are taken from another policy's record. */
 function toKnownCall(
   callRecord: ViolationRecord,
   records: readonly ViolationRecord[],
@@ -171,7 +180,7 @@ function findOwnRecords(exec: JudgedExec, path: string): readonly ViolationRecor
     (workload !== undefined &&
       record.workloadKind === workload.kind &&
       record.workloadName === workload.name);
-  // A restart restores the files of the image.
+  // Restarting a container restores the files of its image, so a modification in an earlier container is irrelevant.
   const isUndone = ({ fileState, containerId: recorded = '' }: ViolationRecord): boolean =>
     (fileState === 'Modified' || fileState === 'Metadata') && containerId?.includes(recorded) === false;
   return exec.policies

@@ -16,15 +16,15 @@ export type NamespaceVerdict = NamespaceViolations & { readonly pods?: number } 
 
 export interface SummaryInput {
   readonly generation: number | undefined;
-  /** Why the spec is invalid. */
+  /** The reason why the cluster policy's spec is invalid, or undefined if it is valid. */
   readonly problem: string | undefined;
   readonly verdicts: readonly NamespaceVerdict[];
   readonly before: ClusterPolicyStatus;
-  /** RFC 3339 */
+  /** The current time, in RFC 3339 format. */
   readonly now: string;
 }
 
-/** Computes the status of a cluster policy. It does not depend on the order of the verdicts. */
+/** Computes the status of a cluster policy from its state in each namespace. The order of the input does not matter. */
 export function summarizeNamespaces(input: SummaryInput): ClusterPolicyStatus {
   const { generation, problem, before, now } = input;
   const verdicts = input.verdicts.toSorted((one, other) => (one.namespace < other.namespace ? -1 : 1));

@@ -1,44 +1,53 @@
-// Two questions of the verdict: since when was a workload observed, and has it started since then?
-// All times are milliseconds since 1970.
+// Finds out since when a workload has been monitored, and whether one of its pods has started since then. Both are
+// needed to decide whether the workload is ready for protect mode. All times are milliseconds since 1970.
 import type { Naming } from '../../policy/exceptions/narrow-scope.ts';
 import type { PodWorkload } from '../../resources/workload.ts';
 import type { EnforcementProblem } from '../nodes/confirmation.ts';
 import type { EvidenceGap, EvidenceGaps, EvidenceSubject } from '../violations/evidence-gaps.ts';
 
-/** A new violation normally reaches the status within 3 seconds, and the times of a pod have whole seconds. */
+/**
+ * How long to wait after a pod has started before its violations are assumed to be in the status. A violation normally
+ * arrives within 3 seconds, and the times of a pod are rounded to whole seconds.
+ */
 const REPORT_DELAY_MS = 5_000;
 
 export interface Monitoring {
-  /** Since when a policy reports under the rules. Infinity if none does. */
+  /** The time since which a policy has been reporting violations of the new rules, or Infinity if no policy does. */
   readonly rulesSinceMs: number;
-  /** Of that policy. */
+  /** The reasons why the status of the reporting policy may be missing violations. */
   readonly gaps: EvidenceGaps;
   readonly nowMs: number;
 }
 
-/** Why a node may not have reported. `startedUnchecked`: the pod began before the agent. */
+/**
+ * A reason why a pod's violations may not have been reported. `startedUnchecked` means that the pod started before the
+ * agent could check it.
+ */
 export type PodProblem = EnforcementProblem | { readonly kind: 'startedUnchecked'; readonly note: string };
 
 export interface ObservedPod {
   readonly createdMs: number;
-  /** When it became ready or succeeded. Undefined if it is neither. */
+  /** The time at which the pod became ready or succeeded. It is undefined if the pod has done neither. */
   readonly startedMs: number | undefined;
   readonly phase: string | undefined;
   readonly problem: PodProblem | undefined;
 }
 
-/** As the status of a Job or a CronJob shows it, also when its pods were deleted. */
+/** A successful run of a Job or a CronJob. It is read from that object's status, so it is known without its pods. */
 export interface SucceededRun {
-  /** At the earliest. */
+  /** The earliest time at which the run can have begun. */
   readonly beganMs: number;
   readonly endedMs: number;
   readonly problem?: PodProblem | undefined;
 }
 
-/** What the cluster still shows of one name. */
+/** The pods, successful runs and creation times that the cluster still shows for one workload. */
 export interface WorkloadHistory {
   readonly workload: PodWorkload;
-  /** The creation of its object. Without an object, the times of all that it has left. */
+  /**
+   * The creation time of the workload's object. If that object is missing, this has the times of what the workload left
+   * behind: its pods, owned objects, violations and proposal.
+   */
   readonly knownAtMs: readonly number[];
   readonly pods: readonly ObservedPod[];
   readonly runs: readonly SucceededRun[];
@@ -46,26 +55,30 @@ export interface WorkloadHistory {
 
 export interface WorkloadFamily extends WorkloadHistory, Pick<EvidenceSubject, 'images'> {
   readonly naming: Naming;
-  /** The other runs or revisions with its images. */
+  /** The other Jobs, or other Deployments generated for each version (as by Knative), that use the same images. */
   readonly relatives: readonly WorkloadHistory[];
 }
 
 export interface Observation {
-  /** The latest of its creation, the beginning of the rules and its last gap. It can lie in the future. */
+  /**
+   * The time since which the workload has been monitored. It is the latest of the workload's creation, the start of the
+   * rules, and `gap`. It is in the future while a temporary exception hides violations.
+   */
   readonly sinceMs: number;
-  /** Its last loss of evidence, or the last narrowing of its rules. */
+  /** The latest reason why violations of the workload may be missing, such as a full status or stricter rules. */
   readonly gap: EvidenceGap | undefined;
-  /** The pods and runs that stand for it. */
+  /** The workload's pods and successful runs. If none of its pods is running, those of its `relatives` are included. */
   readonly pods: readonly ObservedPod[];
-  /** Those of them that were created after the rules and the gap. */
+  /** The entries of `pods` that were created after the rules began to apply, and after `gap`. */
   readonly newPods: readonly ObservedPod[];
-  /** The creation of the newest of these whose start was seen. */
+  /** The creation time of the newest of `newPods` that has finished starting on a node which checked it. */
   readonly lastStartMs: number | undefined;
 }
 
 /**
- * The one clock of a workload. From `sinceMs` on, the status shows each violation of the present rules that an agent has
- * delivered. The clock does not stop while the workload has no pod, and neither a rollout nor an unchecked start resets it.
+ * Returns since when a workload has been monitored, and which of its pods have started since then. From `sinceMs` on,
+ * the status shows every violation of the current rules that an agent has delivered. Time without any pod counts too,
+ * and neither a rollout nor a pod that started unchecked resets it.
  */
 export function observeWorkload(
   { rulesSinceMs, gaps, nowMs }: Monitoring,
@@ -75,10 +88,11 @@ export function observeWorkload(
   const [gap] = gaps.of({ workload, images, relatives: relatives.map((each) => each.workload) });
   const completeSinceMs = Math.max(rulesSinceMs, gap?.lostMs ?? 0);
 
-  // A run or a revision that has ended never starts again, so its relatives stand for it.
+  // A finished Job or a replaced version of a workload never starts again. So if the workload has no running pod, the
+  // pods of the related workloads with the same images count for it.
   const members = family.pods.some(isRunning) ? [family] : [family, ...relatives];
   const pods = members.flatMap(listPodsAndRuns);
-  // The time of a pod has whole seconds, so a pod of the same second can be older.
+  // A pod's creation time is rounded down to whole seconds, so a pod from the same second may be older and is left out.
   const newPods = pods.filter(({ createdMs }) => createdMs > completeSinceMs);
   const starts = newPods.filter((pod) => isSeenStart(pod, workload, nowMs)).map(({ createdMs }) => createdMs);
   const lastStartMs = starts.length === 0 ? undefined : Math.max(...starts);
@@ -91,7 +105,10 @@ export function isRunning({ phase }: ObservedPod): boolean {
   return phase === 'Running';
 }
 
-/** A CronJob is old during its first run, so only the end of a run shows that its tasks were seen. */
+/**
+ * Whether a pod has finished starting. A pod of a CronJob must have succeeded: the CronJob may already have been
+ * monitored for long enough when its first run begins, so only the end of a run shows that all its tasks were seen.
+ */
 export function hasStarted({ startedMs, phase }: ObservedPod, { kind }: PodWorkload): boolean {
   return kind === 'CronJob' ? phase === 'Succeeded' : startedMs !== undefined;
 }
@@ -101,7 +118,10 @@ function isSeenStart(pod: ObservedPod, workload: PodWorkload, nowMs: number): bo
   return hasStarted(pod, workload) && problem === undefined && startedMs + REPORT_DELAY_MS <= nowMs;
 }
 
-/** A run counts only without its pod, which also shows whether a node has checked it. */
+/**
+ * Returns the pods of a workload, plus an entry for each successful run whose pod was deleted. An existing pod is
+ * preferred to its run, because the pod also shows whether its node checked it.
+ */
 function listPodsAndRuns({ pods, runs }: WorkloadHistory): ObservedPod[] {
   const all = [...pods];
   for (const { beganMs, endedMs, problem } of runs) {
@@ -111,13 +131,14 @@ function listPodsAndRuns({ pods, runs }: WorkloadHistory): ObservedPod[] {
   return all;
 }
 
-/** 0 if it does not limit the observation. */
+/** Returns the time at which a workload was first seen, or 0 if its age should not limit the monitored time. */
 function findCreation(
   family: WorkloadFamily,
   members: readonly WorkloadHistory[],
   pods: readonly ObservedPod[],
 ): number {
-  // Each run is new, and one that has succeeded has done all of its tasks.
+  // A Job is always new, so it might never be monitored for long enough. Once it has succeeded, all its tasks were
+  // seen.
   if (family.naming === 'run' && pods.some(({ phase }) => phase === 'Succeeded')) return 0;
   const counted = family.naming === 'revision' ? [family, ...family.relatives] : members;
   const times = counted.flatMap(({ knownAtMs }) => knownAtMs);

@@ -35,12 +35,12 @@ interface ContainerStatus {
 }
 
 export interface PodContainers {
-  /** The containers that run or can still start. */
+  /** The names of the containers that are running or can still start. */
   readonly active: readonly string[];
   readonly running: readonly string[];
-  /** The runtime's error for a container that the agent refused. */
+  /** A message with the container runtime's error, if the agent refused to let one of the containers start. */
   readonly refusal: string | undefined;
-  /** Empty for the default runtime. */
+  /** The pod's RuntimeClass. It is empty for the default runtime. */
   readonly runtimeClassName: string;
 }
 
@@ -57,10 +57,10 @@ export interface AgentEvent {
 export interface ContainerEvent {
   readonly podNamespace: string;
   readonly podName: string;
-  /** Empty for a static pod. */
+  /** The pod's UID. It is empty for a static pod. */
   readonly podUid: string;
   readonly fieldPath: string;
-  /** The node whose agent recorded it. An admission policy keeps a node from naming another. */
+  /** The node whose agent recorded the Event. An admission policy keeps an agent from naming another node. */
   readonly nodeName: string;
   readonly reason: string;
   readonly message: string;
@@ -93,7 +93,10 @@ export function toPodContainers({ spec = {}, status = {} }: PodWithContainers): 
   };
 }
 
-/** The image of each container as an untrusted spec names it. The status can show another name of the same image. */
+/**
+ * Returns the image of each container in a pod's spec. The spec is untrusted, so malformed containers are skipped. The
+ * pod's status can show another name for the same image.
+ */
 export function imagesOf({
   spec,
 }: {
@@ -110,7 +113,7 @@ export function imagesOf({
   return images;
 }
 
-/** The name that the status shows for the image of a container, if it is of another repository than the spec's. */
+/** Returns the image name in a container's status, if it names another repository than the pod's spec does. */
 export function otherImageName(pod: PodWithContainers, container: string): string | undefined {
   const {
     initContainerStatuses = [],
@@ -124,7 +127,10 @@ export function otherImageName(pod: PodWithContainers, container: string): strin
   return repositoryOf(shown) === repositoryOf(written) ? undefined : shown;
 }
 
-/** Keeps the latest of each agent's Events for each container, oldest first, and before them each earlier unchecked start. */
+/**
+ * Returns the latest Event that each agent recorded for each container, the oldest first. Earlier Events that report an
+ * unchecked start are kept too, and come before all others.
+ */
 export function toContainerEvents(events: readonly AgentEvent[]): readonly ContainerEvent[] {
   const timeOf = ({ lastTimestamp = '' }: AgentEvent): number => Date.parse(lastTimestamp) || 0;
   const newest = new Map<string, ContainerEvent>();
@@ -156,7 +162,9 @@ export function isUnchecked({ reason }: ContainerEvent): boolean {
   return UNCHECKED_REASONS.has(reason);
 }
 
-/** Only the agent of a pod's node can know the state of its containers. */
+/**
+ * Returns the Events about a pod that the agent of its own node recorded. No other agent knows the pod's containers.
+ */
 export function eventsOfPod(
   pod: { readonly name: string; readonly namespace?: string | undefined; readonly uid?: string | undefined },
   nodeName: string | undefined,
@@ -174,17 +182,19 @@ export function eventsOfPod(
 }
 
 /**
- * Why the agent refused a container of a pod, or cannot check it.
- * @param events of this pod; undefined if Events cannot be listed
+ * Returns the reason why the agent refused a container of a pod or cannot check it, if there is one.
+ * @param events the Events of this pod, or undefined if they cannot be listed
  */
 export function findPodProblem(
   { refusal, running, runtimeClassName }: PodContainers,
   events: readonly ContainerEvent[] | undefined,
 ): string | undefined {
-  // Only an Event shows that a runtime is sandboxed.
+  // A RuntimeClass may be a sandbox that the agent cannot check. Only an Event would show that, so without access to
+  // Events the pod cannot be called protected.
   if (refusal === undefined && events === undefined && runtimeClassName !== '')
     return `RuntimeClass ${runtimeClassName} may not be enforceable; permission to list Events is required to verify it`;
-  // The Event has the reason alone, and some runtimes omit the refusal from the container status.
+  // An Event about a refusal is preferred to the container's status. It has the reason without the runtime's wording,
+  // and some runtimes leave the refusal out of the status.
   const isRefused = ({ reason, fieldPath }: ContainerEvent): boolean =>
     reason === CONTAINER_EVENT.refused && !running.map(containerFieldPath).includes(fieldPath);
   return events?.find((event) => isUnchecked(event) || isRefused(event))?.message ?? refusal;

@@ -1,4 +1,5 @@
-// The one verdict on whether protect mode can begin for a workload: it is ready, it needs a change, or it cannot be judged.
+// Decides whether a workload is ready for protect mode. The answer is that it is ready, that the policy or the workload
+// must change first, or that too little is known.
 import type { EnforcementProblem } from '../nodes/confirmation.ts';
 import { describeGap } from '../violations/evidence-gaps.ts';
 import {
@@ -18,7 +19,10 @@ import {
   type WorkloadFamily,
 } from './observation.ts';
 
-/** Why a workload is not ready, in the order of precedence. */
+/**
+ * The causes that keep a workload from being ready for protect mode, each with the answer that it leads to. If several
+ * apply, the first is reported.
+ */
 export const READINESS_CAUSES = {
   intrusion: 'needsChange',
   file: 'needsChange',
@@ -43,32 +47,37 @@ export interface ProtectionChange extends RuleChange {
 }
 
 export interface ObservedWorkload<Other extends KnownExec> extends WorkloadFamily, KnownExecs<Other> {
-  /** Set if the status may be older than its rules. Such a status lacks the narrowing of the last edit. */
+  /**
+   * Set if the policy's status may be older than its rules. Such a status does not show yet whether the last edit made
+   * the rules stricter.
+   */
   readonly statusProblem: EnforcementProblem | undefined;
 }
 
 interface Obstacle {
   readonly cause: ReadinessCause;
-  /** A clause. It can quote a tenant's paths. */
+  /** A clause that explains the cause to the user. It can contain a tenant's paths. */
   readonly reason: string;
 }
 
 export interface Readiness<Other extends KnownExec = KnownExec> extends Denials<Other> {
   readonly verdict: 'ready' | (typeof READINESS_CAUSES)[ReadinessCause];
-  /** Undefined if it is ready. */
+  /** What keeps the workload from being ready for protect mode. It is undefined if the workload is ready. */
   readonly obstacle: Obstacle | undefined;
-  /** Why violations may be missing from the status now. */
+  /** The reason why the workload's violations may not be reaching the status, such as a node that does not answer. */
   readonly problem: PodProblem | undefined;
   readonly observation: Observation;
   readonly observedMs: number;
 }
 
 /**
- * A workload is ready if protect mode would deny none of its known execs, the status is current, and the workload has
- * started on its clock and was observed for `leastObservedMs`. Protect mode then allows what it runs at each start, and
- * what it ran in that time.
- *
- * The verdict promises nothing for a rarer task, a new value or a new image, or for what no agent saw.
+ * Checks whether a workload is ready for protect mode. It is ready if all of these hold:
+ * - Protect mode would deny none of its known execs.
+ * - The policy's status is up to date.
+ * - One of its pods started while the policy was monitoring it.
+ * - It has been monitored for `leastObservedMs`.
+ * Protect mode then allows what the workload runs at startup, and what it ran in that time. The check promises nothing
+ * about a rarer task, a new argument, a new image, or an exec that no agent saw.
  */
 export function judgeReadiness<Other extends KnownExec>(
   change: ProtectionChange,
@@ -91,7 +100,10 @@ export function judgeReadiness<Other extends KnownExec>(
   return { verdict, obstacle, denied, sessions, problem, observation, observedMs };
 }
 
-/** With a gap, the workload may need more than the reason names. */
+/**
+ * Describes the execs that would be denied, if there are any. If violations may be missing and no pod has started
+ * since, the reason adds that, because the workload may need more than the listed execs.
+ */
 function findNeed(
   change: ProtectionChange,
   denied: readonly KnownExec[],
@@ -107,7 +119,8 @@ function findProblem(
   { pods, newPods, lastStartMs }: Observation,
 ): PodProblem | undefined {
   if (lastStartMs === undefined) return newPods.find(({ problem }) => problem !== undefined)?.problem;
-  // A node that does not answer can hold violations that no other replica has.
+  // One monitored start is not enough while another pod's node does not answer. That node can hold violations that no
+  // other replica has.
   return pods.find((pod) => isRunning(pod) && pod.problem?.kind === 'notConfirmed')?.problem ?? statusProblem;
 }
 
@@ -116,7 +129,8 @@ function describeMissingStart(
   { workload }: WorkloadFamily,
   { gap, pods, newPods }: Observation,
 ): Obstacle {
-  // The rules that `protect` adds also leave a gap for the namespace, which explains nothing more.
+  // When `protect` adds the rules, that also creates an entry of `lostEvidence` for the namespace. If all pods are
+  // older than the rules, the user is shown that simpler reason instead.
   const isGapOfRules = gap?.cause === 'namespace' && pods.every(({ createdMs }) => createdMs <= rulesSinceMs);
   if (gap !== undefined && !isGapOfRules)
     return {

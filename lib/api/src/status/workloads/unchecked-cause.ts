@@ -1,4 +1,4 @@
-/** Why a container runs unchecked. An agent reports the key in its metrics. */
+/** The reasons why a container can run unchecked, with their descriptions. An agent reports the key in its metrics. */
 const CAUSES = {
   policyUnread: 'the agent could not get a policy of the namespace from the API server',
   policyNotLoaded: 'a policy is missing, or has failed to load on the node',
@@ -8,7 +8,7 @@ const CAUSES = {
 
 export type UncheckedCause = keyof typeof CAUSES;
 
-/** A newer agent can report other causes. */
+/** Describes why a container runs unchecked. The cause may be an unknown one that a newer agent reports. */
 export function describeUncheckedCause(cause: string): string {
   return Object.hasOwn(CAUSES, cause)
     ? CAUSES[cause as UncheckedCause]

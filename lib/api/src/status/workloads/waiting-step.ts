@@ -1,18 +1,26 @@
-// What brings a waiting workload closer to protect mode. The preview, `workloads` and the page only word this answer.
+// Chooses the next step for a workload that stays in monitor mode until it is ready for protect mode. The preview of
+// `protect`, the command `workloads` and the browser page all show this one answer.
 import { isRunning } from './observation.ts';
 import type { Readiness } from './readiness.ts';
 import type { Naming } from '../../policy/exceptions/narrow-scope.ts';
 
-/** A start is overdue after the time of observation, but not before the default deadline of a Deployment's rollout. */
+/**
+ * The shortest time to wait for a pod to start before the user is asked to decide. It equals the default progress
+ * deadline of a Deployment. If the required monitoring time is longer, that time is used.
+ */
 const LEAST_START_MS = 600_000;
 
 /**
- * Why only the user can end the waiting.
- * - `acknowledged`: every violation is. `noGrant`: no narrow rule allows what it runs.
- * - `notRepeated`: a shell whose command is unknown has not run again. `unrecordable`: a redaction hides whether it is allowed.
- * - `noStart`: nothing shows a start, and no command causes one. `youngRun`: each run may end before its time has passed.
- * - `runUnderWay`: a CronJob's active run hides when its last successful one began.
- * - `notEnforced`: its node does not check it.
+ * The reasons why a workload will not become ready by itself, so that the user must decide whether to protect it.
+ * - `acknowledged`: all violations that would be denied were acknowledged instead of allowed.
+ * - `intruder`: a violation looks like an attack.
+ * - `noGrant`: no narrow exception allows what the workload runs.
+ * - `notRepeated`: a shell whose command was not recorded has not run again.
+ * - `unrecordable`: redaction hides whether a shell command is allowed.
+ * - `noStart`: no pod has started under monitoring, and no command would start one.
+ * - `youngRun`: each one-off pod may end before it has been monitored for long enough.
+ * - `runUnderWay`: a CronJob's active run hides when its last successful run began.
+ * - `notEnforced`: the workload's node does not check it.
  * - `unreachableNode`: the workload has or had a pod on a node that Kubernetes cannot reach.
  */
 export type ProtectCause =
@@ -27,7 +35,16 @@ export type ProtectCause =
   | 'notEnforced'
   | 'unreachableNode';
 
-/** `start`: one is under way, or scheduled. `check`: a node or the controller has yet to confirm the rules. */
+/**
+ * The next step that brings a workload closer to protect mode.
+ * - `round`: run `protect --ready-after` again, because the workload is ready.
+ * - `grant`: allow what the workload runs, or begin to record its shell commands.
+ * - `restart`: restart the workload, so that its startup is monitored.
+ * - `start`: wait for a pod that is starting or scheduled.
+ * - `check`: check the node or the controller, which has not confirmed the rules.
+ * - `date`: wait until `atMs`.
+ * - `protect`: decide whether to protect the workload although it is not ready.
+ */
 export type WaitingStep =
   | { readonly kind: 'round' | 'grant' | 'restart' | 'start' | 'check' }
   | {
@@ -40,17 +57,21 @@ export type WaitingStep =
 export interface StepFacts {
   readonly kind: string;
   readonly naming: Naming;
-  /** It has acknowledged violations, and protect mode would deny none of its active ones. */
+  /** Whether the workload has acknowledged violations, and protect mode would deny none of its active ones. */
   readonly isAcknowledged: boolean;
-  /** Whether a command allows what would be denied, or begins to record it. Asked only if needed, because that is slow. */
+  /**
+   * Whether a command of the plugin can allow the execs that would be denied, or begin to record their arguments. This
+   * is a function because it is slow, and is not always needed.
+   */
   readonly hasGrant: () => boolean;
   readonly leastObservedMs: number;
   readonly nowMs: number;
 }
 
 /**
- * The one next step. Further steps can follow it, such as a date after a restart, but each chain ends in `round` or
- * `protect` once the nodes answer and nothing new is lost. `protect` promises nothing about the tasks of the workload.
+ * Returns the next step that brings a workload closer to protect mode. More steps can follow, such as waiting after a
+ * restart. Once the nodes answer and no more violations are lost, the last step is always `round` or `protect`. The
+ * step `protect` does not promise that the workload will keep working.
  */
 export function chooseStep(readiness: Readiness, facts: StepFacts): WaitingStep {
   const { denied, problem, observation } = readiness;
@@ -65,7 +86,7 @@ export function chooseStep(readiness: Readiness, facts: StepFacts): WaitingStep 
     if (gap.cause === 'grant' && gap.lostMs > facts.nowMs)
       return { kind: 'date', atMs: gap.lostMs, awaits: 'endOfGrant' };
     if (gap.cause === 'shellCommand' && facts.hasGrant()) return { kind: 'grant' };
-    // A new start would have the same credential redacted.
+    // The arguments were recorded, but a part was redacted. A restart would not help, as it would be redacted again.
     if (gap.record?.arguments !== undefined) return { kind: 'protect', cause: 'unrecordable' };
   }
   if (lastStartMs === undefined) return chooseStart(readiness, facts);
@@ -87,7 +108,8 @@ function chooseForDenials(readiness: Readiness, facts: StepFacts): WaitingStep {
   );
   if (obstacle?.cause !== 'shell' || !isUnrecorded) return { kind: 'protect', cause: 'noGrant' };
 
-  // These shells ran before the recording began. A start or a schedule repeats them, and then shows their commands.
+  // These shells ran before the policy began to record arguments. Their commands will be recorded when they run again,
+  // at the next start of a pod or on a schedule.
   const seenMs = Math.max(...denied.map(({ exec }) => Date.parse(exec.lastObservedTimestamp ?? '') || 0));
   if ((observation.lastStartMs ?? 0) <= seenMs) return chooseStart(readiness, facts);
   const atMs = Math.max(seenMs, observation.sinceMs) + facts.leastObservedMs;
@@ -96,7 +118,10 @@ function chooseForDenials(readiness: Readiness, facts: StepFacts): WaitingStep {
     : { kind: 'protect', cause: 'notRepeated' };
 }
 
-/** A pod on an unreachable node keeps the phase `Running` until the node returns or is deleted, so a restart does not help. */
+/**
+ * Whether the workload has or had a pod on an unreachable node. Such a pod keeps the phase `Running` until the node
+ * returns or is deleted, so restarting the workload does not help.
+ */
 function dependsOnUnreachableNode({ problem, observation }: Readiness): boolean {
   const problems = [problem, ...observation.pods.filter(isRunning).map((pod) => pod.problem)];
   return problems.some((each) => each?.kind === 'notConfirmed' && each.isUnreachable === true);
@@ -111,7 +136,8 @@ function chooseStart(readiness: Readiness, facts: StepFacts): WaitingStep {
     nowMs < fromMs + Math.max(leastObservedMs, LEAST_START_MS)
       ? { kind: 'start' }
       : { kind: 'protect', cause };
-  // With runs that overlap and are deleted, one is always under way, and none shows when it began.
+  // A run of the CronJob has succeeded since monitoring began, but it is not known to have begun after that. If the
+  // runs overlap and their pods are deleted, that stays so, and waiting for a later run must end at some point.
   const hasSucceeded = pods.some(
     ({ phase, startedMs = 0, createdMs }) =>
       phase === 'Succeeded' && createdMs <= sinceMs && startedMs > sinceMs,
@@ -121,10 +147,10 @@ function chooseStart(readiness: Readiness, facts: StepFacts): WaitingStep {
   const starting = newPods.find(({ phase, problem }) => phase !== 'Failed' && problem === undefined);
   if (starting !== undefined && lastStartMs === undefined) return awaitFrom(starting.createdMs);
   if (kind === 'CronJob') return awaitFrom(sinceMs);
-  // Its finished pods stay, so the next run will show a start.
+  // This workload's finished pods are not deleted, so it is enough to wait for its next pod.
   const keepsRuns = naming === 'run' && pods.some(({ phase }) => phase === 'Succeeded');
   if (keepsRuns && observation.gap !== undefined) return awaitFrom(sinceMs);
-  // Nothing replaces the pod of a run.
+  // A one-off pod is not replaced when it is deleted, so a restart is suggested only for other workloads.
   return naming !== 'run' && pods.some(isRunning)
     ? { kind: 'restart' }
     : { kind: 'protect', cause: 'noStart' };

@@ -9,8 +9,9 @@ export interface Protection {
 }
 
 /**
- * Adds one pod to the protection of its workload's other pods. A pod whose node has not confirmed its policies is
- * ignored, because that node still enforces what it last loaded. So the result is undefined while all pods are unconfirmed.
+ * Returns the protection of a workload after one more of its pods is taken into account. A pod whose node has not
+ * confirmed its policies is ignored, because that node still enforces what it last loaded. The result therefore stays
+ * undefined while all pods are unconfirmed.
  */
 export function addPodProtection(others: Protection | undefined, pod: PodVerdict): Protection | undefined {
   if (pod.state === 'unknown' || pod.state === 'exempt') return others;

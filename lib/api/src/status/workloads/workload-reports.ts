@@ -1,4 +1,5 @@
-// The Reports of openreports.io that the controller writes: one for each workload, with its violations and its state.
+// Builds the `Report` objects of openreports.io that the controller writes. Each workload gets one Report, with its
+// violations and its state.
 import { createHash } from 'node:crypto';
 import { API_VERSION, PRODUCT, WORKLOAD_POLICY_KIND } from '../../resources/api-names.ts';
 import { MAX_VIOLATION_RECORDS } from '../../resources/limits.ts';
@@ -18,14 +19,14 @@ const NO_POLICY = 'no policy applies';
 
 type Outcome = 'pass' | 'fail' | 'warn' | 'error' | 'skip';
 
-/** An entry of a Report. Its other fields are only written. */
+/** An entry in the `results` of a Report. The type has only the field that this file reads back. */
 interface Result {
   readonly result: Outcome;
 }
 
 /** The active violations of one policy. */
 export interface ViolatedPolicy {
-  /** Its status has no room for more records, although it may have fewer than the limit. */
+  /** Whether the policy's status has no room for more violations. Large records can fill it before the count does. */
   readonly isFull?: boolean;
   readonly name: string;
   readonly uid: string;
@@ -35,9 +36,11 @@ export interface ViolatedPolicy {
 /** The name, the owners and the content of a `Report` of openreports.io/v1alpha1. */
 export interface WorkloadReport {
   readonly name: string;
-  /** The policies of its results, so that it does not outlast them. */
+  /**
+   * The policies that apply to the workload or that it violated. Kubernetes deletes the Report with the last of them.
+   */
   readonly ownerReferences: readonly OwnerReference[];
-  /** See {@link JudgedWorkload}. */
+  /** The UID of the workload's oldest pod, if it has a pod. */
   readonly podUid: string | undefined;
   readonly content: {
     readonly source: string;
@@ -60,9 +63,9 @@ export interface JudgedWorkload extends WorkloadReference, Verdict {
 }
 
 /**
- * One report for each workload of a namespace that runs or has active violations. Violations give one result for each
- * policy, container, executable and action, and for the caller if a condition is against it. Results have no counts
- * and no pods, so a repeat changes nothing and causes no notification.
+ * Returns a Report for each workload of a namespace that has pods or active violations. Violations give one result for
+ * each policy, container, executable and action, and for each caller if a rule on callers or arguments was violated.
+ * Results contain no counts and no pod names, so a repeated violation changes nothing and causes no notification.
  */
 export function toWorkloadReports(
   namespace: string,
@@ -109,7 +112,10 @@ function keyOf({ kind, name }: WorkloadReference): string {
   return JSON.stringify({ kind, name });
 }
 
-/** Agents report the names of workloads, so they may not be valid in the name of an object. */
+/**
+ * Returns the name of a workload's Report. The workload's name comes from an agent and may not be a valid object name,
+ * so it is cleaned and shortened, and a hash keeps it unique.
+ */
 function toReportName(workload: WorkloadReference): string {
   const readable = `${workload.kind}-${workload.name}`
     .toLowerCase()
@@ -130,7 +136,7 @@ function toScope(
   return { apiVersion: `${type.group}/${type.version}`, ...scope };
 }
 
-/** The most serious results come first, so the size limit cuts off the least serious. */
+/** Builds the body of a Report. The most serious results come first, so the size limit cuts off the least serious. */
 function toContent(scope: Record<string, string>, results: readonly Result[]): WorkloadReport['content'] {
   const {
     error = [],
@@ -153,7 +159,10 @@ function toContent(scope: Record<string, string>, results: readonly Result[]): W
   };
 }
 
-/** @param identity the namespace and the key of the workload */
+/**
+ * Returns the results of a Report for a workload's violations.
+ * @param identity the namespace and the key of the workload, which become part of each result's ID
+ */
 function toViolationResults(identity: readonly string[], findings: readonly Finding[]): Result[] {
   const byResult = Map.groupBy(findings, (finding) => {
     const { policy, containerName, executablePath, action, reason, caller = '' } = finding;
@@ -167,10 +176,9 @@ function toViolationResults(identity: readonly string[], findings: readonly Find
 }
 
 /**
- * The results that are not violations. They do not show `unknown`: the node's kernel still enforces, and each edit or
- * restart would rewrite the reports.
- *
- * @param unviolated the workload's policies without an active violation of it
+ * Returns the results of a Report that describe the workload's state rather than its violations. The state `unknown`
+ * gets no result of its own: the kernel still enforces, and every policy edit or agent restart would rewrite Reports.
+ * @param unviolated the workload's policies that have no active violation by this workload
  */
 function toStateResults(
   identity: readonly string[],

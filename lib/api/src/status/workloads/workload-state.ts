@@ -1,4 +1,5 @@
-// How well a pod is protected. `workloads`, `status`, the browser page, the metrics and the reports all show this state.
+// Decides how well a pod is protected. The commands `workloads` and `status`, the browser page, the metrics and the
+// Reports all show this state.
 import { type AppliedPolicy, type NamespacePolicies, selectPolicies } from '../../policy/applied-policies.ts';
 import type { PolicyMode } from '../../resources/container-rules.ts';
 import { hasConditions, isEnabled } from '../../resources/rule-settings.ts';
@@ -16,8 +17,8 @@ import { earlier } from '../../schema/timestamp.ts';
 import type { EffectiveRules } from '../../policy/effective-rules.ts';
 
 /**
- * From the least protected to the most. `unknown` is shown as "not confirmed": the node's kernel enforces what it
- * last loaded. `exempt`: a pod of the product itself.
+ * The states of a pod, from the least protected to the most. `unknown` is shown as "not confirmed", and means that the
+ * node enforces whatever rules it last loaded. `exempt` is for the pods of Runtime Enforcer itself.
  */
 export const POD_STATES = [
   'notEnforceable',
@@ -30,13 +31,13 @@ export const POD_STATES = [
 
 export type PodState = (typeof POD_STATES)[number];
 
-/** From the least protected to the most. */
+/** The answers to whether a pod's application can start a shell, from the least protected to the most. */
 export const POD_SHELLS = ['unknown', ...SHELL_ACCESS] as const;
 export type PodShell = (typeof POD_SHELLS)[number];
 
 export interface PodFacts extends EnforcementFacts {
   readonly labels: ReadonlyMap<string, string>;
-  /** The containers that run or can still start. */
+  /** The names of the containers that are running or can still start. */
   readonly containers: readonly string[];
   readonly workload?: PodWorkload | undefined;
   /** The image of each container. */
@@ -48,31 +49,37 @@ export interface PodFacts extends EnforcementFacts {
 }
 
 export interface PodPolicy extends Pick<AppliedPolicy, 'role' | 'policy'> {
-  /** The current mode of the containers that it checks; `mixed` if they differ. */
+  /** The current mode of the containers that the policy checks, or `mixed` if their modes differ. */
   readonly mode: PolicyMode | 'mixed';
 }
 
 export interface Verdict<State = PodState> {
   readonly state: State;
-  /** What the state alone does not show; may be empty. */
+  /** An explanation of the state for the user, or an empty string. */
   readonly note: string;
 }
 
 export interface PodVerdict extends Verdict {
-  /** Each policy that applies to one of its containers. */
+  /** The policies that apply to at least one of the pod's containers. */
   readonly policies: readonly PodPolicy[];
-  /** `protect` for a container under at least one policy in that mode. Undefined if none is checked. */
+  /**
+   * The mode of the pod's containers, or `mixed` if they differ. A container is in protect mode if any of its policies
+   * is. The field is undefined if no policy checks any container.
+   */
   readonly mode: PodPolicy['mode'] | undefined;
-  /** Of its most open container; `unknown` if its node has not confirmed the policies. */
+  /**
+   * Whether the application can start a shell, in the pod's least restricted container. It is `unknown` if the pod is
+   * not enforceable, or if its node has not confirmed the policies.
+   */
   readonly shell: PodShell;
-  /** Set if the cause of the state is in the node or the controller, and not in the pod. */
+  /** The kind of problem, if the state is caused by the node or the controller rather than by the pod. */
   readonly enforcementProblem?: EnforcementProblem['kind'];
 }
 
 /**
- * A pod has the state of its least protected container. It is `protected` only if its node has confirmed every policy.
- *
- * @param named the policy that its label names, if that exists
+ * Returns the state of a pod, which is the state of its least protected container. A pod is `protected` only if its
+ * node has confirmed every policy.
+ * @param named the policy that the pod's label names, if that policy exists
  */
 export function judgePod(
   pod: PodFacts,
@@ -109,13 +116,16 @@ export function judgePod(
       enforcementProblem: kind,
     };
   }
-  /** The node may still have a former policy. That policy can only deny more, so it matters only here. */
+  /**
+   * Returns a state other than `protected`, unless the node may still enforce a policy that no longer applies. Such a
+   * policy can only deny more, so a protected pod needs no such check.
+   */
   function toUnprotectedVerdict(state: PodState, note = ''): PodVerdict {
     const former = findFormerProblem(enforcement);
     return former === undefined ? toVerdict(state, note) : toProblemVerdict(former);
   }
 
-  // These two depend on the pod alone, so any container name will do.
+  // `isExempt` and `unresolved` are the same for all containers of the pod, so an empty container name is enough.
   const { isExempt, unresolved } = selectPolicies(subjectOf(''), named, others);
   if (isExempt && policies.length === 0) return toVerdict('exempt');
   if (unresolved?.kind === 'invalid') return toVerdict('notEnforceable', unresolved.message);
@@ -135,7 +145,7 @@ export function judgePod(
 interface JudgedContainer {
   readonly name: string;
   readonly applied: readonly AppliedPolicy[];
-  /** Without a trial, which decides nothing. */
+  /** The policies of `applied` without trials, which never deny an exec. */
   readonly enforced: readonly AppliedPolicy[];
 }
 
@@ -156,7 +166,7 @@ function listPoliciesToConfirm(
   return [...policies];
 }
 
-/** The state of a pod whose node has confirmed its policies. */
+/** Returns the state that the rules give a pod, assuming that its node has confirmed all of them. */
 function judgeRules(containers: readonly JudgedContainer[]): Verdict {
   const namesOf = (some: readonly { readonly name: string }[]) => some.map(({ name }) => name).join(', ');
   const unrestricted = containers.filter(({ enforced }) => enforced.length === 0);
@@ -178,7 +188,7 @@ function judgeRules(containers: readonly JudgedContainer[]): Verdict {
   return { state: 'protected', note: '' };
 }
 
-/** The earliest end of an exception that sets monitor mode. Empty without one. */
+/** Returns a note on when the first temporary exception for monitor mode ends, or an empty string if there is none. */
 function describeOpening(containers: readonly JudgedContainer[]): string {
   const ends = containers
     .flatMap(({ enforced }) => enforced)
@@ -188,25 +198,28 @@ function describeOpening(containers: readonly JudgedContainer[]): string {
   return ends.length > 0 ? `opened until ${ends.reduce(earlier)}` : '';
 }
 
-/** Whether a new file may run, whatever its name and its directory are. */
+/** Whether the rules allow any file that the container creates, whatever its name and its directory are. */
 function allowsEverything({ executables }: EffectiveRules): boolean {
   if (isEnabled(executables, 'denied') || hasConditions(executables)) return false;
   if (isEnabled(executables, 'drift') && !coversEveryDirectory(executables?.allowedDrift)) return false;
   return coversEveryDirectory(executables?.allowedPatterns);
 }
 
-/** A pattern has at most two wildcards, so no other pattern is free of a fixed name and of a fixed depth. */
+/**
+ * Whether one of the patterns matches every name at every depth. A pattern has at most two wildcards, so only the two
+ * patterns below can do that.
+ */
 function coversEveryDirectory(entries: readonly string[] = []): boolean {
   return entries.includes('/**') || entries.includes('/*/**');
 }
 
-/** A workload has the state of its least protected pod. Of equal states, the one with the longest note counts. */
+/** Returns the least protected of the pods' states. Among equal states, the one with the longest note is chosen. */
 export function leastProtected(verdicts: readonly Verdict[]): Verdict | undefined {
   const rank = ({ state }: Verdict) => POD_STATES.indexOf(state);
   return verdicts.toSorted((one, other) => rank(one) - rank(other) || other.note.length - one.note.length)[0];
 }
 
-/** A workload has the access of its most open container. */
+/** Returns the least restrictive of several containers' shell restrictions, or `allowed` for an empty list. */
 export function leastClosed(shells: readonly PodShell[]): PodShell {
   return POD_SHELLS.find((each) => shells.includes(each)) ?? 'allowed';
 }
