@@ -1,5 +1,5 @@
-// The allow-lists of the node. Equal allow-lists are stored once and reference-counted, and each has an ID while it is
-// in the kernel.
+// Manages the allow-lists of this node. Equal allow-lists are stored once and reference-counted. While an allow-list is
+// loaded into the kernel, it has a numeric ID that identifies its entries in the BPF maps.
 
 import { finishSteps, type Steps } from '@runtime-enforcer/api/base/steps';
 import { withoutDatedDirectory } from '@runtime-enforcer/api/paths/dated-directory';
@@ -17,11 +17,13 @@ const LIST_ID_MAX = 0xffff_ffff;
 const NO_PATTERNS: readonly PathPattern[] = [];
 const NO_PATHS = new Uint32Array();
 
-/** Policies that allow the same executables share one allow-list. */
+/** A list of allowed programs. Policies that allow the same programs share one `AllowList` object. */
 export interface AllowList extends ListPaths {
-  /** 0 while the allow-list is not in the kernel. */
+  /** The ID under which the allow-list is stored in the kernel, or 0 while the allow-list is not loaded. */
   readonly id: number;
-  /** SHA-256 of its paths, in hexadecimal; equal for equal lists on every node. */
+  /**
+   * The SHA-256 hash of the allow-list's content, in hexadecimal. Equal allow-lists have the same hash on every node.
+   */
   readonly digest: string;
 }
 
@@ -31,31 +33,43 @@ interface MutableAllowList extends AllowList {
   loading: Promise<void> | undefined;
 }
 
-/** Reference-counted allow-lists, deduplicated by content. `take`, `share` and `adopt` each need a `release`. */
+/**
+ * Stores each distinct allow-list once, with a reference count. The methods `take`, `takeInSteps`, `share` and `adopt`
+ * add a reference, which the caller must later give back with `release`.
+ */
 export interface AllowLists {
-  /** Order and duplicates do not matter. */
+  /** Returns the allow-list with this content, and creates it if necessary. Order and duplicates are ignored. */
   take(
     paths: readonly ExecutablePath[],
     patterns?: readonly PathPattern[],
     shellTable?: ShellTable,
   ): AllowList;
-  /** Like `take`, and counts the entries for the tables in a further step: a policy's share counts all its lists at once. */
+  /**
+   * Does the work of `take` in steps, so that the event loop can run in between. It also counts the kernel entries of
+   * the patterns in advance, because the capacity check later needs the counts of all allow-lists of a policy at once.
+   */
   takeInSteps(rule: Pick<NodeRule, 'paths' | 'patterns' | 'shellTable'>): Steps<AllowList>;
   share(list: AllowList): AllowList;
-  /** Registers an allow-list that the previous agent loaded. */
+  /** Registers an allow-list that the previous agent process left in the kernel under `id`. */
   adopt(
     id: number,
     paths: readonly ExecutablePath[],
     patterns?: readonly PathPattern[],
     shellTable?: ShellTable,
   ): AllowList;
-  /** Idempotent. Rejects as {@link AllowedTables.add} does. */
+  /** Writes the allow-list into the kernel, unless it is already there. Rejects like {@link AllowedTables.add}. */
   load(list: AllowList): Promise<void>;
-  /** No policy word may refer to the allow-list. Rejects with a NativeError. */
+  /**
+   * Removes the allow-list from the kernel. The caller must first make sure that no entry of the `policies` map refers
+   * to the allow-list. Rejects with a NativeError.
+   */
   unload(list: AllowList): Promise<void>;
-  /** The last release unloads the allow-list after a grace period. Returns whether it did. Rejects with a NativeError. */
+  /**
+   * Gives back one reference. After the last reference, waits until running BPF programs have finished, and removes the
+   * allow-list from the kernel. Returns whether the allow-list was removed from the kernel. Rejects with a NativeError.
+   */
   release(list: AllowList): Promise<boolean>;
-  /** Skips the IDs that existing map entries use. */
+  /** Makes new allow-list IDs start above `highest`, so that they do not collide with entries already in the maps. */
   reserveIds(highest: number): void;
 }
 
@@ -71,7 +85,10 @@ export function createAllowLists(
   let lastId = 0;
 
   const mutable = (list: AllowList): MutableAllowList => list as MutableAllowList;
-  /** IDs are reused as late as possible, because a running BPF program may still hold a freed one. */
+  /**
+   * Allocates an allow-list ID. A freed ID is reused as late as possible, because a running BPF program may still hold
+   * it.
+   */
   const nextId = (): number => {
     do lastId = lastId >= LIST_ID_MAX ? 1 : lastId + 1;
     while (idsInUse.has(lastId));
@@ -136,7 +153,8 @@ export function createAllowLists(
     },
     adopt(id, given, patterns, shellTable) {
       const list = take(given, patterns, shellTable);
-      // If the maps hold the same content twice, the caller removes the second copy.
+      // The kernel may hold the same allow-list under two IDs. The first ID is kept, and the caller removes the other
+      // copy.
       if (list.id === 0) {
         list.id = id;
         idsInUse.add(id);
@@ -173,7 +191,8 @@ export function createAllowLists(
       const isLoaded = list.id !== 0;
       if (isLoaded) {
         await grace.passed();
-        // All allow-lists of a policy wait for the same grace period, and the hints of patterns take time to compute.
+        // All allow-lists of a policy finish waiting at the same moment. Unloading patterns takes processor time, so
+        // the work is spread out to keep the event loop responsive.
         if (list.patterns.length > 0) await pace();
         await unload(list);
       }
@@ -187,12 +206,18 @@ export function createAllowLists(
   };
 }
 
-/** An allow-list of another version of the agent can have the same digest, and other names of shells. */
+/**
+ * Returns the key under which equal allow-lists are found. The key includes the number of entries, because another
+ * agent version can add different shell names to an allow-list and still compute the same digest.
+ */
 function contentKey(digest: string, entries: ArrayLike<unknown>): string {
   return `${digest} ${entries.length}`;
 }
 
-/** The short paths of listed files in volumes, without those that are listed themselves. */
+/**
+ * Returns the listed paths without kubelet's dated volume directory: `/health/..2026_03_01_08_00_00.1/ping.sh` becomes
+ * `/health/ping.sh`. Leaves out paths that have no such directory, and results that are already listed.
+ */
 function* shortenPaths(listed: readonly ExecutablePath[]): Steps<readonly ExecutablePath[]> {
   const short: ExecutablePath[] = [];
   for (const path of listed) {

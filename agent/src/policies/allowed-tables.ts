@@ -1,5 +1,6 @@
-// Writes the entries of allow-lists to the `allowed_*` maps, and their shell tables to `shell_tables`, and removes them.
-// Each map has its own key size. Calls are batched and run outside the event loop.
+// Writes allow-lists into the BPF maps, and removes them again. Each path goes into the smallest `allowed_*` map whose
+// keys are long enough, and the compiled shell commands go into `shell_tables`. The system calls are batched, and run
+// outside the event loop.
 
 import type { PathPattern } from '@runtime-enforcer/api/paths/path-pattern';
 import { countBlocks, type ShellTable } from '@runtime-enforcer/api/shell/shell-table';
@@ -14,7 +15,7 @@ import { toPatternEntries } from './pattern-entries.ts';
 
 /** Encoding a pattern takes about as long as encoding this many paths. */
 const PATTERN_WEIGHT = 8;
-/** The value of an entry that matches unconditionally. Previous agents wrote 0x01010101. */
+/** The map value of an entry that matches unconditionally. Earlier agent versions wrote 0x01010101 instead. */
 const ORDINARY = 0;
 
 export class TableFullError extends Error {
@@ -30,19 +31,19 @@ export class TableFullError extends Error {
   }
 }
 
-/** What the map with keys of this size holds. */
+/** Describes for an error message what the map with this key size holds, such as "paths of up to 28 bytes". */
 export function describeContent(keyBytes: number): string {
   return keyBytes === BLOCK_KEY_LAYOUT.size
     ? 'shell commands'
     : `paths of up to ${keyBytes - LIST_ID_BYTES} bytes`;
 }
 
-/** Paths as numbers of the {@link PathInterner}. */
+/** The content of an allow-list. Each path is stored as the number that the {@link PathInterner} gave it. */
 export interface ListPaths {
   readonly paths: Uint32Array;
-  /** These match only if the BPF program removed the kubelet's dated directory. */
+  /** Paths that match only after the BPF program has removed kubelet's dated volume directory from a file's path. */
   readonly shortened: Uint32Array;
-  /** Sorted. */
+  /** The paths with wildcards, in sorted order. */
   readonly patterns: readonly PathPattern[];
   readonly shellTable?: ShellTable | undefined;
 }
@@ -52,13 +53,18 @@ export interface ListEntries extends ListPaths {
 }
 
 export interface AllowedTables {
-  /** Writes and verifies the entries. Rolls back and rejects with a {@link TableFullError} or a NativeError. */
+  /**
+   * Writes the entries of an allow-list, and checks that they are in the maps. On failure, removes what was written and
+   * rejects with a {@link TableFullError} or a NativeError.
+   */
   add(list: ListEntries): Promise<void>;
-  /** Rejects with a NativeError. Remaining entries are unreachable. */
+  /**
+   * Deletes the entries of an allow-list. Rejects with a NativeError; entries that are left behind are never looked up.
+   */
   remove(list: ListEntries): Promise<void>;
-  /** Writes the pattern entries of a loaded allow-list again. Rejects like `add`, without a rollback. */
+  /** Writes the patterns of a loaded allow-list again. Rejects like `add`, but does not remove what was written. */
   restorePatterns(list: ListEntries): Promise<void>;
-  /** The number of entries of an allow-list, by the key size of their table. */
+  /** Returns how many entries an allow-list needs in each BPF map. The maps are identified by their key size. */
   entriesOf(list: ListPaths): ReadonlyMap<number, number>;
   capacity(keyBytes: number): number;
   readonly pathBytesMax: number;
@@ -139,7 +145,10 @@ function entryLengths(list: ListPaths, paths: PathInterner): number[] {
   return lengths;
 }
 
-/** Throws a RangeError for a path that is too long for every table. */
+/**
+ * Encodes allow-lists as map keys and values, grouped by the smallest map that can hold each path. Throws a RangeError
+ * if a path is too long for every map.
+ */
 function keysByTable(
   tables: readonly AllowedTable[],
   paths: PathInterner,
@@ -151,7 +160,7 @@ function keysByTable(
     texts: [] as string[],
     values: [] as number[],
   }));
-  /** `text` has one character for each byte. */
+  /** Adds an entry to the smallest map that can hold it. Each character of `text` stands for one byte. */
   const append = (id: number, text: string, value: number): void => {
     for (let i = 0, into; (into = perTable[i]) !== undefined; i++) {
       if (text.length + LIST_ID_BYTES > into.table.keyBytes) continue;

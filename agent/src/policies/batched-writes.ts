@@ -1,18 +1,20 @@
-// Merges concurrent writes of allow-lists into batches, because each batch costs a system call for each table. If a batch
-// fails and can be undone, its allow-lists are retried one at a time, so that an oversized one cannot make others fail.
+// Combines concurrent writes of allow-lists into batches, to save system calls. If a batch fails and can be undone, its
+// allow-lists are retried one at a time, so that one oversized allow-list cannot make the others fail.
 
 import { toError } from '@runtime-enforcer/api/base/errors';
 
-/** Trades the number of system calls against the latency of other writers. */
+/**
+ * The maximum size of a batch, in paths. Larger batches need fewer system calls, but make other writers wait longer.
+ */
 const BATCH_WEIGHT_MAX = 8_192;
-/** The kernel processes one batch while the next is prepared. */
+/** The number of batches in progress at once. With two, the kernel processes one batch while the next is prepared. */
 const BATCHES_MAX = 2;
 
 interface BatchedWritesOptions<List> {
   readonly write: (lists: readonly List[]) => Promise<void>;
-  /** Without it, all allow-lists of a failed batch fail. */
+  /** Removes what a failed `write` left behind. If `undo` is absent, a failed batch is rejected without retries. */
   readonly undo?: (lists: readonly List[]) => Promise<void>;
-  /** The cost of an allow-list, in paths. */
+  /** Returns how much an allow-list adds to the size of a batch, in paths. */
   readonly weightOf: (list: List) => number;
 }
 
@@ -25,7 +27,7 @@ interface Job<List> {
 export class BatchedWrites<List> {
   readonly #options: BatchedWritesOptions<List>;
   readonly #waiting: Job<List>[] = [];
-  /** The jobs of failed batches. They run when no batch does. */
+  /** The jobs from failed batches. They are retried one at a time, once no batch is running. */
   readonly #retries: Job<List>[] = [];
   #runningBatches = 0;
   #isRetrying = false;
@@ -69,7 +71,7 @@ export class BatchedWrites<List> {
     }
   }
 
-  /** The oldest jobs up to the limit, and at least one. */
+  /** Removes the oldest jobs from the queue, up to `BATCH_WEIGHT_MAX`. Always takes at least one job. */
   #takeBatch(): Job<List>[] {
     let weight = 0;
     let count = 0;
@@ -92,7 +94,10 @@ export class BatchedWrites<List> {
     }
   }
 
-  /** If an undo fails, its entries are unreachable, and are removed at the next start. */
+  /**
+   * Undoes the failed batches, and writes their allow-lists one at a time. A failed undo is ignored, because the
+   * entries that it leaves are never looked up, and the agent removes them at its next start.
+   */
   async #runRetries(): Promise<void> {
     const { write, undo } = this.#options;
     const jobs = this.#retries.splice(0);

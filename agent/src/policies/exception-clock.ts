@@ -1,18 +1,18 @@
-// Ends exceptions by the wall clock. The kernel ends an opening by itself; the paths and settings of an exception are
-// part of a rule, which has to be written again.
+// Ends the exceptions of policies when their `until` time has passed. The kernel ends temporary monitor mode by itself,
+// but only the agent can remove the paths and settings that an exception added.
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
 import type { CountFailure } from '../kernel/failures.ts';
 import { isOutdated } from './exception-rules.ts';
 import type { PolicyEntry } from './policy-entry.ts';
 
-/** A timer does not follow the wall clock when that is set, or across a suspension. */
+/** How often the wall clock is checked. One long timer would miss a change of the clock, or a suspended machine. */
 const CLOCK_CHECK_MS = 1_000;
 const RETRY_MS = 10_000;
 
 interface ExceptionClockParts {
-  /** Resolves the outdated rules of a policy again. */
+  /** Recomputes the rules of a policy after one of its exceptions has ended. */
   readonly update: (entry: PolicyEntry) => Promise<void>;
-  /** Corrects the ends that the kernel holds. May throw. */
+  /** Corrects the end times that are stored in the kernel, if the wall clock has been changed. May throw. */
   readonly followClock: () => void;
   readonly log: Logger;
   readonly countFailure: CountFailure;
@@ -20,7 +20,10 @@ interface ExceptionClockParts {
 
 export class ExceptionClock {
   readonly #parts: ExceptionClockParts;
-  /** The policies that have rules with exceptions, each with the monotonic time before which it is not updated. */
+  /**
+   * The policies whose exceptions apply on this node. Each value is the `performance.now()` time before which the
+   * policy is not updated again, for example after a failure.
+   */
   readonly #watched = new Map<PolicyEntry, number>();
   #timer: NodeJS.Timeout | undefined;
   #isStopped = false;
@@ -29,7 +32,10 @@ export class ExceptionClock {
     this.#parts = parts;
   }
 
-  /** Watches a policy for as long as it has rules with exceptions, also after it is deleted. */
+  /**
+   * Starts checking a policy for ended exceptions. The checks continue while any exception of the policy applies on
+   * this node, even after the policy is deleted.
+   */
   watch(entry: PolicyEntry): void {
     if (this.#isStopped) return;
     if (!this.#watched.has(entry)) this.#watched.set(entry, 0);

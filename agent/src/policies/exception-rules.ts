@@ -1,6 +1,6 @@
-// The rule of a container to which exceptions apply. It follows the exceptions in place, so their start and their end
-// need one write of a policy word, and no new binding. The end of monitor mode needs not even that: the word holds
-// protect mode, and the kernel monitors until the end of the opening.
+// Computes what the kernel must enforce on a container to which exceptions apply. When an exception starts or ends, the
+// agent rewrites the container's entry in the `policies` map, so the container is not bound again. Temporary monitor
+// mode ends without any write: the entry says protect mode, and the kernel only monitors until a stored end time.
 import type { Steps } from '@runtime-enforcer/api/base/steps';
 import { monitorWindowOf } from '@runtime-enforcer/api/policy/binding';
 import {
@@ -15,7 +15,10 @@ import type { AllowLists } from './allow-list.ts';
 import type { RuleVersion } from './policy-rule.ts';
 import type { KernelSettings } from './policy-words.ts';
 
-/** The rule of a container as it is now, with a reference to its allow-list. Undefined if the policy leaves it free. */
+/**
+ * Returns the rules that a policy has for a container now, including exceptions, or undefined if the policy does not
+ * restrict the container. The caller must release the allow-list of the result.
+ */
 export function* takeExceptionRule(
   lists: AllowLists,
   spec: WorkloadPolicySpec,
@@ -37,9 +40,10 @@ export function* takeExceptionRule(
 }
 
 /**
- * The first time at which rules that monitor will protect, if there is one. The last exception with a mode sets the
- * mode, so this takes one pass from the end. Resolving the rules at each of 1,000 ends would block the event loop.
- * @param lasting the same rules after all ends
+ * Returns the time at which temporary monitor mode ends, or undefined if the rules already protect or never will. The
+ * last exception that has a mode decides the mode, so one backward pass suffices. Resolving the rules at each of 1,000
+ * end times would block the event loop.
+ * @param lasting the same rules after all temporary exceptions have ended
  */
 export function findOpeningEnd(rules: EffectiveRules, lasting: EffectiveRules): number | undefined {
   if (rules.mode === 'protect') return undefined;
@@ -53,7 +57,7 @@ export function findOpeningEnd(rules: EffectiveRules, lasting: EffectiveRules): 
   return lasting.mode === 'protect' ? openUntilMs : undefined;
 }
 
-/** Whether an exception of the version has ended, or the clock was set back. */
+/** Returns whether rules must be recomputed, because an exception has ended or the wall clock was set back. */
 export function isOutdated(version: RuleVersion | undefined, nowMs: number): boolean {
   const resolution = version?.resolution;
   return resolution !== undefined && (nowMs < resolution.fromMs || nowMs >= resolution.untilMs);

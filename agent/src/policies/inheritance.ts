@@ -1,5 +1,6 @@
-// Takes over the policy words and allow-lists of the previous agent. The maps store no names, so a policy ID stays
-// unclaimed until a container that uses it is bound: the label of its pod identifies the policy.
+// Takes over the policies and allow-lists that the previous agent process left in the kernel. The BPF maps store only
+// numeric policy IDs, and no names. An ID therefore stays "unclaimed" until the agent binds a container that uses the
+// ID, and learns the policy's name from that container's pod.
 
 import {
   displayExecutable,
@@ -27,11 +28,14 @@ import type { PolicyWord, PolicyWords } from './policy-words.ts';
 
 export interface Inheritance {
   claim(policyId: number): InheritedPolicy | undefined;
-  /** The allow-lists of the unclaimed IDs. Containers that are not known yet may be using them. */
+  /** Returns the allow-lists of the unclaimed policy IDs. Containers that the agent has not seen yet may use them. */
   unclaimedLists(): ReadonlySet<AllowList>;
-  /** Assigns the ID to a rule. */
+  /** Records that an inherited policy ID now belongs to `rule`. */
   claimed(policyId: number, rule: PolicyRule): void;
-  /** Forgets all IDs but `kept`, and removes the unclaimed ones. Returns whether there were any. Rejects with a NativeError. */
+  /**
+   * Forgets all inherited policy IDs except those in `kept`, and removes the unclaimed IDs among them from the kernel.
+   * Returns whether any ID was removed. Rejects with a NativeError.
+   */
   drop(kept: ReadonlySet<number>): Promise<boolean>;
 }
 
@@ -50,7 +54,10 @@ interface Parts {
   readonly countFailure: CountFailure;
 }
 
-/** Reads the maps and removes unreferenced allow-lists. Rejects with a NativeError. */
+/**
+ * Reads what the previous agent left in the BPF maps, and removes the allow-lists that no policy uses. Rejects with a
+ * NativeError.
+ */
 export async function createInheritance(parts: Parts): Promise<Inheritance> {
   const { lists, words, grace, log } = parts;
   const found = await words.adopt();
@@ -70,7 +77,8 @@ export async function createInheritance(parts: Parts): Promise<Inheritance> {
     if (list.patterns.length > 0) withPatterns.add(list);
     inherited.set(id, { kind: 'free', word, list });
     if (list.id !== word.list) {
-      // A duplicate: the previous agent exited during an update.
+      // The previous agent exited during an update, and left the same allow-list under two IDs. Point the policy to the
+      // first copy, so that the second copy can be removed.
       words.write(id, { ...word, list: list.id });
       duplicates.add(word.list);
     }
@@ -78,7 +86,7 @@ export async function createInheritance(parts: Parts): Promise<Inheritance> {
   content.strays.addLists(duplicates);
   const removed = await content.strays.remove(grace);
   if (removed > 0) log.info({ entries: removed }, 'removed unreferenced allow-list entries');
-  // An agent that does not know patterns removes their shape entries.
+  // If the previous agent was a version without patterns, it has removed the helper entries that patterns need.
   try {
     for (const list of withPatterns) await parts.writer.restorePatterns(list);
   } catch (err) {
@@ -109,11 +117,11 @@ export async function createInheritance(parts: Parts): Promise<Inheritance> {
   };
 }
 
-/** The entries of one table, as the previous agent left them. */
+/** The entries of one BPF map, as the previous agent left them. */
 type TableContent = AllowedTable & Awaited<ReturnType<AllowedTable['map']['entries']>>;
 
 interface StoredLists {
-  /** By list ID. */
+  /** The allowed paths, by allow-list ID. */
   readonly paths: Map<number, ExecutablePath[]>;
   readonly patterns: Map<number, PathPattern[]>;
   readonly shellTables: ReadonlyMap<number, ShellTable>;
@@ -121,7 +129,7 @@ interface StoredLists {
   readonly strays: StrayEntries;
 }
 
-/** Collects the entries that no policy word refers to, or that cannot be decoded, and removes them together. */
+/** Collects the map entries that no policy uses or that cannot be decoded, and removes them together. */
 class StrayEntries {
   readonly #keysByTable: ReadonlyMap<TableContent, Uint8Array[]>;
 
@@ -143,7 +151,7 @@ class StrayEntries {
     }
   }
 
-  /** Removes the entries after a grace period, and returns their number. */
+  /** Waits until running BPF programs have finished, removes the collected entries, and returns their number. */
   async remove(grace: GracePeriod): Promise<number> {
     const tables = [...this.#keysByTable];
     if (tables.every(([, keys]) => keys.length === 0)) return 0;
@@ -155,7 +163,7 @@ class StrayEntries {
   }
 }
 
-/** Decodes the allow-lists with the wanted IDs. The entries of all other lists are strays. */
+/** Reads the allow-lists with the `wanted` IDs from the kernel. All other entries are collected for removal. */
 async function readLists({ maps, countFailure }: Parts, wanted: ReadonlySet<number>): Promise<StoredLists> {
   const contents: readonly TableContent[] = await Promise.all(
     maps.allowed.map(async (table) => ({ ...table, ...(await table.map.entries()) })),
@@ -175,13 +183,14 @@ async function readLists({ maps, countFailure }: Parts, wanted: ReadonlySet<numb
       const id = view.getUint32(i * keyBytes, true);
       highestId = Math.max(highestId, id);
       const key = keys.subarray(i * keyBytes, (i + 1) * keyBytes);
-      // The program of 0.4.0 has been replaced, and its transitions have been converted.
+      // Remove the entries of unused allow-lists, and shell commands in the format of release 0.4.0. The agent has
+      // already converted those shell commands, and has replaced the BPF program that read them.
       if (!wanted.has(id) || isPairKey(key)) {
         strays.addKey(content, key);
         continue;
       }
       const text = entryText(key);
-      // Derived from other entries of the allow-list.
+      // Skip the helper entries that the agent derives from the allow-list's patterns and paths.
       if (isShapeEntry(text) || isShortenedEntry(content, i)) continue;
       const path = commandIn(text) ?? decode(text, (bytes) => pathIn(bytes, internedPaths));
       if (append(paths, id, path)) continue;
@@ -203,7 +212,10 @@ const MARKS = new Set<string>(
   ),
 );
 
-/** Parses an entry, and keeps the mark of its list. */
+/**
+ * Parses a map entry with `parse`. A leading letter that gives the entry's kind, such as `D` for a denied path, is
+ * removed before parsing and put back afterwards.
+ */
 function decode<T extends ExecutablePath | PathPattern>(
   text: Buffer,
   parse: (text: Buffer) => T | undefined,
@@ -214,14 +226,14 @@ function decode<T extends ExecutablePath | PathPattern>(
   return entry === undefined ? undefined : withMark(mark, entry);
 }
 
-/** The text of a command's entry, as `toCommandEntries` writes it. */
+/** Returns a map entry as a string if it is an allowed command (see `toCommandEntries`), and otherwise undefined. */
 function commandIn(text: Buffer): ExecutablePath | undefined {
   const mark = text.toString('latin1', 0, 1);
   const isCommand = mark === COMMAND_MARKS.runtime || mark === COMMAND_MARKS.program;
   return isCommand ? (displayExecutable(text, 'file') as ExecutablePath) : undefined;
 }
 
-/** Returns false if there is no entry to append. */
+/** Adds `entry` to the list with this ID. Returns false, and adds nothing, if `entry` is undefined. */
 function append<T>(lists: Map<number, T[]>, id: number, entry: T | undefined): boolean {
   if (entry === undefined) return false;
   const list = lists.get(id);
@@ -230,7 +242,7 @@ function append<T>(lists: Map<number, T[]>, id: number, entry: T | undefined): b
   return true;
 }
 
-/** Decodes and interns a path. Returns undefined if it is invalid. */
+/** Decodes a path, or returns undefined if the path is invalid. Equal paths share one string through `known`. */
 function pathIn(bytes: Buffer, known: Map<string, ExecutablePath>): ExecutablePath | undefined {
   const raw = bytes.toString('latin1');
   const already = known.get(raw);

@@ -1,5 +1,5 @@
-// Loads the allow-lists of policies, and divides the tables among the namespaces. When a table is full, it evicts
-// allow-lists that no container uses.
+// Loads the allow-lists of policies into the kernel, and keeps one namespace from taking the capacity that others need.
+// When a BPF map is full, the loader evicts allow-lists that no container uses.
 
 import { toError } from '@runtime-enforcer/api/base/errors';
 import { isWithinShare } from '../base/fair-share.ts';
@@ -10,14 +10,21 @@ import { CapacityError, listsInForce, type PolicyEntries, type PolicyEntry } fro
 
 export interface ListLoader {
   /**
-   * Loads all desired allow-lists of a policy, and calls `enforce` in the turn of the last check of its share. Else rolls
-   * back and returns the error.
-   * @param need `starting`: a container waits for the policy
+   * Loads all allow-lists that the latest version of a policy needs. It then calls `enforce` synchronously after the
+   * final capacity check, so that nothing can change in between. On failure, unloads the new allow-lists and returns
+   * the error.
+   * @param need `starting` if a container is waiting for the policy in order to start
    */
   load<T>(entry: PolicyEntry, enforce: () => T, need?: 'starting'): Promise<T | Error>;
-  /** Loads an allow-list that a running container needs, even beyond the share of its namespace. Rejects if it does not fit. */
+  /**
+   * Loads an allow-list that a running container needs, even if the namespace then exceeds its share of the capacity.
+   * Rejects if the BPF maps have no room.
+   */
   loadNeeded(entry: PolicyEntry, list: AllowList): Promise<void>;
-  /** Returns an error if containers may not use the policy with these allow-lists, because its namespace exceeds its share. */
+  /**
+   * Returns an error if using the `wanted` allow-lists would give the policy's namespace more than its share of the BPF
+   * maps. Copies of cluster policies always pass.
+   */
   checkShare(entry: PolicyEntry, wanted: readonly AllowList[]): Error | undefined;
 }
 
@@ -27,7 +34,7 @@ export function createListLoader(
   tables: AllowedTables,
   inheritance: Pick<Inheritance, 'unclaimedLists'>,
 ): ListLoader {
-  /** Concurrent evictions would remove more than necessary. */
+  /** The last queued eviction. Evictions run one at a time, because concurrent ones would remove too much. */
   let evicting: Promise<unknown> = Promise.resolve();
 
   const sizeOf = (some: Iterable<AllowList>, keyBytes: number): number => {
@@ -48,7 +55,7 @@ export function createListLoader(
       const taken = sizeOf(after, keyBytes);
       const held = sizeOf(ownLists, keyBytes);
       if (isWithinShare({ capacity, free: capacity - taken, held, isForClusterPolicy: false })) continue;
-      // A change that needs no more room, such as one of the mode, always succeeds.
+      // A change that needs no additional room, such as a change of the mode, passes even above the share.
       if (taken <= sizeOf(used.flatMap(listsInForce), keyBytes)) continue;
       return new CapacityError(
         `its namespace would take ${held} of the ${capacity} entries for ${describeContent(keyBytes)}, ` +
@@ -59,8 +66,9 @@ export function createListLoader(
   };
 
   /**
-   * Evicts allow-lists that no container uses: first those of the namespace that holds most, last those of cluster
-   * policies. A policy that no container needs displaces only namespaces that hold more than its own would.
+   * Makes room for `list` by evicting allow-lists that no container uses, and returns whether it evicted any. The
+   * namespace with the most entries loses its allow-lists first, and cluster policies lose theirs last. If no container
+   * needs `list` yet, only namespaces with more entries than its own namespace would have are affected.
    */
   const makeRoom = async (entry: PolicyEntry, list: AllowList, keyBytes: number, isNeeded: boolean) => {
     const all = Array.from(entries.all());
@@ -70,7 +78,8 @@ export function createListLoader(
       held.set(namespace, sizeOf(own.flatMap(listsInForce), keyBytes));
     const rankOf = ({ namespace, isManaged }: PolicyEntry, more = 0): number =>
       isManaged ? 0 : (held.get(namespace) ?? 0) + more;
-    // A shared allow-list gets the rank of the policy that would be evicted last.
+    // Allow-lists with a higher rank are evicted first, and rank -1 is never evicted. An allow-list that several
+    // policies share gets the lowest of their ranks.
     const ranks = new Map<AllowList, number>();
     for (const each of all) {
       const rank = each === entry || entries.inUse.has(each) ? -1 : rankOf(each);
@@ -88,7 +97,7 @@ export function createListLoader(
     for (const victim of victims.sort((a, b) => (ranks.get(b) ?? 0) - (ranks.get(a) ?? 0))) {
       const size = sizeOf([victim], keyBytes);
       if (missing <= 0 || size === 0) continue;
-      // All victims are evicted synchronously, so that no container can begin to use one of them in between.
+      // This loop must not await, or a container could start using an allow-list that was chosen for eviction.
       entries.evict(victim);
       evicted.push(victim);
       missing -= size;
@@ -124,14 +133,16 @@ export function createListLoader(
         const isNeeded = need === 'starting' || entries.inUse.has(entry);
         let error = isNeeded ? checkShare(entry, wanted) : undefined;
         if (error === undefined) {
-          // Another policy's failure or eviction can unload a shared allow-list in the meantime.
+          // While this policy is loading, a failure or eviction of another policy can unload an allow-list that both
+          // share. So the loop repeats until all allow-lists are loaded at the same time.
           if (wanted.every(({ id }) => id !== 0)) return enforce();
           const results = await Promise.allSettled(wanted.map((list) => loadOne(entry, list, isNeeded)));
           const failed = results.find((result) => result.status === 'rejected');
           if (failed === undefined) continue;
           error = toError(failed.reason);
         }
-        // Entries that a failed removal leaves are unreachable, and are removed at the next start.
+        // Unload what this attempt has loaded. If that fails, the remaining entries are never looked up, and the agent
+        // removes them at its next start.
         const unclaimed = inheritance.unclaimedLists();
         for (const list of wanted)
           if (!entries.isInForce(list) && !unclaimed.has(list))

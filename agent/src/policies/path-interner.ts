@@ -1,22 +1,22 @@
-// Stores each path once, because most policies list the same paths.
+// Saves memory by storing each path only once, because most policies list the same paths.
 
 import type { Steps } from '@runtime-enforcer/api/base/steps';
 import { executablePathBytes, type ExecutablePath } from '@runtime-enforcer/api/paths/executable-path';
 import type { ContainerRules } from '@runtime-enforcer/api/resources/container-rules';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 
-/** Printable ASCII without escapes needs no decoding. */
+/** Matches a path of printable ASCII without a backslash. Such a path has no escape sequences to decode. */
 const PLAIN = /^[ -[\]-~]*$/;
 
-/** Stores each path once, with a reference count. Allow-lists hold the numbers. */
+/** Gives each distinct path a number and a reference count. Allow-lists store these numbers instead of strings. */
 export interface PathInterner {
   /** Adds a reference and returns the path's number. */
   use(path: ExecutablePath): number;
-  /** The number is reused after its last release. */
+  /** Gives back one reference to a path. After the last reference, the number may be given to another path. */
   release(number: number): void;
   text(number: number): ExecutablePath;
   byteLength(number: number): number;
-  /** The path with one character for each of its bytes. */
+  /** Returns the bytes of the path as a string with one character for each byte. */
   latin1(number: number): string;
   readonly size: number;
 }
@@ -68,14 +68,14 @@ export function createPathInterner(): PathInterner {
   };
 }
 
-/** The sharing cache is cleared at this size. */
+/** The number of distinct paths at which the cache of {@link createPathSharing} is emptied. */
 const MAX_PATHS = 100_000;
 
 export type PathSharing = (policy: WorkloadPolicy) => Steps<WorkloadPolicy>;
 
 /**
- * Deduplicates the strings of parsed policies, most of which list the same paths. Strings are copied, because a V8
- * substring retains the whole source text.
+ * Returns a function that makes parsed policies share the strings of equal paths, to save memory. Each string is copied
+ * once, because a substring in V8 would keep the whole source document in memory.
  */
 export function createPathSharing(): PathSharing {
   let known = new Map<string, ExecutablePath>();

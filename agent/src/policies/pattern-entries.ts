@@ -15,15 +15,17 @@ import {
   ShapeFlag,
 } from '../kernel/gen/abi.ts';
 
-// bpf/pattern.h describes this encoding. Texts have one character per byte.
+// Encodes path patterns as entries of the BPF maps, in the format that bpf/pattern.h describes. The "shape" of a
+// pattern tells the BPF program where the wildcards stand after the pattern's fixed directory. In the strings of this
+// file, each character stands for one byte.
 
 const STORED_STAR = '\0/';
 const DIRECTORY_HASH_MULTIPLIER = 0x9e3779b97f4a7c15n;
-/** The hint that sends the BPF program to the shape entries. */
+/** The value in `pattern_hints` which tells the BPF program to look up the wildcard positions in the allow-list. */
 export const SEVERAL_SHAPES = BigInt(ShapeFlag.SHAPE_MORE);
 
 export interface TableEntry {
-  /** The key after its list id. */
+  /** The part of the map key that follows the allow-list ID. */
   readonly text: string;
   readonly value: number;
 }
@@ -33,7 +35,10 @@ export interface Hint {
   readonly value: bigint;
 }
 
-/** An entry for each pattern, and one for each shape of each directory. */
+/**
+ * Returns the map entries for patterns: one entry for each pattern, and one helper entry for each distinct position of
+ * wildcards after a directory.
+ */
 export function toPatternEntries(patterns: readonly PathPattern[]): TableEntry[] {
   const entries = toByteStrings(patterns).map((bytes) => ({
     text: bytes.replace(/\*\*$/, '').replaceAll('*', STORED_STAR),
@@ -64,14 +69,14 @@ export function isShapeEntry(text: Buffer): boolean {
   return text[0] === 0;
 }
 
-/** The pattern that an entry stores; undefined for any other entry. */
+/** Decodes a map entry into the pattern that it stores. Returns undefined if the entry is not a pattern. */
 export function parsePatternEntry(text: Buffer): PathPattern | undefined {
   const bytes = text.toString('latin1').replaceAll(STORED_STAR, '*').replace(/\/$/, '/**');
   const parsed = parsePathPattern(displayExecutable(Buffer.from(bytes, 'latin1'), 'file'));
   return parsed.ok ? parsed.value : undefined;
 }
 
-/** Loading an allow-list needs them several times in one turn, and decoding escapes is slow. */
+/** Caches the decoded patterns, because loading an allow-list needs them several times and decoding is slow. */
 const byteStrings = new WeakMap<readonly PathPattern[], readonly string[]>();
 
 function toByteStrings(patterns: readonly PathPattern[]): readonly string[] {
@@ -80,7 +85,10 @@ function toByteStrings(patterns: readonly PathPattern[]): readonly string[] {
   return decoded;
 }
 
-/** The key is the directory as in `struct shape_key`: its length in one byte, then its tail. */
+/**
+ * Groups the encoded wildcard positions of patterns by the directory that precedes the first wildcard. A directory is
+ * encoded as in `struct shape_key`: one byte for its length, followed by its last bytes.
+ */
 function shapesByDirectory(patterns: readonly PathPattern[]): ReadonlyMap<string, readonly number[]> {
   const byDirectory = new Map<string, number[]>();
   for (const bytes of toByteStrings(patterns)) {

@@ -1,4 +1,5 @@
-// Writes the `pattern_hints` map. All allow-lists share it, so the users of each hint are counted.
+// Maintains the BPF map `pattern_hints`, which tells the BPF program after which directories a pattern may have a
+// wildcard. All allow-lists share the map, so this module tracks which values they need at each index.
 
 import type { PathPattern } from '@runtime-enforcer/api/paths/path-pattern';
 import { usedIndexes } from '../kernel/bytes.ts';
@@ -8,12 +9,15 @@ import { SEVERAL_SHAPES, toHints } from './pattern-entries.ts';
 export interface PatternHints {
   add(listId: number, patterns: readonly PathPattern[]): void;
   remove(listId: number, patterns: readonly PathPattern[]): void;
-  /** Replaces the previous agent's hints. Nothing is written earlier: add all inherited allow-lists first. */
+  /**
+   * Replaces the hints of the previous agent with the hints added so far. Nothing is written to the map before this
+   * call, so add the patterns of all inherited allow-lists first.
+   */
   takeOver(): void;
 }
 
 export function createPatternHints(map: Pick<NativeMap, 'mmap'>): PatternHints {
-  /** For each index, the value that each of its users needs. */
+  /** For each index of the map, the values that allow-lists need there. Several values can collide at one index. */
   const users = new Map<number, readonly bigint[]>();
   let hints: BigUint64Array | undefined;
 

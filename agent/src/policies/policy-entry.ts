@@ -1,5 +1,6 @@
-// The state of all policies: for each rule the version that is wanted and the one in the kernel, and the policy IDs.
-// Every write of a policy word goes through here. Loading allow-lists is the job of list-loader.ts.
+// Holds the state of all policies on this node. For each rule (see policy-rule.ts), it tracks the "wanted" version,
+// which the latest policy asks for, and the "current" version, which the kernel enforces. It also assigns the policy
+// IDs, and writes the rules into the `policies` map. The allow-lists are loaded by list-loader.ts.
 import { isDeepStrictEqual } from 'node:util';
 import { toError } from '@runtime-enforcer/api/base/errors';
 import type { ExceptionSubject } from '@runtime-enforcer/api/policy/exceptions/exceptions';
@@ -26,32 +27,41 @@ import {
 import { type PolicyState, PolicyStateMap } from './policy-state.ts';
 import type { PolicyWords } from './policy-words.ts';
 
-/** What the policy source last reported. A `rejection` is why the latest version is not used. */
+/**
+ * What the API server or the policy directory last reported about a policy. If the latest version of the policy is not
+ * used, `rejection` says why.
+ */
 type PolicyPhase =
-  /** No valid version yet. */
+  /** No valid version of the policy has arrived yet. */
   | { readonly kind: 'new'; readonly rejection?: Error }
   | { readonly kind: 'applied'; readonly rejection?: Error }
-  /** Loaded by the previous agent, and not yet reported. */
+  /** The previous agent left the policy in the kernel, and this agent has not received the policy yet. */
   | { readonly kind: 'inherited'; readonly rejection?: undefined }
-  /** Deleted, and retained for its running containers. With a rejection, it was created again. */
+  /**
+   * The policy was deleted, and is kept for its running containers. If `rejection` is set, a policy of this name
+   * exists, but was rejected.
+   */
   | { readonly kind: 'removed'; readonly rejection?: Error };
 
 export interface PolicyEntry {
   readonly key: string;
   readonly namespace: string;
-  /** It is the copy of a cluster policy. */
+  /** Whether this policy is the copy of a cluster policy in a namespace. */
   isManaged: boolean;
   readonly rules: RuleSet;
   mode: PolicyMode;
-  /** The wanted version. */
+  /** The latest valid spec of the policy. The kernel may still enforce an older one; see `specInForce`. */
   spec?: WorkloadPolicySpec;
-  /** Why this kernel can never hold the wanted version. */
+  /** The reason why this kernel can never load `spec`, such as a path that is too long. */
   obstacle?: Error | undefined;
-  /** Differs from `spec` during an edit, and after one that failed. The maps of a previous agent do not show it. */
+  /**
+   * The spec that the kernel enforces. It differs from `spec` during an edit, and after an edit that failed to load. It
+   * is undefined for a policy inherited from the previous agent, because the BPF maps do not store the spec.
+   */
   specInForce?: WorkloadPolicySpec | undefined;
   phase: PolicyPhase;
   state: PolicyState | undefined;
-  /** Resolves when the last queued action has ended. */
+  /** Resolves when the last action that was queued with {@link PolicyEntries.serialized} has finished. */
   lastAction: Promise<unknown>;
   queuedActions: number;
 }
@@ -77,16 +87,19 @@ export class CapacityError extends Error {
   }
 }
 
-/** Changes run inside `serialized`, except that containers release rules at any time. */
+/**
+ * The state of all policies on this node. Callers must change a policy inside {@link serialized}. The only change that
+ * can happen outside it is that a container stops using the policy.
+ */
 export class PolicyEntries {
   readonly states = new PolicyStateMap();
   /** The policies that a container of this node uses. */
   readonly inUse = new Set<PolicyEntry>();
-  /** The policies that failed to load, and may succeed at another attempt. */
+  /** The policies that failed to load but may succeed on a retry, each with the kind of its failure. */
   readonly failed = new Map<PolicyEntry, 'capacity' | 'kernel'>();
   readonly #parts: PolicyEntriesParts;
   readonly #entries = new Map<string, PolicyEntry>();
-  /** For each allow-list, the number of rules that have it in force. */
+  /** The number of enforced rules that use each allow-list. */
   readonly #listUsers = new Map<AllowList, number>();
   readonly #removals = new Set<Promise<unknown>>();
   #hasRoomAgain = false;
@@ -121,7 +134,7 @@ export class PolicyEntries {
     return entry;
   }
 
-  /** Runs the actions of one policy one after the other. */
+  /** Runs `action` after all actions that were queued earlier for the same policy have finished. */
   async serialized<T>(entry: PolicyEntry, action: () => T | Promise<T>): Promise<T> {
     entry.queuedActions++;
     const result = entry.lastAction.then(action);
@@ -134,19 +147,26 @@ export class PolicyEntries {
     }
   }
 
-  /** Sets the wanted rules of a policy. Takes over the reference to each allow-list. */
+  /**
+   * Replaces the rules that a policy should have, without writing them to the kernel. The policy takes over the
+   * caller's reference to each allow-list.
+   */
   setWanted(entry: PolicyEntry, mode: PolicyMode, wanted: readonly WantedRule[]): void {
     entry.phase = { kind: 'applied' };
     entry.mode = mode;
     for (const rule of entry.rules.values()) rule.isWanted = false;
     for (const rule of wanted) this.setWantedRule(entry, rule);
     for (const rule of Array.from(entry.rules.values())) {
-      // Containers that start before the next version is in force still need the previous common rules.
+      // Delete a dropped rule only if it is not in force. Containers that start before the new version of the policy is
+      // loaded still need the rules of the previous version.
       if (!rule.isWanted && rule.current === undefined) this.#delete(entry, rule);
     }
   }
 
-  /** Sets one wanted rule. Takes over the reference to its allow-list. */
+  /**
+   * Sets the version that one rule should have, and creates the rule if necessary. The rule takes over the caller's
+   * reference to the allow-list.
+   */
   setWantedRule(entry: PolicyEntry, { scope, version }: WantedRule): PolicyRule {
     const known = entry.rules.get(scope);
     if (known === undefined) {
@@ -160,7 +180,10 @@ export class PolicyEntries {
     return known;
   }
 
-  /** Adds a rule without a policy ID. The allow-list of `current` must be loaded. Takes references of its own. */
+  /**
+   * Adds a rule that is in force with the version `current`, but has no policy ID yet. The allow-list of `current` must
+   * be loaded. The caller keeps its own references to the allow-lists.
+   */
   add(entry: PolicyEntry, scope: RuleScope, current: RuleVersion, wanted = current): PolicyRule {
     this.#parts.lists.share(wanted.list);
     const rule = this.setWantedRule(entry, { scope, version: wanted });
@@ -169,7 +192,10 @@ export class PolicyEntries {
     return rule;
   }
 
-  /** Puts all wanted rules in force, or none. Their allow-lists must be loaded. Never throws. */
+  /**
+   * Switches all rules of a policy to their wanted versions, whose allow-lists must already be loaded. If a write
+   * fails, restores the previous versions and returns a failed state. Never throws.
+   */
   enforce(entry: PolicyEntry): PolicyState {
     const wanted = Array.from(entry.rules.values()).filter((rule) => rule.isWanted);
     const changed = wanted.filter((rule) => !isSameInKernel(rule.current, rule.wanted));
@@ -183,7 +209,7 @@ export class PolicyEntries {
       this.#parts.lists.share(rule.wanted.list);
       this.#setCurrent(rule, rule.wanted);
     }
-    // An unchanged rule can come from another version of the policy, with other ends.
+    // Update the unchanged rules too, because the new version of the policy may give their exceptions other end times.
     for (const rule of wanted) rule.current = rule.wanted;
     entry.specInForce = entry.spec;
     this.#deleteUnwanted(entry);
@@ -191,14 +217,20 @@ export class PolicyEntries {
     return this.#publish(entry, 'ready', entry.mode);
   }
 
-  /** Puts a version of one rule in force, even if another version is wanted. Its allow-list must be loaded. Throws a NativeError. */
+  /**
+   * Makes the kernel enforce `version` for one rule, even if the rule should have another version. The allow-list of
+   * `version` must be loaded. Throws a NativeError.
+   */
   enforceRule(rule: PolicyRule, version: RuleVersion): void {
     this.#write(rule, version);
     this.#parts.lists.share(version.list);
     this.#setCurrent(rule, version);
   }
 
-  /** Gives a subject the monitor mode of a wanted version that is not in force. Never throws. */
+  /**
+   * Applies only the monitor mode of a policy version that could not be loaded, and keeps the rule's previous
+   * allow-list. A user can therefore stop denials even when the BPF maps are full. Never throws.
+   */
   breakGlass(rule: PolicyRule): void {
     const { scope, current, wanted, isWanted } = rule;
     if (scope.kind !== 'subject' || current === undefined || !isWanted) return;
@@ -207,9 +239,10 @@ export class PolicyEntries {
   }
 
   /**
-   * Gives each shared policy ID the version of its subjects if they agree, so that their containers need no free slot.
+   * Updates the policy IDs that the previous agent gave to containers of several workloads. If all containers with such
+   * an ID now need the same rules, the ID is rewritten in place, which needs no free entry in the `containers` map.
    * Never throws.
-   * @param unclaimed the IDs that unknown containers may be using
+   * @param unclaimed the IDs to leave alone, because containers that the agent has not seen yet may use them
    */
   updateShared(entry: PolicyEntry, unclaimed: Pick<ReadonlySet<number>, 'has'>): void {
     for (const rule of entry.rules.values()) {
@@ -218,7 +251,8 @@ export class PolicyEntries {
       const subjects = [...new Set(scope.followed)];
       const version = findAgreedVersion(subjects);
       if (version === undefined || version === rule.current) continue;
-      // The next agent takes a word with exceptions for that of one subject.
+      // Do not write exceptions under an ID that several workloads or images share. After a restart, the agent would
+      // assume that an ID with exceptions belongs to only one of them.
       if (subjects.length > 1 && version.settings.hasExceptions === true) continue;
       this.#logFailure(() => {
         this.enforceRule(rule, version);
@@ -228,7 +262,10 @@ export class PolicyEntries {
     }
   }
 
-  /** Reports that the latest version is not in force. The monitor mode of the wanted version applies all the same. */
+  /**
+   * Marks a policy as failed, because its latest version could not be loaded, and returns the new state. If the wanted
+   * version asks for monitor mode, that mode is applied anyway.
+   */
   fail(entry: PolicyEntry, error: Error): PolicyState {
     if (error instanceof TableFullError || error instanceof CapacityError) this.failed.set(entry, 'capacity');
     else if (error === entry.phase.rejection) this.failed.delete(entry);
@@ -240,7 +277,7 @@ export class PolicyEntries {
     return this.#publish(entry, 'failed', modes.includes('monitor') ? 'monitor' : 'protect', message);
   }
 
-  /** Rejects the latest version, and keeps the wanted rules of the previous one. */
+  /** Marks a policy as failed because its latest version is invalid. The rules of the previous version stay. */
   reject(entry: PolicyEntry, error: Error): PolicyState {
     const { kind } = entry.phase;
     entry.phase = { kind: kind === 'inherited' ? 'removed' : kind, rejection: error };
@@ -254,7 +291,7 @@ export class PolicyEntries {
     this.#publish(entry, 'retained', entry.state?.mode ?? entry.mode);
   }
 
-  /** Removes a rule that no container uses. */
+  /** Removes a rule that no container uses, together with the old rules that were kept only for its sake. */
   drop(entry: PolicyEntry, rule: PolicyRule): void {
     this.#delete(entry, rule);
     if (isRetained(entry)) this.#deleteUnused(entry);
@@ -265,7 +302,10 @@ export class PolicyEntries {
     this.#forgetIfUnused(entry);
   }
 
-  /** Returns the ID of a rule in force, and assigns one if it has none. Throws if none is free or the write fails. */
+  /**
+   * Returns the policy ID of an enforced rule. If the rule has no ID yet, allocates one and writes the rule into the
+   * `policies` map. Throws if no ID is free or if the write fails.
+   */
   idOf(rule: PolicyRule, current: RuleVersion): number {
     const { words } = this.#parts;
     if (rule.ids[0] !== undefined) return rule.ids[0];
@@ -281,7 +321,7 @@ export class PolicyEntries {
     return id;
   }
 
-  /** No container may refer to the IDs of the rule. */
+  /** Removes a rule's policy IDs from the kernel, and frees them for reuse. No container may still use these IDs. */
   freeIds(rule: PolicyRule): void {
     const { words, grace } = this.#parts;
     const ids = rule.ids.splice(0);
@@ -294,13 +334,19 @@ export class PolicyEntries {
     this.#trackRemoval(freed);
   }
 
-  /** Gives a rule a policy ID of the previous agent, and writes the rule's version if the ID holds another one. */
+  /**
+   * Assigns a policy ID of the previous agent to a rule. If the rule's current version is not the `inherited` one, the
+   * current version is written under that ID.
+   */
   adoptId(rule: PolicyRule, id: number, inherited: RuleVersion): void {
     rule.ids.push(id);
     if (rule.current !== inherited) this.#restore(rule);
   }
 
-  /** Records what the previous agent enforced on a subject. Without exceptions, that was also the common rule. */
+  /**
+   * Records what the previous agent enforced on a container, while the policy's own spec is not yet in force. If the
+   * inherited rules have no exceptions, they also serve as the policy's rules for every container of that name.
+   */
   adoptPolicy(entry: PolicyEntry, { container }: ExceptionSubject, inherited: RuleVersion): void {
     if (entry.specInForce === undefined && inherited.settings.hasExceptions !== true) {
       const scope = { kind: 'container', name: container } as const;
@@ -316,7 +362,10 @@ export class PolicyEntries {
     return this.#listUsers.has(list);
   }
 
-  /** Deactivates an unused allow-list and marks its policies as failed. */
+  /**
+   * Stops enforcing an allow-list that no container uses, so that the caller can unload it. Every policy that has this
+   * allow-list is marked as failed.
+   */
   evict(list: AllowList): void {
     for (const entry of this.#entries.values()) {
       const rules = Array.from(entry.rules.values()).filter(({ current }) => current?.list === list);
@@ -330,19 +379,19 @@ export class PolicyEntries {
     }
   }
 
-  /** The last reference unloads the allow-list in the background. */
+  /** Gives back a reference to an allow-list. After the last reference, the list is unloaded in the background. */
   releaseList(list: AllowList): void {
     this.#trackRemoval(this.#parts.lists.release(list));
   }
 
-  /** Whether capacity was freed since the previous call. */
+  /** Returns whether an allow-list has been unloaded since the previous call, and resets that flag. */
   takeRoom(): boolean {
     const hasRoom = this.#hasRoomAgain;
     this.#hasRoomAgain = false;
     return hasRoom;
   }
 
-  /** Whether allow-lists are being unloaded. */
+  /** Returns whether allow-lists or policy IDs are still being removed in the background. */
   isUnloading(): boolean {
     return this.#removals.size > 0;
   }
@@ -359,14 +408,20 @@ export class PolicyEntries {
     this.releaseList(rule.wanted.list);
   }
 
-  /** The previous common rules stay in the digest while a container has a rule that the policy has dropped. */
+  /**
+   * Deletes the unused rules that the policy no longer has. While a container still runs under a dropped rule, nothing
+   * is deleted, so that the reported digest shows that the node has not fully applied the new version.
+   */
   #deleteUnwanted(entry: PolicyEntry): void {
     const unwanted = Array.from(entry.rules.values()).filter(({ isWanted }) => !isWanted);
     if (unwanted.some(({ scope, users }) => scope.kind === 'subject' && users > 0)) return;
     for (const rule of unwanted) if (rule.users === 0) this.#delete(entry, rule);
   }
 
-  /** Keeps the rules that containers use, and their common rules, which the state of the policy describes. */
+  /**
+   * Deletes the rules of a removed policy that no container uses. The rules without exceptions are kept for each
+   * container that still runs, because the reported state of the policy is computed from them.
+   */
   #deleteUnused(entry: PolicyEntry): void {
     const described = new Set<PolicyRule | undefined>();
     for (const { scope, users } of entry.rules.values())
@@ -375,7 +430,10 @@ export class PolicyEntries {
       if (rule.users === 0 && !described.has(rule)) this.#delete(entry, rule);
   }
 
-  /** @param removal resolves with whether it freed capacity */
+  /**
+   * Tracks a background removal, so that {@link settled} can wait for it, and logs its failure.
+   * @param removal resolves to true if the removal freed capacity in the BPF maps
+   */
   #trackRemoval(removal: Promise<boolean>): void {
     const done = removal
       .then((madeRoom) => {
@@ -389,7 +447,10 @@ export class PolicyEntries {
     this.#removals.add(done);
   }
 
-  /** Takes over a reference to the allow-list of `next`, and releases that of the previous version. */
+  /**
+   * Records `next` as the enforced version of a rule. Takes over the caller's reference to the allow-list of `next`,
+   * and releases the allow-list of the previous version.
+   */
   #setCurrent(rule: PolicyRule, next: RuleVersion | undefined): void {
     const previous = rule.current;
     rule.current = next;
@@ -406,7 +467,7 @@ export class PolicyEntries {
     for (const id of rule.ids) this.#parts.words.write(id, toWord(version));
   }
 
-  /** Writes the version in force again. */
+  /** Writes the current version of a rule to all of its policy IDs again. Failures are logged, not thrown. */
   #restore({ ids, current }: PolicyRule): void {
     if (current === undefined) return;
     for (const id of ids) this.#logFailure(() => this.#parts.words.write(id, toWord(current)));
@@ -448,12 +509,12 @@ export class PolicyEntries {
   }
 }
 
-/** Whether the entry only serves containers that are already bound. */
+/** Returns whether the policy is in the kernel only because it was deleted while in use, or inherited at start. */
 export function isRetained({ phase }: PolicyEntry): boolean {
   return phase.kind === 'removed' || phase.kind === 'inherited';
 }
 
-/** The common rule of a container in the version that is in force. */
+/** Returns the rule without exceptions that the enforced version of the policy has for a container name. */
 export function commonInForce(
   { rules, specInForce }: PolicyEntry,
   container: string,
@@ -464,8 +525,9 @@ export function commonInForce(
 }
 
 /**
- * The default rule of the previous agent, for a container that has the default rule in the wanted version. The maps do not
- * show that rule, so the result is what all inherited containers without an entry in the wanted version have.
+ * Infers the `defaultRules` that the previous agent enforced, for a new container that falls under `defaultRules`. The
+ * BPF maps do not say which rules were the default. So this returns the rules of the inherited containers that the
+ * policy does not name, provided that they all have the same rules.
  */
 export function findInheritedDefault(
   { rules, specInForce }: PolicyEntry,

@@ -1,7 +1,8 @@
-// A rule is what the kernel enforces on some containers of a policy: an allow-list, a mode and settings.
-//
-// Containers share a rule, and its policy ID, only if no version of the policy can distinguish them. So an edit moves no
-// container: one write of a word takes it from its previous rule to its next one, whatever the edit changes.
+// Defines a "rule": the allow-list, mode and settings that the kernel enforces on some containers of a policy.
+// Containers refer to a rule by a number, the policy ID, which is the key of the `policies` map.
+// Containers share a rule only if they have the same name, workload and image repository, so that no version of the
+// policy can treat them differently. An edit of the policy therefore never has to bind a container to another rule: one
+// write to the `policies` map switches the container from the old version to the new one.
 import type { ExceptionSubject } from '@runtime-enforcer/api/policy/exceptions/exceptions';
 import { DEFAULT_RULES, UNLISTED } from '@runtime-enforcer/api/policy/policy-digest';
 import type { PolicyMode } from '@runtime-enforcer/api/resources/container-rules';
@@ -10,56 +11,66 @@ import { repositoryOf } from '@runtime-enforcer/api/schema/image-reference';
 import type { AllowList } from './allow-list.ts';
 import { isSameWord, type KernelSettings, type PolicyWord } from './policy-words.ts';
 
-/** A common rule is what the policy demands without exceptions. It has no policy ID: the rules of subjects copy it. */
+/**
+ * Identifies a section of a policy: the rules for one container name, or those for all other containers. A rule with
+ * this scope ignores exceptions and has no policy ID. It is the template for the rules that containers use.
+ */
 export type CommonScope =
   | { readonly kind: 'container'; readonly name: string }
-  /** Those without an entry in the policy: under `defaultRules`, or under `unlistedContainers: deny`. */
+  /** The containers that the policy does not name. They fall under `defaultRules` or `unlistedContainers: deny`. */
   | { readonly kind: 'default' | 'unlisted' };
 
-/** The containers that share a rule. */
+/** Says to which containers a {@link PolicyRule} applies. */
 export type RuleScope =
   | CommonScope
-  /** Those with this name, workload and image. */
+  /** The containers that have the same name, workload and image repository. */
   | { readonly kind: 'subject'; readonly subject: ExceptionSubject }
   /**
-   * Those to which the previous agent gave this policy ID. They may be different subjects, so the rule changes only if
-   * theirs change alike. Otherwise a container leaves it. `followed` has the rule of the subject for each reference.
+   * The containers to which the previous agent gave one policy ID, although they may belong to different workloads. The
+   * ID is updated in place while they all need the same rules; a container that needs other rules gets another ID.
+   * `followed` lists, for each reference to the ID, the rule that the container would have on its own.
    */
   | { readonly kind: 'shared'; readonly policyId: number; readonly followed: PolicyRule[] };
 
-/** One version of a rule. It holds a reference to its allow-list. */
+/** The allow-list, mode and settings of a rule at one time. A version holds one reference to its allow-list. */
 export interface RuleVersion {
   readonly list: AllowList;
-  /** The mode of the policy. */
+  /** The `spec.mode` of the policy. If `settings.ownMode` is set, the kernel applies that mode instead. */
   readonly mode: PolicyMode;
   readonly settings: KernelSettings;
-  /** Only for a rule with exceptions, and not if it is inherited: the maps do not hold the policy. */
+  /**
+   * How this version was computed from the policy's exceptions. Absent if no exception applies, and for a version that
+   * was inherited from the previous agent.
+   */
   readonly resolution?: Resolution;
 }
 
-/** From which version of the policy a rule was resolved, and for which times the result holds. */
+/** The policy spec from which a rule with exceptions was computed, and the period in which the result is valid. */
 export interface Resolution {
   readonly spec: WorkloadPolicySpec;
-  /** In milliseconds since 1970. */
+  /** The time at which the rule was computed, in milliseconds since 1970. */
   readonly fromMs: number;
-  /** The next end of one of its exceptions, or infinity. */
+  /** The time at which the next of the rule's exceptions ends, or Infinity if none ends. */
   readonly untilMs: number;
 }
 
 export interface PolicyRule {
   readonly scope: RuleScope;
   wanted: RuleVersion;
-  /** Undefined while the rule is not in the kernel. */
+  /** The version that is in force, or undefined while the rule is not loaded. */
   current: RuleVersion | undefined;
-  /** Policy IDs, only while containers use the rule. Inherited containers can use another one than new containers. */
+  /**
+   * The keys under which the rule is stored in the `policies` map. The list is empty while no container uses the rule.
+   * It can have several IDs, because containers keep the ID that the previous agent gave them.
+   */
   readonly ids: number[];
-  /** The number of bound containers. */
+  /** The number of references that containers hold to this rule. */
   users: number;
-  /** False once the policy no longer has the rule. It stays in force until its containers are bound to another one. */
+  /** Whether the latest policy still has this rule. A dropped rule stays in force until its containers are rebound. */
   isWanted: boolean;
 }
 
-/** The rules of one policy. */
+/** The rules of one policy, indexed by the containers to which they apply. */
 export class RuleSet {
   readonly #all = new Set<PolicyRule>();
   readonly #byContainer = new Map<string, PolicyRule>();
@@ -83,7 +94,10 @@ export class RuleSet {
     return index.get(key);
   }
 
-  /** The common rule of a container in the wanted version. Undefined if that leaves the container free. */
+  /**
+   * Returns the rule without exceptions that the latest policy has for a container name, or undefined if the policy
+   * does not restrict that container.
+   */
   common(container: string): PolicyRule | undefined {
     const candidates = [
       this.get({ kind: 'container', name: container }),
@@ -123,26 +137,35 @@ export class RuleSet {
   }
 }
 
-/** Equal for containers that no exception can distinguish. */
+/**
+ * Returns a key made of a container's name, workload and image repository. Containers with equal keys always get the
+ * same exceptions.
+ */
 export function subjectKey({ container, workload, image = '' }: ExceptionSubject): string {
   return JSON.stringify([container, workload?.kind, workload?.name, workload?.alias, repositoryOf(image)]);
 }
 
-/** The scope of a rule that has this name in the digest of its policy. */
+/** Converts a name from a policy's digest into the section of the policy that it stands for. */
 export function parseDigestName(name: string): CommonScope {
   if (name === DEFAULT_RULES) return { kind: 'default' };
   if (name === UNLISTED) return { kind: 'unlisted' };
   return { kind: 'container', name };
 }
 
-/** The scope of a container's common rule in a version of a policy. Undefined if that leaves the container free. */
+/**
+ * Returns which section of a policy applies to a container: its entry in `rulesByContainer`, `defaultRules`, or
+ * `unlistedContainers: deny`. Returns undefined if the policy does not restrict the container.
+ */
 export function commonScopeOf(spec: WorkloadPolicySpec, container: string): CommonScope | undefined {
   if (spec.rulesByContainer.has(container)) return { kind: 'container', name: container };
   if (spec.defaultRules !== undefined) return { kind: 'default' };
   return spec.unlistedContainers === 'deny' ? { kind: 'unlisted' } : undefined;
 }
 
-/** A digest has only the common rules. */
+/**
+ * Returns the name under which a rule enters the digest of its policy. Returns undefined for the rules of individual
+ * workloads, which are not part of the digest.
+ */
 export function toDigestName(scope: RuleScope): string | undefined {
   switch (scope.kind) {
     case 'container':
@@ -157,14 +180,15 @@ export function toDigestName(scope: RuleScope): string | undefined {
   }
 }
 
-/** The mode of a version at a time, for a pod that is no canary. */
+/** Returns the mode that a rule has at `nowMs`. A pod's own label for monitor mode is not considered. */
 export function modeAt(version: RuleVersion, nowMs: number): PolicyMode {
   return nowMs < monitorsUntil(version) ? 'monitor' : 'protect';
 }
 
 /**
- * A version that keeps its allow-list, and monitors for at least as long as `other` does. That needs no room in the
- * kernel, and lets nothing run that `other` denies. Returns `version` itself if it already monitors for so long.
+ * Returns a copy of `version` that stays in monitor mode for as long as `other` does, or `version` itself if it already
+ * monitors that long. The copy keeps its allow-list, so it needs no room in the kernel, and it lets nothing run that
+ * `other` would deny.
  */
 export function withMonitoringOf(version: RuleVersion, other: RuleVersion, nowMs: number): RuleVersion {
   const untilMs = monitorsUntil(other);
@@ -192,7 +216,7 @@ export function toWord({ list, mode, settings }: RuleVersion): PolicyWord {
   };
 }
 
-/** The version in force of these rules, if there are any and the kernel decides alike under all of them. */
+/** Returns the enforced version of these rules if they all decide the same way, and otherwise undefined. */
 export function findAgreedVersion(rules: readonly PolicyRule[]): RuleVersion | undefined {
   const first = rules[0]?.current;
   if (first === undefined) return undefined;
@@ -201,7 +225,7 @@ export function findAgreedVersion(rules: readonly PolicyRule[]): RuleVersion | u
   return isAgreed ? first : undefined;
 }
 
-/** The version that a word of the previous agent holds. */
+/** Converts an entry that the previous agent left in the `policies` map into a version of a rule. */
 export function toInheritedVersion(word: PolicyWord, list: AllowList): RuleVersion {
   const { list: _listId, hasPatterns: _hasPatterns, mode, ...settings } = word;
   return { list, mode, settings };

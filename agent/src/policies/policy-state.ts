@@ -2,27 +2,35 @@ import type { ImplicitRole } from '@runtime-enforcer/api/policy/policy-digest';
 import type { PolicyMode } from '@runtime-enforcer/api/resources/container-rules';
 
 /**
- * `ready`: fully loaded. `failed`: not loaded; a previous version stays in force. `retained`: deleted, but its
- * containers keep their allow-lists until they end.
+ * The state of a policy on this node.
+ * - `ready`: the policy is fully loaded.
+ * - `failed`: the latest version is not loaded. A previous version, if there is one, stays in force.
+ * - `retained`: the policy was deleted, but its containers keep their allow-lists until they end.
  */
 export interface PolicyState {
   readonly state: 'ready' | 'failed' | 'retained';
   readonly mode: PolicyMode;
-  /** Set for `failed`: names the path, the limit or the flag. */
+  /** The reason why the state is `failed`. */
   readonly message?: string;
-  /** Entries in the kernel, over all containers of the policy. */
+  /** The number of paths and patterns in the loaded allow-lists, summed over all containers of the policy. */
   readonly paths: number;
-  /** The `policyDigest` of the loaded allow-lists, comparable across nodes. */
+  /** The `policyDigest` of the loaded rules. Nodes that have loaded the same rules report the same digest. */
   readonly digest: string;
-  /** Set in place of the digest if no pod of the node needs the policy. The node loads this version or a later one first. */
+  /**
+   * Identifies the policy's version if the policy is not loaded because no pod of this node needs it. It replaces the
+   * digest. The node loads this version, or a later one, before it starts such a pod.
+   */
   readonly revision?: string;
-  /** Only in the states that the agent confirms, and only if there are any. */
+  /**
+   * The ways in which the policy applies to pods that do not name it, for example as a namespace's default. It is set
+   * only in the states that the agent reports to the controller, and only if the list is not empty.
+   */
   readonly roles?: readonly ImplicitRole[];
 }
 
-/** The current states by `namespace/name`. */
+/** The current state of each policy, keyed by `namespace/name`. */
 export interface PolicyStates extends ReadonlyMap<string, PolicyState> {
-  /** Calls the listener after the state of a policy was set or deleted. Returns a function that removes it. */
+  /** Calls `listener` whenever the state of a policy is set or deleted. Returns a function that unsubscribes. */
   onChange(listener: (key: string) => void): () => void;
 }
 

@@ -1,5 +1,6 @@
-// The policies in the kernel, by `namespace/name`. A policy source applies and removes policies; the binder acquires a
-// reference to a rule for each container. A rule stays in force for as long as a container refers to it.
+// Keeps the policies of this node in the kernel, keyed by `namespace/name`. The policy source (the API server or a
+// directory) applies and removes policies. The container binder acquires a reference to each container's rules, and
+// those rules stay in force for as long as the reference is held.
 import { describeError, toError } from '@runtime-enforcer/api/base/errors';
 import type { ExceptionSubject } from '@runtime-enforcer/api/policy/exceptions/exceptions';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
@@ -49,7 +50,7 @@ import { WantedRules } from './wanted-rules.ts';
 
 export type { PolicyState } from './policy-state.ts';
 
-/** What exceptions can name, besides the container. */
+/** The workload and image of a container. Exceptions can select containers by these, and by their name. */
 type PodSubject = Pick<ExceptionSubject, 'workload' | 'image'>;
 
 export type LoadedPolicies = Pick<
@@ -60,13 +61,13 @@ export type LoadedPolicies = Pick<
 interface PolicyTableParts {
   readonly native: Pick<Native, 'waitForReaders'>;
   readonly maps: KernelMaps;
-  /** Absent where the maps have no attached program. */
+  /** Attaches the BPF programs that check interpreters and libraries. Absent if no program is attached to the maps. */
   readonly fileChecks?: FileChecks;
   readonly log: Logger;
   readonly countFailure: CountFailure;
 }
 
-/** What writes to the maps. */
+/** The components through which the {@link PolicyTable} writes to the BPF maps. */
 interface MapWriters {
   readonly paths: PathInterner;
   readonly tables: AllowedTables;
@@ -76,7 +77,10 @@ interface MapWriters {
   readonly inheritance: Inheritance;
 }
 
-/** Adopts the previous agent's map entries. Rejects with a NativeError if the maps cannot be read. */
+/**
+ * Creates the policy table, and takes over the policies that the previous agent left in the kernel. Rejects with a
+ * NativeError if the BPF maps cannot be read.
+ */
 export async function createPolicyTable(parts: PolicyTableParts): Promise<PolicyTable> {
   const { maps, fileChecks, log, countFailure } = parts;
   const paths = createPathInterner();
@@ -88,7 +92,7 @@ export async function createPolicyTable(parts: PolicyTableParts): Promise<Policy
   const common = { lists, words, grace, log, countFailure };
   const entries = new PolicyEntries(common);
   const inheritance = await createInheritance({ ...common, maps, writer: tables, hints });
-  // Detaches what no inherited policy needs. Failures are logged and counted.
+  // Detach the checks of interpreters and libraries that no inherited policy needs. `reconcile` logs its own failures.
   void fileChecks?.reconcile();
   return new PolicyTable(parts, { paths, tables, lists, words, entries, inheritance });
 }
@@ -104,7 +108,10 @@ export class PolicyTable {
   readonly #fileChecks: FileChecks | undefined;
   readonly #pace = createBackgroundPacer();
   readonly #targets = new WeakMap<RuleReference, ReferenceTarget>();
-  /** By inherited policy ID, a reference on behalf of the slots whose containers are not known yet. */
+  /**
+   * Extra references that keep inherited policy IDs alive for containers which the agent has not seen yet. The key is
+   * the policy ID.
+   */
   readonly #forUnclaimed = new Map<number, RuleReference>();
   #isComplete = false;
 
@@ -125,10 +132,10 @@ export class PolicyTable {
   }
 
   /**
-   * Loads the new allow-lists, switches each container to its next rule in one write, and removes the old allow-lists.
-   * At any time a container has its previous or its next rule, with its exceptions; containers do not switch together.
-   * If the version does not fit, all keep their previous rule, but those that the version monitors are monitored.
-   * Calls are serialized per policy. Never rejects. Call {@link ContainerBinder.policyChanged} afterwards.
+   * Loads a new version of a policy, switches its containers to it, and removes the old allow-lists. Never rejects.
+   * Each container switches atomically, including its exceptions, but the containers do not all switch at the same
+   * moment. If the version does not fit into the kernel, the containers keep their previous rules, and only a change to
+   * monitor mode is applied. Calls for one policy run in order. Call {@link ContainerBinder.policyChanged} afterwards.
    */
   apply(policy: WorkloadPolicy): Promise<PolicyState> {
     const { metadata, spec } = policy;
@@ -149,7 +156,10 @@ export class PolicyTable {
     return this.#entries.serialized(entry, () => this.#entries.reject(entry, new Error(message)));
   }
 
-  /** A policy in use is `retained` until its containers end. Call {@link ContainerBinder.policyChanged} afterwards. */
+  /**
+   * Removes a policy. If containers still use the policy, it stays in force with the state `retained` until they end.
+   * Call {@link ContainerBinder.policyChanged} afterwards.
+   */
   async remove(namespacedName: string): Promise<void> {
     const entry = this.#entries.get(namespacedName);
     if (entry === undefined) return;
@@ -157,7 +167,10 @@ export class PolicyTable {
     this.#retryWhenRoomIsFreed();
   }
 
-  /** Declares that all policies are known. Until then, new containers can bind to inherited policies. */
+  /**
+   * Declares that the policy source has reported all existing policies. Until this call, new containers may be bound to
+   * policies that were inherited from the previous agent.
+   */
   complete(): void {
     this.#isComplete = true;
   }
@@ -170,18 +183,21 @@ export class PolicyTable {
     return this.#entries.get(namespacedName)?.state;
   }
 
-  /** The map follows later changes. */
+  /** Returns the states of all policies. The returned map is live, so it reflects later changes. */
   states(): PolicyStates {
     return this.#entries.states;
   }
 
-  /** Resolves the rule for a container, and gives it a policy ID until its last reference is released. Never rejects. */
+  /**
+   * Returns a reference to the rules that a policy has for a container, or the reason why there are none. The
+   * reference's policy ID stays valid in the kernel until the reference is released. Never rejects.
+   */
   async acquire(namespacedName: string, container: string, pod: PodSubject = {}): Promise<RuleLookup> {
     const entry = this.#entries.get(namespacedName);
     if (entry === undefined) return { kind: 'unknown' };
     const subject = { container, workload: pod.workload, image: pod.image };
-    // A container waits for a change in progress only if no version of its rule is in force, or none with exceptions
-    // while some apply.
+    // If usable rules are already in force, answer at once instead of waiting for a policy update in progress. Rules
+    // are not usable if they lack the exceptions that apply to this container.
     const rule = entry.rules.of(subject) ?? this.#copyCommonRule(entry, subject);
     if (rule?.current !== undefined && !lacksExceptions(entry, rule.current, subject)) {
       const lookup = this.#lookUp(entry, subject, rule);
@@ -192,16 +208,16 @@ export class PolicyTable {
       await this.#loadRuleOf(entry, subject);
       const loaded = entry.rules.of(subject);
       const lookup = this.#lookUp(entry, subject, loaded);
-      // A rule that did not fit must not keep the others from being loaded.
+      // If the rule could not be loaded, drop it. Otherwise every later load of this policy would fail on it too.
       if (loaded !== undefined) this.#dropIfUnused(entry, loaded);
       return lookup;
     });
   }
 
   /**
-   * Adopts the policy ID that the previous agent gave a container. Returns undefined if the ID is unknown or belongs
-   * to another rule, or if the policy does not name the container.
-   * @param slotCount the number of slots that the previous agent left with this ID
+   * Returns a reference to the policy ID that the previous agent gave to a running container. Returns undefined if the
+   * ID is unknown, if it belongs to other rules, or if the policy no longer restricts the container.
+   * @param slotCount how many entries of the `containers` map use this ID
    */
   inherit(
     namespacedName: string,
@@ -226,7 +242,8 @@ export class PolicyTable {
       subject,
       policyId,
     };
-    // Agents up to 0.7.0 gave one ID to all workloads without exceptions, and the maps do not show who wrote them.
+    // Agents up to 0.7.0 gave one ID to all workloads without exceptions, and the maps do not show which version wrote
+    // them. So an ID that several containers use is treated as possibly shared between workloads.
     if (slotCount > 1 && claim.word.hasExceptions !== true) {
       const shared = this.#entries.add(entry, { kind: 'shared', policyId, followed: [] }, inherited);
       shared.isWanted = false;
@@ -240,7 +257,7 @@ export class PolicyTable {
     return this.#reference(target);
   }
 
-  /** Duplicates a reference. Each copy needs its own release. */
+  /** Returns a second reference to the same rules. Each of the two references must be released separately. */
   retain(reference: RuleReference): RuleReference {
     const target = this.#targets.get(reference);
     if (target === undefined) throw new TypeError('the RuleReference belongs to another table');
@@ -248,8 +265,9 @@ export class PolicyTable {
   }
 
   /**
-   * Lets a container whose workload or image has become known keep its policy ID, and so its slot. Does nothing unless
-   * each reference is the only one to its rule, and both rules have the same word.
+   * Moves the reference `inForce`, with its policy ID, to the rule of `acquired`. A container whose workload or image
+   * became known after it was bound can then keep its entry in the `containers` map. Does nothing if either rule has
+   * other users, or if the two rules decide differently.
    */
   redirect(inForce: RuleReference, acquired: RuleReference): void {
     const [from, to] = [this.#targets.get(inForce), this.#targets.get(acquired)];
@@ -265,7 +283,10 @@ export class PolicyTable {
     from.subject = to.subject;
   }
 
-  /** Removes the previous agent's policies that no container inherited, except the IDs that its slots still use. */
+  /**
+   * Removes the policies of the previous agent that no running container has claimed.
+   * @param kept the policy IDs to keep, because entries of the `containers` map still use them
+   */
   async dropInherited(kept: ReadonlySet<number> = new Set()): Promise<void> {
     const madeRoom = await this.#inheritance.drop(kept);
     for (const [policyId, reference] of this.#forUnclaimed) {
@@ -276,15 +297,18 @@ export class PolicyTable {
     if (madeRoom) void this.#retry(this.#entries.failed.keys());
   }
 
-  /** Loads again the policies that the kernel failed to take, and those in use that lacked capacity. Never rejects. */
+  /**
+   * Retries the policies that failed to load. A policy that failed for lack of capacity is retried only if a container
+   * uses it. Never rejects.
+   */
   retry(): Promise<void> {
     const { failed, inUse } = this.#entries;
     return this.#retry(failed.keys().filter((entry) => failed.get(entry) === 'kernel' || inUse.has(entry)));
   }
 
   /**
-   * Adjusts the ends that the kernel holds if the wall clock was set. Returns whether there are monitor windows, for
-   * which the caller must repeat this. Throws a NativeError.
+   * Corrects the end times of monitor mode in the kernel, if the wall clock has been changed. Returns whether any such
+   * end time exists, in which case the caller must keep calling this method. Throws a NativeError.
    */
   followClock(): boolean {
     return this.#words.followClock();
@@ -296,32 +320,42 @@ export class PolicyTable {
     await this.#entries.settled();
   }
 
-  /** Stops the timers that end exceptions; the kernel still enforces the ends that it holds. Call before closing the maps. */
+  /**
+   * Stops the timer that ends exceptions. The kernel still ends temporary monitor mode by itself. Call this method
+   * before closing the BPF maps.
+   */
   stop(): void {
     this.#clock.stop();
   }
 
-  /** Resolves the rules of these containers again under the applied version, and loads them. */
+  /** Recomputes the rules of the listed containers from the latest version of the policy, and loads them. */
   async #resolveAgain(entry: PolicyEntry, listSubjects: () => readonly ExceptionSubject[]): Promise<void> {
     if (entry.phase.kind !== 'applied') return;
     await runInSlices(this.#wanted.setSubjects(entry, listSubjects));
     await this.#reconcile(entry);
   }
 
-  /** Adds the rule of a new subject at once, if neither the version in force nor the wanted one has exceptions for it. */
+  /**
+   * Creates the rule for a container without waiting, by copying the policy's rule for that container name. Returns
+   * undefined if that is not possible, for example because the enforced or the latest policy has exceptions for it.
+   */
   #copyCommonRule(entry: PolicyEntry, subject: ExceptionSubject): PolicyRule | undefined {
     const { spec, specInForce, phase } = entry;
     if (phase.kind === 'removed' || (phase.kind === 'inherited' && this.#isComplete)) return undefined;
     const current = commonInForce(entry, subject.container)?.current;
     const wanted = entry.rules.common(subject.container)?.wanted;
     if (current === undefined || wanted === undefined || hasExceptions(spec, subject)) return undefined;
-    // The exceptions of an inherited version are not known.
+    // The kernel still enforces an older version, whose exceptions may apply to this container. If that version was
+    // inherited from the previous agent, its exceptions are unknown, so copying is not safe either.
     if (spec !== specInForce && (specInForce === undefined || hasExceptions(specInForce, subject)))
       return undefined;
     return this.#entries.add(entry, { kind: 'subject', subject }, current, wanted);
   }
 
-  /** Puts the wanted rule of a subject in force, or else its previous one. Must run inside `serialized`. */
+  /**
+   * Loads the rules that the latest policy has for a container. If they cannot be loaded, falls back to the version of
+   * the policy that is still in force. Must be called inside {@link PolicyEntries.serialized}.
+   */
   async #loadRuleOf(entry: PolicyEntry, subject: ExceptionSubject): Promise<void> {
     if (entry.phase.kind !== 'applied' || entry.rules.common(subject.container) === undefined) return;
     const known = entry.rules.of(subject) ?? this.#copyCommonRule(entry, subject);
@@ -330,12 +364,15 @@ export class PolicyTable {
     await this.#reconcile(entry, 'starting');
     const rule = entry.rules.of(subject);
     if (rule === undefined || rule.current !== undefined) return;
-    // If that does not fit either, the lookup reports the failure of the wanted version.
+    // If the previous version cannot be loaded either, the caller reports why the latest version failed.
     await this.#loadPreviousRule(entry, rule, subject).catch(() => undefined);
     this.#entries.breakGlass(rule);
   }
 
-  /** Gives a new subject its rule in the version that has stayed in force. Rejects if the tables have no room for it. */
+  /**
+   * Gives a new container the rules of the policy version that is still in force, after the latest version failed to
+   * load. Rejects if the BPF maps have no room for those rules.
+   */
   async #loadPreviousRule(entry: PolicyEntry, rule: PolicyRule, subject: ExceptionSubject): Promise<void> {
     const { specInForce } = entry;
     if (specInForce === undefined || !hasExceptions(specInForce, subject)) {
@@ -352,7 +389,10 @@ export class PolicyTable {
     this.#clock.watch(entry);
   }
 
-  /** The rule of a subject that the previous agent has bound. It has the inherited version until its own is loaded. */
+  /**
+   * Returns the rule for a container that the previous agent bound, and creates the rule if necessary. The container
+   * keeps the `inherited` version until this agent has loaded the container's rules from the policy.
+   */
   #adoptRuleOf(entry: PolicyEntry, subject: ExceptionSubject, inherited: RuleVersion): PolicyRule {
     const isApplied = entry.phase.kind === 'applied';
     let rule = entry.rules.of(subject);
@@ -369,7 +409,10 @@ export class PolicyTable {
     return rule;
   }
 
-  /** Refers to an inherited policy ID that another container has claimed for the rule of `claimed`. */
+  /**
+   * Returns a further reference to an inherited policy ID that another container has already claimed. Returns undefined
+   * if the ID is gone, or if its rule does not cover this container.
+   */
   #joinInherited(claimed: ReferenceTarget): RuleReference | undefined {
     const { entry, rule, subject, policyId } = claimed;
     if (!entry.rules.has(rule) || !rule.ids.includes(policyId)) return undefined;
@@ -382,10 +425,11 @@ export class PolicyTable {
     return entry.rules.of(subject) === rule ? this.#reference(claimed) : undefined;
   }
 
-  /** Rejects if a rule keeps an exception that has ended. */
+  /** Removes the exceptions that have ended from a policy's rules. Rejects if a rule could not be updated. */
   async #endExceptions(entry: PolicyEntry): Promise<void> {
     await this.#resolveAgain(entry, () => entry.rules.subjects());
-    // The exceptions of a previous version end too, if the next one does not fit or the policy is deleted.
+    // Some rules may still come from an older version of the policy, because the latest version failed to load or the
+    // policy was deleted. The exceptions of that older version must end on time too.
     let failure: Error | undefined;
     for (const rule of Array.from(entry.rules.values())) {
       try {
@@ -397,25 +441,28 @@ export class PolicyTable {
     if (failure !== undefined) throw failure;
   }
 
-  /** Resolves an outdated rule again, under the version of the policy that it came from. */
+  /** Recomputes a rule whose exception has ended, using the same version of the policy as before. */
   async #updateRuleInForce(entry: PolicyEntry, rule: PolicyRule): Promise<void> {
     const { scope, current } = rule;
     if (scope.kind !== 'subject' || current?.resolution === undefined) return;
     if (!isOutdated(current, Date.now())) return;
     const version = await runInSlices(takeExceptionRule(this.#lists, current.resolution.spec, scope.subject));
     if (version === undefined) return;
-    // Break glass may have opened the rule beyond its own version.
+    // `breakGlass` may have applied the monitor mode of a newer version that failed to load. Keep that monitor mode.
     await this.#loadAndEnforce(entry, rule, withMonitoringOf(version, current, Date.now()));
   }
 
-  /** Puts a version of one rule in force, although another is wanted. Takes over the reference to its allow-list. */
+  /**
+   * Loads and enforces `version` for one rule, although the latest policy asks for another version. Takes over the
+   * caller's reference to the allow-list.
+   */
   async #loadAndEnforce(entry: PolicyEntry, rule: PolicyRule, version: RuleVersion): Promise<void> {
     try {
       this.#fileChecks?.require(entry, version.settings.enabled);
       await this.#fileChecks?.reconcile();
-      // Another policy's failure or eviction can unload a shared allow-list in the meantime.
+      // This is a loop because a failure or eviction of another policy can unload a shared allow-list during the wait.
       while (version.list.id === 0) await this.#loader.loadNeeded(entry, version.list);
-      // The last container may have ended meanwhile.
+      // The rule is gone if its last container ended during the wait.
       if (entry.rules.has(rule)) this.#entries.enforceRule(rule, version);
       this.#entries.updateShared(entry, this.#forUnclaimed);
     } finally {
@@ -424,7 +471,7 @@ export class PolicyTable {
     }
   }
 
-  /** Loads the wanted rules. After a failure, every container keeps its allow-list. */
+  /** Loads and enforces the latest rules of a policy. If that fails, every container keeps its allow-list. */
   async #reconcile(entry: PolicyEntry, need?: 'starting'): Promise<PolicyState> {
     try {
       const failure = entry.obstacle ?? (await this.#attachFileChecks(entry));
@@ -437,7 +484,10 @@ export class PolicyTable {
     }
   }
 
-  /** The programs must be attached before a policy that needs them is reported as ready. */
+  /**
+   * Attaches the BPF programs that check interpreters and libraries, if the policy needs them. This must succeed before
+   * the policy is reported as ready. Returns the error instead of throwing it.
+   */
   async #attachFileChecks(entry: PolicyEntry): Promise<Error | undefined> {
     const checks = Array.from(entry.rules.values()).flatMap(({ wanted }) => wanted.settings.enabled);
     if (checks.length === 0) return undefined;
@@ -455,7 +505,7 @@ export class PolicyTable {
     const attempts = Array.from(failed, (entry) =>
       this.#entries.serialized(entry, async () => {
         if (!this.#entries.failed.has(entry)) return;
-        // A version that had to wait must not bring back an exception that has ended.
+        // An exception may have ended since the failed attempt. Recompute the rules, or the retry would bring it back.
         const nowMs = Date.now();
         if (entry.rules.values().some(({ wanted }) => isOutdated(wanted, nowMs)))
           await runInSlices(this.#wanted.setSubjects(entry, () => entry.rules.subjects()));
@@ -514,7 +564,7 @@ export class PolicyTable {
 
   #onUnused(entry: PolicyEntry, rule: PolicyRule): void {
     if (entry.rules.values().every(({ users }) => users === 0)) this.#entries.inUse.delete(entry);
-    // A crashed container may restart before the policies are known.
+    // Keep the inherited rules until all policies have arrived, because a crashed container may restart before then.
     if (entry.phase.kind === 'inherited' && !this.#isComplete) return;
     this.#entries.freeIds(rule);
     if (isRetained(entry) || !rule.isWanted) {
@@ -523,11 +573,14 @@ export class PolicyTable {
       return;
     }
     void this.#entries.serialized(entry, () => this.#dropIfUnused(entry, rule));
-    // Its exceptions may be all that did not fit.
+    // The policy may have failed only because this rule's exceptions did not fit. With the rule gone, try again.
     if (rule.wanted.resolution !== undefined && this.#entries.failed.has(entry)) void this.#retry([entry]);
   }
 
-  /** Must run inside `serialized`, where a starting container may be loading the rule. */
+  /**
+   * Drops a container's rule if no container uses it. Must be called inside {@link PolicyEntries.serialized}, because
+   * otherwise a starting container could be loading that rule at the same time.
+   */
   #dropIfUnused(entry: PolicyEntry, rule: PolicyRule): void {
     if (rule.scope.kind === 'subject' && rule.users === 0 && !isRetained(entry))
       this.#entries.drop(entry, rule);

@@ -1,5 +1,6 @@
-// The `policies` map, and `monitor_windows` with the times at which the kernel changes a word's mode by itself. The kernel counts
-// from its boot, so these times are written again when the wall clock is set.
+// Reads and writes two BPF maps that are keyed by policy ID. `policies` holds a 64-bit value with the allow-list ID,
+// the mode and flags. `monitor_windows` holds the time at which temporary monitor mode ends. The kernel measures that
+// time from its boot, so the agent rewrites it when the wall clock is changed.
 import { uptime } from 'node:os';
 import type { Writable } from '@runtime-enforcer/api/base/writable';
 import type { PolicyMode } from '@runtime-enforcer/api/resources/container-rules';
@@ -12,58 +13,61 @@ import type { KernelMaps } from '../kernel/maps.ts';
 import type { NativeMap } from '../kernel/native.ts';
 
 const NS_PER_MS = 1_000_000n;
-/** 500 years, which fit into 64 bits as nanoseconds. */
+/** The latest end time that is stored: 500 years after the boot, which still fits into 64 bits as nanoseconds. */
 const BOOT_MS_MAX = 500 * 365 * 86_400_000;
-/** A smaller change of the wall clock is not followed. */
+/** The smallest change of the wall clock for which the end times in the kernel are rewritten. */
 const CLOCK_STEP_MS = 1_000;
 
-/** The settings of a rule, with those that no digest covers. */
+/** The settings that the kernel applies to a container, including those that are not part of the policy's digest. */
 export interface KernelSettings extends RuleSettings {
-  /** It is the rule of one workload or image, with its exceptions. */
+  /** Set if these settings include exceptions, and therefore apply only to one workload or image. */
   readonly hasExceptions?: true;
   /**
-   * Until then the rule only monitors, whatever its mode is. In milliseconds since 1970. A policy ID has one such time, so
-   * this takes the place of `monitorUntilMs`.
+   * The end of temporary monitor mode, in milliseconds since 1970. Until then the kernel denies nothing, whatever the
+   * mode is. The kernel stores only one end time for each policy ID, so this field overrides `monitorUntilMs`.
    */
   readonly openUntilMs?: number;
 }
 
-/** A decoded 64-bit value of the `policies` map, with its entry of `monitor_windows`. */
+/** A decoded value of the `policies` map, together with its end time from the `monitor_windows` map. */
 export interface PolicyWord extends Omit<KernelSettings, 'ownMode'> {
   readonly list: number;
   readonly mode: PolicyMode;
   readonly hasPatterns?: boolean;
 }
 
-/** The `policies` map, by policy ID. A zero word denies all execs. */
+/** Allocates policy IDs, and writes their values in the `policies` map. A value of zero denies every exec. */
 export interface PolicyWords {
-  /** Returns undefined if all IDs are in use. */
+  /** Reserves a free policy ID. Returns undefined if all IDs are in use. */
   allocate(): number | undefined;
-  /** Keeps the file checks attached and the clock followed for a rule that may get an ID at any time. */
+  /**
+   * Announces the settings of a rule that may get a policy ID at any moment, so that the file checks it needs stay
+   * attached and changes of the wall clock are watched. Pass undefined to withdraw the settings.
+   */
   prepare(rule: object, settings: RuleSettings | undefined): void;
-  /** Sets allow-list and mode atomically. Throws a NativeError. */
+  /** Sets the allow-list, mode and flags of a policy ID in one atomic write. Throws a NativeError. */
   write(id: number, word: PolicyWord): void;
-  /** Zeroes the word without freeing the ID. Throws a NativeError. */
+  /** Sets the value of a policy ID to zero, without freeing the ID. Throws a NativeError. */
   clear(id: number): void;
-  /** No container may still refer to the ID. */
+  /** Makes a policy ID available again. No container may still use the ID. */
   free(id: number): void;
-  /** Returns the previous agent's words and marks their IDs as allocated. */
+  /** Returns the values that the previous agent left in the map, by policy ID, and marks those IDs as allocated. */
   adopt(): Promise<Map<number, PolicyWord>>;
   /**
-   * Writes the ends of monitor windows and openings again if the wall clock was set. Returns whether there are
-   * any. Throws a NativeError.
+   * Rewrites the end times of temporary monitor mode, if the wall clock has been changed. Returns whether any such end
+   * time exists. Throws a NativeError.
    */
   followClock(): boolean;
   readonly capacity: number;
 }
 
-/** Each word keeps the file checks attached that its flags need. */
+/** Creates the writer of the `policies` map. It tells `fileChecks` which BPF programs each written value needs. */
 export function createPolicyWords(
   maps: Pick<KernelMaps, 'policies' | 'monitorWindows'>,
   fileChecks?: FileChecks,
 ): PolicyWords {
   const map = maps.policies;
-  /** The words with a window or an opening that this agent has written, also if those have ended. */
+  /** The values that this agent wrote with an end time, by policy ID. They stay here after the time has passed. */
   const timed = new Map<number, PolicyWord>();
   let bootedAtMs = readBootTime();
   const preparedWindows = new Set<object>();
@@ -72,7 +76,7 @@ export function createPolicyWords(
   const value = new Uint8Array(8);
   const keyView = new DataView(key.buffer);
   const valueView = new DataView(value.buffer);
-  // Id 0 stands for no policy.
+  // ID 0 means "no policy", so it is never allocated.
   const capacity = map.maxEntries - 1;
   let last = 0;
 
@@ -88,13 +92,18 @@ export function createPolicyWords(
   };
   const readEnd = (id: number): number => bootedAtMs + readBootMs(maps.monitorWindows, id);
 
-  /** A word and its time are two writes. Between them, every container has its previous or its next verdict. */
+  /**
+   * Writes a value and its end time, which are in two maps. The writes are ordered so that an exec between them is
+   * decided either by the old rules or by the new rules.
+   */
   const storeWithEnd = (id: number, wanted: PolicyWord): void => {
-    // A time that has passed is not written, because it would close the window of the previous word.
+    // Do not write an end time that has passed. It would end the monitor mode of the old value while that is still in
+    // use.
     const word = withoutEnded(wanted);
     const untilMs = endOf(word);
     const previous = untilMs === undefined ? 0n : readWord(map, id);
-    // A window and an opening share one time. Remove an opening first, or it would last until the window's end.
+    // The end of a temporary exception and `allowPodMonitorUntil` use the same map entry. Clear the exception's flag
+    // before writing the new time, or all containers would stay in monitor mode until that time.
     if (word.openUntilMs === undefined && hasFlag(previous, PolicyFlag.POLICY_HAS_OPENING)) {
       const isOpen = readEnd(id) > Date.now();
       store(id, encodePolicyWord(isOpen ? word : decodePolicyWord(previous)));
@@ -123,7 +132,7 @@ export function createPolicyWords(
     },
     allocate() {
       if (taken.size >= capacity) return undefined;
-      // Round robin, so that a freed ID is reused as late as possible.
+      // Hand out IDs in a cycle, so that a freed ID is reused as late as possible.
       do last = last >= capacity ? 1 : last + 1;
       while (taken.has(last));
       taken.add(last);
@@ -167,7 +176,10 @@ export function createPolicyWords(
   };
 }
 
-/** The mode that the kernel applies now to a pod that is no canary. Undefined if the ID has no word. */
+/**
+ * Reads the mode that the kernel applies to a policy ID now, or undefined if the ID is unused. A pod's own label for
+ * monitor mode is not considered.
+ */
 export function readModeInForce(
   { policies, monitorWindows }: Pick<KernelMaps, 'policies' | 'monitorWindows'>,
   id: number,
@@ -179,7 +191,10 @@ export function readModeInForce(
   return isOpen ? 'monitor' : decodePolicyWord(word).mode;
 }
 
-/** Whether the kernel decides alike under both words. A time that was read back from the kernel is not exact. */
+/**
+ * Returns whether two values of the `policies` map make the kernel decide the same way. Their end times may differ by
+ * less than a second, because a time that was read back from the kernel is not exact.
+ */
 export function isSameWord(one: PolicyWord, other: PolicyWord): boolean {
   const [first, second] = [withoutEnded(one), withoutEnded(other)];
   const distanceMs = Math.abs((endOf(first) ?? 0) - (endOf(second) ?? 0));
@@ -228,7 +243,7 @@ function encodePolicyWord({ list, mode, ...word }: PolicyWord): bigint {
   );
 }
 
-/** Like the BPF program, treats every mode but `monitor` as `protect`. */
+/** Decodes a value of the `policies` map. Like the BPF program, it treats every mode except `monitor` as `protect`. */
 export function decodePolicyWord(word: bigint): PolicyWord {
   const code = Number((word >> BigInt(POLICY_MODE_SHIFT)) & 255n);
   const decoded: Writable<PolicyWord> = {

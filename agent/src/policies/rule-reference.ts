@@ -9,39 +9,42 @@ import { commonInForce, isRetained, type PolicyEntry } from './policy-entry.ts';
 import { subjectKey, toWord, type PolicyRule, type RuleVersion } from './policy-rule.ts';
 import { isSameWord } from './policy-words.ts';
 
-/** A container's reference to a rule. It keeps the policy ID valid in the kernel. */
+/** A container's reference to its rules in one policy. While it is held, `policyId` stays valid in the kernel. */
 export interface RuleReference {
   readonly policyId: number;
-  /** Whether the policy names the container. */
+  /** False if the policy restricts the container only through `unlistedContainers: deny`. */
   readonly listed: boolean;
-  /** Whether the rule, as it is now, compares files with the image. */
+  /** Whether the current rules need to know if a file comes from the image, as `drift: Deny` does. */
   readonly checksImage: boolean;
-  /** Whether the rule, as it is now, depends on the caller. */
+  /** Whether the current rules depend on the caller or the arguments of an exec. */
   readonly hasConditions: boolean;
-  /** Whether a different rule applies to the container now. */
+  /** Whether the container must be bound again, because the policy now has different rules for it. */
   readonly stale: boolean;
-  /** Identifies the name, workload and image for which the rule was acquired. */
+  /** Identifies the container name, workload and image for which this reference was acquired. */
   readonly subjectKey?: string;
-  /** Call when the BPF program can no longer look up the container. */
+  /** Gives the reference back. Call this only when the BPF program can no longer find the container in its maps. */
   release(): void;
 }
 
 /** The rule of a policy for one container, or the reason why there is none. */
 export type RuleLookup =
   | { readonly kind: 'enforced'; readonly rule: RuleReference; readonly mode: PolicyMode }
-  /** The policy does not name the container and allows unlisted containers. */
+  /** The policy has no rules for the container, and allows unlisted containers. */
   | { readonly kind: 'unrestricted' }
   | { readonly kind: 'unknown' }
   | { readonly kind: 'failed'; readonly message: string }
-  /** The policy is loaded, but the container cannot use it now. */
+  /** The policy is loaded, but the container cannot use it now, for example because no policy ID is free. */
   | { readonly kind: 'unavailable'; readonly message: string };
 
-/** What a container's reference points to. */
+/** The policy and the rule to which a container's {@link RuleReference} points. */
 export interface ReferenceTarget {
   readonly entry: PolicyEntry;
-  /** The rule of the subject. Only `PolicyTable.redirect` changes the two. */
+  /** The container's own rule. Only `PolicyTable.redirect` changes this field and `subject`. */
   rule: PolicyRule;
-  /** The rule that has the policy ID, if the container still shares that as under the previous agent. */
+  /**
+   * The rule that owns `policyId`, if the container still uses an ID that the previous agent gave to several
+   * containers.
+   */
   readonly shared?: PolicyRule;
   subject: ExceptionSubject;
   readonly policyId: number;
@@ -94,7 +97,10 @@ export function hasExceptions(spec: WorkloadPolicySpec | undefined, subject: Exc
   return spec !== undefined && exceptionsFor(spec, { ...subject, nowMs: Date.now() }).length > 0;
 }
 
-/** Whether exceptions apply and the version has none: it is a previous or inherited one, or the clock was set back. */
+/**
+ * Returns whether the policy has exceptions for a container that `version` does not include. This happens if `version`
+ * is older than the policy, if it was inherited from the previous agent, or if the clock was set back.
+ */
 export function lacksExceptions(
   entry: PolicyEntry,
   version: RuleVersion,

@@ -1,5 +1,5 @@
-// Compiles a version of a policy, in steps, into its common rules and the rule of each subject on the node. Nothing here
-// changes a verdict: the policy table puts the wanted rules in force.
+// Compiles a policy into the rules that the containers of this node should have. The work runs in steps, so that it
+// does not block the event loop. Nothing here changes what the kernel enforces; policy-table.ts does that afterwards.
 import type { Steps } from '@runtime-enforcer/api/base/steps';
 import { truncate } from '@runtime-enforcer/api/base/truncate';
 import { managerOf } from '@runtime-enforcer/api/policy/applied-policies';
@@ -16,7 +16,7 @@ import type { PolicyEntries, PolicyEntry, WantedRule } from './policy-entry.ts';
 import { commonScopeOf, parseDigestName, type RuleVersion, subjectKey, toDigestName } from './policy-rule.ts';
 import { hasExceptions } from './rule-reference.ts';
 
-/** A version of a policy with its common rules. */
+/** A policy's spec, with a function that returns the compiled rules for a container name, without exceptions. */
 interface CompiledPolicy {
   readonly spec: WorkloadPolicySpec;
   readonly commonOf: (container: string) => RuleVersion | undefined;
@@ -44,7 +44,7 @@ export class WantedRules {
     this.#clock = clock;
   }
 
-  /** Makes a version the wanted one, in its last step. */
+  /** Compiles a new version of a policy, and records the result in `entry`. The entry changes only in the last step. */
   *setPolicy(entry: PolicyEntry, policy: WorkloadPolicy): Steps {
     const { spec } = policy;
     const { rules, error } = yield* this.#takeCommonRules(spec);
@@ -60,7 +60,9 @@ export class WantedRules {
     this.#entries.setWanted(entry, spec.mode, rules.concat(ofSubjects));
   }
 
-  /** The rules without exceptions, with an error if a path of the policy is too long for this kernel. */
+  /**
+   * Compiles the rules of a policy without its exceptions. Also returns an error if a path is too long for this kernel.
+   */
   *#takeCommonRules(spec: WorkloadPolicySpec): Steps<{ rules: WantedRule[]; error: Error | undefined }> {
     const rules: WantedRule[] = [];
     let error: Error | undefined;
@@ -72,7 +74,7 @@ export class WantedRules {
       error ??= this.#checkPathLengths(list, field);
       rules.push({ scope, version: { list, mode: spec.mode, settings } });
     }
-    // The paths of an exception must fit too, before any container needs them.
+    // Check the paths of the exceptions now, so that a path that is too long is reported before a container needs it.
     for (const [index, { executables = {} }] of (spec.exceptions ?? []).entries()) {
       yield;
       const list = this.#lists.take(toListEntries(executables).paths);
@@ -93,7 +95,10 @@ export class WantedRules {
     );
   }
 
-  /** @param listSubjects containers are inherited and released between the steps, so the result is for its last answer */
+  /**
+   * Compiles the rules, including exceptions, for each container that `listSubjects` returns. Containers can come and
+   * go between the steps, so `listSubjects` is called repeatedly, and the result matches its last answer.
+   */
   *#takeSubjectRules(
     entry: PolicyEntry,
     { spec, commonOf }: CompiledPolicy,
@@ -121,7 +126,7 @@ export class WantedRules {
     return rules;
   }
 
-  /** Resolves the rules of these containers under the applied version. */
+  /** Recomputes the rules that the listed containers should have under the latest version of the policy. */
   *setSubjects(entry: PolicyEntry, listSubjects: () => readonly ExceptionSubject[]): Steps {
     const { spec, rules } = entry;
     if (spec === undefined) return;
