@@ -163,6 +163,24 @@ describe('before the hold', () => {
     await holding;
   });
 
+  it('waits for a quiet moment again after the runtime was disconnected for a long time', async () => {
+    const starting = containerOf(NAMED, 'starting');
+    const { connection, holding, runtime, seen } = await connect({ containers: [starting] });
+    await seen.createContainer(NAMED, starting);
+    seen.hangUp();
+    const again = await runtime.accept();
+    const now = performance.now.bind(performance);
+    const clock = vi.spyOn(performance, 'now').mockImplementation(() => now() + 600_000);
+    onTestFinished(() => clock.mockRestore());
+    await again.configure();
+    await again.synchronize([NAMED], [starting]);
+    expect(connection.isHolding).toBe(false);
+    await again.createContainer(NAMED, starting);
+    await again.startContainer(NAMED, starting);
+    await endStart(again, NAMED, starting);
+    await holding;
+  });
+
   it('holds at once when the previous agent has died, and records a refused start for CRI-O', async () => {
     const starting = containerOf(NAMED, 'starting');
     const { connection, owned, holding, seen } = await connect({

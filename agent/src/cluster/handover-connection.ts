@@ -58,6 +58,8 @@ export class HandoverConnection {
   #runtime: NriRuntime = { name: '', version: '', requestTimeoutMs: DEFAULT_REQUEST_TIMEOUT_MS };
   /** Resolves at the next event after which no protected container may be starting. */
   #changed = Promise.withResolvers<undefined>();
+  /** When the wait for a moment in which no protected container is starting began. Each reconnection restarts it. */
+  #waitStartMs = 0;
   #delayUntilMs = 0;
   #holdTimer: NodeJS.Timeout | undefined;
   #refusals = 0;
@@ -92,9 +94,9 @@ export class HandoverConnection {
     while (!owned.aborted && !this.#isClosed() && !this.#isConnected()) await this.#nextChange();
     if (!owned.aborted) await policies.prepare(this.#reported.pods);
 
-    const startMs = performance.now();
+    this.#waitStartMs = performance.now();
     while (!owned.aborted && !this.#isClosed()) {
-      const waitedMs = performance.now() - startMs;
+      const waitedMs = this.#isConnected() ? performance.now() - this.#waitStartMs : 0;
       const isDrainOver = waitedMs >= watchMs + drainMs;
       if (this.#isConnected() && (isDrainOver || !this.#isProtectedContainerStarting())) break;
       if (this.#phase === 'watching' && waitedMs >= watchMs) {
@@ -108,7 +110,7 @@ export class HandoverConnection {
     }
     owned.removeEventListener('abort', wake);
     // No event may be answered between the check above and the hold.
-    if (!this.#isClosed()) this.#hold(performance.now() - startMs);
+    if (!this.#isClosed()) this.#hold(performance.now() - this.#waitStartMs);
   }
 
   /** Whether the owner can still adopt the connection. */
@@ -232,6 +234,9 @@ export class HandoverConnection {
         await this.#owner?.removeContainer(pod, container);
       },
       connected: () => {
+        // Otherwise an outage of the runtime would use up the wait, and the hold would begin while containers start.
+        this.#waitStartMs = performance.now();
+        if (this.#phase === 'draining') this.#phase = 'watching';
         this.#changed.resolve(undefined);
         if (this.#isListBound) this.#owner?.connected?.();
       },
