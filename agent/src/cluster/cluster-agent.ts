@@ -209,6 +209,7 @@ export function createClusterAgent(parts: {
     metrics,
     policies: watch,
     adoptConnection: handover && ((handlers) => handover.toPlugin(handlers)),
+    refusalMemory: handover?.refusalMemory,
     onImplicitChanged: (namespace) => store.update(namespace),
     onStateChange: parts.onNodeChange,
     identities,

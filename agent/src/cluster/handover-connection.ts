@@ -12,7 +12,7 @@
 
 import { once } from 'node:events';
 import { endsWithin, withoutUrgency } from '../base/event-loop.ts';
-import { describeRefusal } from '../node/refusals.ts';
+import { createRefusalMemory, describeRefusal } from '../node/refusals.ts';
 import { DEFAULT_REQUEST_TIMEOUT_MS } from '../nri/deadline.ts';
 import { ContainerRefusedError, type NriHandlers, type NriRuntime } from '../nri/handlers.ts';
 import type { NriContainer, NriPodSandbox } from '../nri/messages.ts';
@@ -46,10 +46,15 @@ type Phase = 'watching' | 'draining' | 'holding' | 'adopted' | 'closed';
 interface HandoverConnectionParts {
   readonly plugin: Omit<NriPluginOptions, 'handlers'>;
   readonly policies: Omit<PolicyPreview, 'listed'>;
+  /** Called when a container is refused, but not again for the kubelet's retries. */
+  readonly onRefused?: (pod: NriPodSandbox, container: NriContainer, reason: string) => void;
   readonly timings?: Partial<HandoverTimings>;
 }
 
 export class HandoverConnection {
+  /** The containers that were refused. The owner continues with this memory, and reports when they are bound. */
+  readonly refusalMemory = createRefusalMemory();
+
   readonly #parts: HandoverConnectionParts;
   readonly #timings: HandoverTimings;
   readonly #plugin: NriPlugin;
@@ -309,6 +314,8 @@ export class HandoverConnection {
 
   #refuse(pod: NriPodSandbox, container: NriContainer, reason: string): ContainerRefusedError {
     this.#refusals++;
+    if (this.refusalMemory.isNew(pod, container, { kind: 'late', reason }))
+      this.#parts.onRefused?.(pod, container, reason);
     return new ContainerRefusedError(describeRefusal(pod, container, reason));
   }
 }

@@ -7,6 +7,7 @@ import { toPluginOptions } from '../node/plugin-options.ts';
 import { readReleaseMark } from '../node/release-mark.ts';
 import type { RunContext } from '../node/run-context.ts';
 import { HandoverConnection } from './handover-connection.ts';
+import { createPodNotices, type PodNotices } from './pod-notices.ts';
 import { startPolicyPreview } from './policy-preview.ts';
 
 const WAITS_FOR_POLICIES =
@@ -18,6 +19,7 @@ export class Succession {
   readonly #context: Pick<RunContext, 'options' | 'log' | 'metrics'>;
   readonly #client: ApiClient;
   #connection: HandoverConnection | undefined;
+  #notices: PodNotices | undefined;
 
   constructor(context: Pick<RunContext, 'options' | 'log' | 'metrics'>, client: ApiClient) {
     this.#context = context;
@@ -49,7 +51,17 @@ export class Succession {
       return;
     }
     onWait(WAITS_FOR_RUNTIME);
-    this.#connection = new HandoverConnection({ plugin: toPluginOptions(this.#context), policies });
+    const { nodeName } = options;
+    const notices = createPodNotices({ client: this.#client, nodeName, log, container: () => undefined });
+    this.#notices = notices;
+    this.#connection = new HandoverConnection({
+      plugin: toPluginOptions(this.#context),
+      policies,
+      onRefused(pod, container, reason) {
+        metrics.counters.add('containers_refused');
+        notices.refused?.(pod, container, reason);
+      },
+    });
     await this.#connection.holdWhenQuiet(owned);
   }
 
@@ -57,6 +69,6 @@ export class Succession {
   async disconnect(): Promise<void> {
     const connection = this.#connection;
     this.#connection = undefined;
-    await connection?.close();
+    await Promise.all([connection?.close(), this.#notices?.stop()]);
   }
 }

@@ -42,6 +42,7 @@ import { createPolicyApplier, type PolicyApplier } from './policy-applier.ts';
 import { createPolicySelector, type PolicySelector } from './policy-selector.ts';
 import type { PolicySource } from './policy-source.ts';
 import { PreviousContainers } from './previous-containers.ts';
+import type { RefusalMemory } from './refusals.ts';
 import { createRunningProcessCheck, type RunningProcessCheck } from './running-process-check.ts';
 import { createRuntimeHandlers, type RuntimeHandlers } from './runtime-handlers.ts';
 import { findUncheckedContainers } from './unchecked-containers.ts';
@@ -60,6 +61,7 @@ interface NodeAgentParts {
   readonly podSource: PodSource;
   /** Returns the plugin for a connection that already exists. Without it, the agent connects by itself. */
   readonly adoptConnection?: ((handlers: NriHandlers) => NriPlugin) | undefined;
+  readonly refusalMemory?: RefusalMemory | undefined;
   readonly identities?: IdentitySource;
   readonly initRuns?: InitRunSource;
   readonly notices?: ContainerNotices;
@@ -325,6 +327,7 @@ export class NodeAgent {
       notices,
       policies,
       select: this.#select,
+      refusalMemory: this.#parts.refusalMemory,
       failOpen: options.failOpen,
       policyFailOpen: options.policyFailOpen,
       prepareRunning: (pod, container) => this.#preparation.prepareRunning([pod], [container]),

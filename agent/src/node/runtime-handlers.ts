@@ -27,6 +27,7 @@ import {
   describeRefusal,
   policyReason,
   type Refusal,
+  type RefusalMemory,
   type Applied,
 } from './refusals.ts';
 import type { PolicySource } from './policy-source.ts';
@@ -61,6 +62,8 @@ interface RuntimeHandlerParts extends ReportingParts, RefusalRuleParts {
   readonly policies: Pick<PolicySource, 'prepare' | 'existence' | 'unreadIn'>;
   /** Awaited before a container is bound that has started at its deadline. Must not reject. */
   readonly prepareRunning?: (pod: NriPodSandbox, container: NriContainer) => Promise<void>;
+  /** The containers that this agent refused during the handover, before it owned the node. */
+  readonly refusalMemory?: RefusalMemory | undefined;
   readonly endedPausesMs?: readonly number[];
 }
 
@@ -98,13 +101,14 @@ export function createRuntimeHandlers(parts: RuntimeHandlerParts): RuntimeHandle
 /** Lets containers start, or refuses them with a {@link ContainerRefusedError}. */
 class StartGate {
   readonly #parts: RuntimeHandlerParts;
-  readonly #refusals = createRefusalMemory();
+  readonly #refusals: RefusalMemory;
   readonly #rules: RefusalRules;
   /** The ids of the containers that have started at their deadline, and are still to be bound. */
   readonly #startedUnbound = new Set<string>();
 
   constructor(parts: RuntimeHandlerParts) {
     this.#parts = parts;
+    this.#refusals = parts.refusalMemory ?? createRefusalMemory();
     this.#rules = new RefusalRules(parts);
   }
 
