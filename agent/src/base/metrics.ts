@@ -126,6 +126,8 @@ export interface MetricsSource {
   called(): boolean;
 }
 
+type OversizedPodSource = Pick<MetricsSource, 'oversizedPods' | 'largestPods'>;
+
 export interface ReportSource {
   /** By the value of the `log` label. */
   readonly logs: Readonly<Record<string, { readonly size: Record<'keys' | 'entries', number> }>>;
@@ -143,6 +145,8 @@ export interface AgentMetrics {
   observeCertificate(end: () => Date | undefined): void;
   observeExport(isMisconfigured: () => boolean): void;
   observe(source: MetricsSource): void;
+  /** Adds only the metrics about oversized pods, for an agent that does not own the node. Call `unobserve` before `observe`. */
+  observeOversizedPods(source: OversizedPodSource): void;
   observeReports(source: ReportSource): void;
   observeServer(counters: RpcServer['counters']): void;
   /** Removes the metrics of `observe`, `observeReports` and `observeServer` when the agent gives up the node. */
@@ -211,6 +215,7 @@ export function startMetrics(): AgentMetrics {
     setRole: (role) => void (currentRole = role),
     observeCertificate: (end) => observeCertificateEnds(registry, { grpc: end }),
     observeExport: (isMisconfigured) => observeExportSettings(registry, isMisconfigured),
+    observeOversizedPods: (source) => observeOversizedPods(addOwned, source),
     observeReports: (source) => observeReports(addOwned, source),
     observe(source) {
       observeEnforcer(addOwned, source);
@@ -334,18 +339,7 @@ function observeEnforcer(add: AddMetric, source: MetricsSource): void {
     [],
     () => source.nriConnected(),
   );
-  add(
-    'oversized_pods',
-    'The number of pods whose environment variables are too large for the NRI messages that the container runtime sends to the agent.',
-    [],
-    () => source.oversizedPods(),
-  );
-  add(
-    'oversized_pod_environment_bytes',
-    'The size of the environment variables of the pods that are too large for NRI, in bytes. Only the largest pods have a series.',
-    ['namespace', 'pod'],
-    () => source.largestPods().map((pod) => [pod.namespace, pod.podName, pod.environmentBytes]),
-  );
+  observeOversizedPods(add, source);
   const labels = ['runtime', 'version', 'oci_runtime', 'cgroup_driver'] as const;
   add(
     'container_runtime_info',
@@ -364,6 +358,21 @@ function observeEnforcer(add: AddMetric, source: MetricsSource): void {
     '1 while the kernel calls the attached eBPF program. 0 means that it does not, so that no policy is enforced on the node.',
     [],
     () => source.called(),
+  );
+}
+
+function observeOversizedPods(add: AddMetric, source: OversizedPodSource): void {
+  add(
+    'oversized_pods',
+    'The number of pods whose environment variables are too large for the NRI messages that the container runtime sends to the agent.',
+    [],
+    () => source.oversizedPods(),
+  );
+  add(
+    'oversized_pod_environment_bytes',
+    'The size of the environment variables of the pods that are too large for NRI, in bytes. Only the largest pods have a series.',
+    ['namespace', 'pod'],
+    () => source.largestPods().map((pod) => [pod.namespace, pod.podName, pod.environmentBytes]),
   );
 }
 

@@ -48,6 +48,8 @@ interface HandoverConnectionParts {
   readonly policies: Omit<PolicyPreview, 'listed'>;
   /** Called when a container is refused, but not again for the kubelet's retries. */
   readonly onRefused?: (pod: NriPodSandbox, container: NriContainer, reason: string) => void;
+  /** Called when a connection ends before the runtime has sent its containers, until this agent owns the node. */
+  readonly onUnsynchronized?: () => void;
   readonly timings?: Partial<HandoverTimings>;
 }
 
@@ -245,7 +247,10 @@ export class HandoverConnection {
         this.#changed.resolve(undefined);
         if (this.#isListBound) this.#owner?.connected?.();
       },
-      unsynchronized: () => this.#owner?.unsynchronized?.(),
+      unsynchronized: () => {
+        if (this.#owner === undefined) this.#parts.onUnsynchronized?.();
+        else this.#owner.unsynchronized?.();
+      },
       disconnected: (reason) => this.#owner?.disconnected?.(reason),
     };
   }

@@ -79,7 +79,7 @@ export async function runCluster(
   const node = findFit({ options, log, failures: metrics.failures });
   if (daemonSet !== undefined && options.onExit !== 'release')
     clearNodeAtUninstallation(context, node, daemonSet);
-  const succession = new Succession(context, client);
+  const succession = new Succession(context, client, node);
   stops.add('handover connection', SUCCESSION_STOP_MS, () => succession.disconnect());
   const parts: OwnerDependencies = {
     context,

@@ -1,4 +1,6 @@
 // The runtime's side of NRI, the API server and the kernel are played. The new agent's side of the handover is real.
+import { spawn } from 'node:child_process';
+import { mkdir, writeFile } from 'node:fs/promises';
 import { startFakeApiServer } from '@runtime-enforcer/kube/testing/fake-api-server';
 import { expect, it, onTestFinished } from 'vitest';
 import { startMetrics } from '../base/metrics.ts';
@@ -28,7 +30,9 @@ async function createSuccessor() {
   const options = readRunOptions([...args, `--nri-socket-path=${path('nri.sock')}`], { NODE_NAME: 'node-1' });
   const { log, lines } = fakeReporting();
   const context = { options, log, metrics: startMetrics() };
-  const succession = new Succession(context, server.client);
+  const succession = new Succession(context, server.client, {
+    openCgroupTree: () => ({ root: path('cgroup') }),
+  });
   onTestFinished(async () => {
     await succession.disconnect();
     await server.stop();
@@ -69,4 +73,26 @@ it('reports a refused creation once, and then that the container is bound', asyn
   } finally {
     await agent.stop();
   }
+});
+
+it('names the pods that keep the runtime from sending its containers', async () => {
+  const variables = Array.from({ length: 14 }, (_, index) => [`V${index}`, 'x'.repeat(100_000)] as const);
+  const child = spawn('/bin/sleep', ['120'], { env: Object.fromEntries(variables), stdio: 'ignore' });
+  onTestFinished(() => void child.kill('SIGKILL'));
+  for (const id of ['a', 'b', 'c', 'd']) {
+    const directory = path(`cgroup/kubepods/pod1/${id.repeat(64)}`);
+    await mkdir(directory, { recursive: true });
+    await writeFile(`${directory}/cgroup.procs`, `${child.pid}\n`);
+  }
+  const runtime = await startRuntime();
+  const { succession, context, lines } = await createSuccessor();
+  const prepared = succession.prepare(new AbortController().signal, () => undefined);
+  (await runtime.accept()).hangUp();
+  (await runtime.accept()).hangUp();
+  await expect.poll(() => context.metrics.text(), POLL).toContain('runtime_enforcer_oversized_pods 1\n');
+  expect(lines.find(({ level }) => level === 'error')?.message).toContain('the rollout waits');
+
+  // The owner exports the same metrics, so their names must be free again.
+  await Promise.all([runtime.serve(), prepared]);
+  expect(await context.metrics.text()).not.toContain('oversized');
 });

@@ -3,6 +3,9 @@
 
 import { once } from 'node:events';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
+import { CONTAINER_LOG_DIRECTORY } from '../containers/kubelet-discovery.ts';
+import type { SupportedNode } from '../node/kernel-side.ts';
+import { createOversizedPods } from '../node/oversized-list.ts';
 import { toPluginOptions } from '../node/plugin-options.ts';
 import { readReleaseMark } from '../node/release-mark.ts';
 import type { RunContext } from '../node/run-context.ts';
@@ -18,12 +21,18 @@ const WAITS_FOR_RUNTIME =
 export class Succession {
   readonly #context: Pick<RunContext, 'options' | 'log' | 'metrics'>;
   readonly #client: ApiClient;
+  readonly #node: Pick<SupportedNode, 'openCgroupTree'>;
   #connection: HandoverConnection | undefined;
   #notices: PodNotices | undefined;
 
-  constructor(context: Pick<RunContext, 'options' | 'log' | 'metrics'>, client: ApiClient) {
+  constructor(
+    context: Pick<RunContext, 'options' | 'log' | 'metrics'>,
+    client: ApiClient,
+    node: Pick<SupportedNode, 'openCgroupTree'>,
+  ) {
     this.#context = context;
     this.#client = client;
+    this.#node = node;
   }
 
   /** The connection that holds new containers, if there is one. */
@@ -54,15 +63,28 @@ export class Succession {
     const { nodeName } = options;
     const notices = createPodNotices({ client: this.#client, nodeName, log, container: () => undefined });
     this.#notices = notices;
+    const oversized = createOversizedPods({
+      openTree: () => this.#node.openCgroupTree(),
+      logDirectory: CONTAINER_LOG_DIRECTORY,
+      consequence: 'the previous agent keeps the node, and the rollout waits',
+      log,
+      failures: metrics.failures,
+    });
     this.#connection = new HandoverConnection({
       plugin: toPluginOptions(this.#context),
       policies,
+      onUnsynchronized: () => oversized.failed(),
       onRefused(pod, container, reason) {
         metrics.counters.add('containers_refused');
         notices.refused?.(pod, container, reason);
       },
     });
+    metrics.observeOversizedPods({
+      oversizedPods: () => oversized.pods,
+      largestPods: () => oversized.largest,
+    });
     await this.#connection.holdWhenQuiet(owned);
+    metrics.unobserve();
   }
 
   /** Disconnects from the runtime. A connected agent satisfies the runtime's validator, even if it binds nothing. */

@@ -61,6 +61,8 @@ export interface SupportedNode {
   ownNow(): Promise<Pick<Ownership, 'release'>>;
   /** Loads the BPF program; requires ownership. After a NativeError the previous program stays attached. */
   open(): Promise<OpenKernelHandles>;
+  /** Finds the node's cgroups, which needs no ownership. Throws if no cgroup file system is mounted. */
+  openCgroupTree(): Pick<CgroupTree, 'root'>;
   /** Removes the pinned programs and maps; requires ownership. */
   removeEnforcement(): Promise<unknown>;
 }
@@ -85,6 +87,7 @@ export function probeSupportedNode(parts: KernelSideParts): SupportedNode {
     own: (wait) => acquireOwnership(native, DEFAULT_LOCK_PATH, wait),
     ownNow: () => acquireOwnership(native, DEFAULT_LOCK_PATH),
     open: () => open(native, report, parts),
+    openCgroupTree: () => openCgroupTree(native),
     removeEnforcement: () => removeAllPins(DEFAULT_PIN_ROOT),
   };
 }

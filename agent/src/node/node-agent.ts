@@ -142,7 +142,8 @@ export class NodeAgent {
       onChange: parts.onStateChange,
     });
     this.#oversizedPods = createOversizedPods({
-      tree,
+      openTree: () => tree,
+      consequence: 'containers are bound after their start',
       logDirectory: CONTAINER_LOG_DIRECTORY,
       binder,
       log,

@@ -19,7 +19,8 @@ beforeEach(async () => {
   reporting = fakeReporting();
   const { binder } = createFakeKernel();
   list = createOversizedPods({
-    tree: { root },
+    openTree: () => ({ root }),
+    consequence: 'containers are bound after their start',
     logDirectory: join(root, 'log'),
     binder: {
       ...binder,

@@ -33,19 +33,22 @@ export interface OversizedPods {
 }
 
 export function createOversizedPods(parts: {
-  readonly tree: Pick<CgroupTree, 'root'>;
+  readonly openTree: () => Pick<CgroupTree, 'root'>;
   readonly logDirectory: string;
-  readonly binder: Pick<ContainerBinder, 'container'>;
+  readonly binder?: Pick<ContainerBinder, 'container'>;
+  /** The end of the log message: what happens until the pods are smaller. */
+  readonly consequence: string;
   readonly log: Logger;
   readonly failures: (place: string) => void;
 }): OversizedPods {
-  const { tree, logDirectory, binder, log, failures } = parts;
+  const { openTree, logDirectory, binder, consequence, log, failures } = parts;
   let failed = 0;
   let pods: readonly LargePod[] = [];
   let examineAt = 0;
   let examining: Promise<void> = Promise.resolve();
 
   const findLargePods = async (): Promise<readonly LargePod[]> => {
+    const tree = openTree();
     const sizes: number[] = [];
     const byPod = new Map<string, LargePod>();
     const links = await listContainerLinks(logDirectory);
@@ -56,7 +59,7 @@ export function createOversizedPods(parts: {
       sizes.push(size);
       if (size < LARGE_BYTES) continue;
       const names =
-        binder.container(containerId) ?? (await findContainerNames(logDirectory, links, containerId));
+        binder?.container(containerId) ?? (await findContainerNames(logDirectory, links, containerId));
       const { namespace = '', podName = podUid } = names ?? {};
       const total = size + (byPod.get(podUid)?.environmentBytes ?? 0);
       byPod.set(podUid, { namespace, podName, environmentBytes: total });
@@ -82,7 +85,7 @@ export function createOversizedPods(parts: {
       log.error(
         { pods: found.slice(0, PODS_SHOWN_MAX), count: found.length },
         'the container runtime cannot send its containers: the environment variables of these pods are too large; ' +
-          'until they are smaller, containers are bound after their start',
+          `until they are smaller, ${consequence}`,
       );
     } catch (error) {
       failures('oversized_list');

@@ -41,6 +41,7 @@ function fakeFit(): SupportedNode {
     lockPath,
     own: (wait) => acquireOwnership(native, lockPath, wait),
     ownNow: () => acquireOwnership(native, lockPath),
+    openCgroupTree: () => createFakeKernel().tree,
     removeEnforcement: () => writeFile(join(directory, 'cleared'), ''),
     async open() {
       await claim();

@@ -127,6 +127,8 @@ function whyNotReady(agent: Pod, samples: readonly Sample[], advice: string): Ca
       'No policy is enforced on the node, because somebody ran "agent release" there. To enforce the policies again:';
     return { message, repair: `${execIn(agent)} resume` };
   }
+  if (role === 'standby')
+    return oversizedPods(samples, 'this agent cannot take the node over, and the rollout of the agent waits');
   return role === 'owner' ? enforcementFailures(agent, samples, advice)[0] : undefined;
 }
 
@@ -149,13 +151,14 @@ function enforcementFailures(agent: Pod, samples: readonly Sample[], advice: str
   }
   if (valueOf(samples, 'nri_connected') === 0) {
     const message = `The agent is not connected to the container runtime, so new containers run unchecked until the agent finds them.${advice} To check the node:`;
-    causes.push(oversizedPods(samples) ?? { message, repair: `${execIn(agent)} check` });
+    const consequence = 'each new container on the node runs unchecked for about a second';
+    causes.push(oversizedPods(samples, consequence) ?? { message, repair: `${execIn(agent)} check` });
   }
   return causes;
 }
 
 /** An agent cannot register while the runtime's container list exceeds the NRI message size limit. */
-function oversizedPods(samples: readonly Sample[]): Cause | undefined {
+function oversizedPods(samples: readonly Sample[], consequence: string): Cause | undefined {
   const count = valueOf(samples, 'oversized_pods') ?? 0;
   if (count === 0) return undefined;
   const largest = samples
@@ -170,7 +173,7 @@ function oversizedPods(samples: readonly Sample[]): Cause | undefined {
     message:
       'The container runtime cannot send its list of containers to the agent, because the environment variables of ' +
       `${counted(count, 'pod')} are too large (${[...names, ...rest].join(', ')}). ` +
-      'Until you make these variables smaller, each new container on the node runs unchecked for about a second.',
+      `Until you make these variables smaller, ${consequence}.`,
     repair: first && `${kubectlPrefix()} describe pod ${first.pod} -n ${first.namespace}`,
   };
 }

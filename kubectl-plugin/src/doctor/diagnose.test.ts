@@ -603,6 +603,24 @@ describe('diagnose', () => {
     ]);
   });
 
+  it('names the pods that keep a new agent from taking its node over', async () => {
+    const samples = [
+      '"standby"} 1',
+      'runtime_enforcer_oversized_pods 1',
+      'runtime_enforcer_oversized_pod_environment_bytes{namespace="shop",pod="a"} 9000000',
+    ];
+    const agents = known([pod('agent-1', 'n1', { phase: 'Running' })]);
+    expect(await findings({ agents, ...metrics('"owner"} 1', samples.join('\n')) })).toMatchObject([
+      {
+        check: 'agents',
+        message: expect.stringMatching(
+          /too large \(shop\/a\)\. .* the rollout of the agent waits\.$/,
+        ) as string,
+        repair: 'kubectl describe pod a -n shop',
+      },
+    ]);
+  });
+
   it('describes container runtimes and marks unknown properties', async () => {
     const info =
       'runtime_enforcer_container_runtime_info{runtime="containerd",version="2.2.1",oci_runtime="crun",cgroup_driver="systemd"} 1';

@@ -56,6 +56,7 @@ export function probeSupportedNode(parts: KernelSideParts): SupportedNode {
     own: (wait) => acquireOwnership(native, lockPath, wait),
     ownNow: () => acquireOwnership(native, lockPath),
     open: () => open(native, parts),
+    openCgroupTree: () => openCgroupTree(native),
     // This agent attaches no program.
     removeEnforcement: () => Promise.resolve(),
   };
