@@ -7,7 +7,7 @@ import type { PooledConfig } from './pooled-config.ts';
 const REQUEST_TIMEOUT_MS = 30_000;
 const UNAUTHORIZED = 401;
 const JSON_TYPE = 'application/json';
-/** Identifies this client in audit logs and in `managedFields`. */
+/** The User-Agent header, which identifies this client in audit logs and in `managedFields`. */
 const USER_AGENT = 'runtime-enforcer';
 
 /** The content type of a PATCH. */
@@ -20,43 +20,54 @@ export type PatchType =
 export type QueryValue = string | number | boolean | undefined;
 
 export interface ApiRequest {
-  /** GET when left out. */
+  /** The HTTP method. The default is GET. */
   readonly method?: 'GET' | 'POST' | 'PUT' | 'PATCH' | 'DELETE';
   readonly path: string;
   readonly query?: Readonly<Record<string, QueryValue>>;
-  /** Sent as JSON. */
+  /** The body of the request, which the client encodes as JSON. */
   readonly body?: unknown;
   readonly patchType?: PatchType;
-  /** Asks for a view of the objects. A server that lacks it sends them whole. */
+  /**
+   * Asks the server for only the printer columns (`Table`) or only the metadata of each object. A server that does not
+   * support the requested format sends whole objects.
+   */
   readonly as?: 'Table' | 'PartialObjectMetadata' | 'PartialObjectMetadataList' | undefined;
   readonly signal?: AbortSignal;
-  /** Called immediately before the request is sent. If it throws, nothing is sent and the error is passed on. */
+  /**
+   * Called immediately before the request is sent. If the callback throws, nothing is sent, and the request rejects
+   * with that error.
+   */
   readonly beforeSend?: () => void;
-  /** Time limit for the whole response, or for the start of a stream; 30,000 if left out. */
+  /** The time limit for the whole response or, in the case of a stream, for its start. The default is 30 seconds. */
   readonly timeoutMs?: number;
-  /** The warnings of the response are not passed on. */
+  /** If true, the client does not pass the `Warning` headers of this response to its `onWarning` callback. */
   readonly ignoresWarnings?: boolean;
 }
 
 /** Sends JSON requests to the API server over shared connections. */
 export interface ApiClient {
   /**
-   * @returns the parsed body of the response
-   * @throws ApiError for a status of 400 or more; ConnectionError if the response is incomplete or late
+   * Sends a request and returns the parsed body of the response.
+   *
+   * @throws ApiError for a status of 400 or more, and ConnectionError if the response is incomplete or late
    */
   request(request: ApiRequest): Promise<unknown>;
   /**
-   * Opens a response that has no end, such as a watch. Abort the request's signal to end it.
-   * @throws as `request`
+   * Sends a request with a long-lived response, such as a watch, and returns the body as a stream. Abort the request's
+   * signal to end the stream.
+   *
+   * @throws ApiError or ConnectionError, in the same cases as `request`
    */
   stream(request: ApiRequest): Promise<Readable>;
 }
 
 /**
- * If the server rejects the token, it is read from its file again and the request is repeated once.
+ * Creates a client for the API server. If the server answers 401 Unauthorized, the client reads its token file again
+ * and repeats the request once.
  *
- * @param onWarning called with each warning of a response, such as those of admission policies
- * @param onServerTime called with the `Date` header of each response, or NaN, and the time since its request was sent
+ * @param onWarning called with each warning of a response, such as a warning from an admission policy
+ * @param onServerTime called for each response, with the time in its `Date` header (NaN if there is none) and the
+ * milliseconds that have passed since the request was sent
  */
 export function createApiClient(
   { config, tokens }: Pick<PooledConfig, 'config' | 'tokens'>,
@@ -107,7 +118,10 @@ export function createApiClient(
     return await attempt(request, signal);
   }
 
-  /** The time limit ends with `work`. `AbortSignal.timeout` would keep every request in memory for the whole limit. */
+  /**
+   * Runs `work` under the request's time limit, and turns network failures into a ConnectionError. The timer is cleared
+   * when `work` ends, because `AbortSignal.timeout` would keep every request in memory until the limit has passed.
+   */
   async function connected<Result>(
     request: ApiRequest,
     work: (signal: AbortSignal) => Promise<Result>,
@@ -151,7 +165,10 @@ class NotSent extends Error {
   override readonly name = 'NotSent';
 }
 
-/** A request can wait for a connection, so `beforeSend` is called when there is one. */
+/**
+ * Returns an undici interceptor that calls `beforeSend` once the request has a connection. An earlier call would not be
+ * immediately before sending, because a request can wait for a free connection.
+ */
 const asking =
   (beforeSend: () => void): Dispatcher.DispatcherComposeInterceptor =>
   (dispatch) =>
@@ -168,7 +185,10 @@ const asking =
     return dispatch(options, handler);
   };
 
-/** Kubernetes sends `299 - "text"`; caches send other codes. A proxy may join several headers with commas. */
+/**
+ * Returns the texts of the API server's `Warning` headers, which have the form `299 - "text"`. Warnings with other
+ * codes come from HTTP caches and are ignored. A proxy may have joined several headers with commas.
+ */
 function parseWarnings(header: string | string[] = []): string[] {
   const text = Buffer.from([header].flat().join(','), 'latin1').toString();
   return [...text.matchAll(/(\d{3}) \S+ "((?:[^"\\]|\\.)*)"/g)]

@@ -4,15 +4,15 @@ const MAX_MESSAGE_CHARACTERS = 2_000;
 
 /** An error response of the API server (a `Status`). */
 export class ApiError extends Error {
-  /** The HTTP status code, or the code of a watch event. */
+  /** The HTTP status code of the response, or the code in the ERROR event of a watch. */
   readonly code: number;
   /** The `reason` of the Status, such as `AlreadyExists`; empty if the response was not a Status. */
   readonly reason: string;
-  /** The server's `Retry-After`, if it sent one. */
+  /** The time that the server asks the client to wait before a retry, if the server sent `Retry-After`. */
   readonly retryAfterMs: number | undefined;
-  /** The message of the Status, at most 2,000 characters. */
+  /** The `message` of the Status, truncated to 2,000 characters. */
   readonly serverMessage: string;
-  /** The reasons of the causes, such as `ResourceVersionTooLarge`. */
+  /** The `reason` of each item in the Status's `details.causes`, such as `ResourceVersionTooLarge`. */
   readonly causes: readonly string[];
 
   constructor(what: string, code: number, status: unknown, retryAfterMs?: number) {
@@ -32,7 +32,7 @@ export class ApiError extends Error {
   }
 }
 
-/** The API server is unreachable, or the connection was lost before the response was complete. */
+/** Thrown if the API server is unreachable or too slow, or the connection breaks before the response is complete. */
 export class ConnectionError extends Error {
   constructor(what: string, cause: unknown) {
     super(`${what}: no answer from the API server (${reasonOf(cause)})`, { cause });
@@ -40,13 +40,16 @@ export class ConnectionError extends Error {
   }
 }
 
-/** The requested resource version is too old (compacted) or unknown to this server: a new list is needed. */
+/**
+ * Returns whether the server rejected a resource version because it is too old (compacted) or unknown to that server.
+ * The caller must then list the objects again.
+ */
 export function isGone(error: unknown): boolean {
   if (!(error instanceof ApiError)) return false;
   return error.code === 410 || error.reason === 'Expired' || error.causes.includes('ResourceVersionTooLarge');
 }
 
-/** Another client has changed the object since it was read. */
+/** Returns whether a write failed because another client changed the object after it was read. */
 export function isConflict(error: unknown): boolean {
   return error instanceof ApiError && error.code === 409 && error.reason !== 'AlreadyExists';
 }
@@ -59,17 +62,23 @@ export function isNotFound(error: unknown): boolean {
   return error instanceof ApiError && error.code === 404;
 }
 
-/** For `catch`: turns 404 Not Found into undefined, and rethrows every other error. */
+/** A handler for `.catch()` that turns 404 Not Found into undefined, and rethrows every other error. */
 export function ignoreNotFound(error: unknown): undefined {
   if (!isNotFound(error)) throw error;
 }
 
-/** For `catch` after a write: ignores that the object was changed or deleted since it was read. */
+/**
+ * A handler for `.catch()` after a write. It ignores the error if another client has changed or deleted the object
+ * since it was read, and rethrows every other error.
+ */
 export function ignoreOutdated(error: unknown): undefined {
   if (!isNotFound(error) && !isConflict(error)) throw error;
 }
 
-/** For `catch` after an optional read: turns 403 Forbidden and 404 Not Found into undefined. */
+/**
+ * A handler for `.catch()` after an optional read. It turns 403 Forbidden and 404 Not Found into undefined, and
+ * rethrows every other error.
+ */
 export function ignoreUnreadable(error: unknown): undefined {
   const isForbidden = error instanceof ApiError && error.code === 403;
   if (!isForbidden && !isNotFound(error)) throw error;
@@ -82,7 +91,10 @@ export function isRefusedConnection(error: unknown): boolean {
   );
 }
 
-/** The seconds, or the date, of a `Retry-After` header in milliseconds from now; undefined for anything else. */
+/**
+ * Converts a `Retry-After` header, which holds seconds or a date, to the milliseconds to wait from now. Returns
+ * undefined if the header is missing or invalid.
+ */
 export function retryAfterMs(header: string | string[] | undefined, nowMs: number): number | undefined {
   if (typeof header !== 'string') return undefined;
   if (/^[0-9]{1,9}$/.test(header)) return Number(header) * 1_000;

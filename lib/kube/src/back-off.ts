@@ -1,20 +1,24 @@
-/** How long to wait after each failure in a row. */
+/** The settings of an exponential backoff: the wait starts at `baseMs`, and doubles with each failure up to `maxMs`. */
 export interface BackOffSettings {
   readonly baseMs: number;
   readonly maxMs: number;
-  /** Largest random addition, as a part of the wait, so that clients do not retry at the same time. */
+  /**
+   * The largest random addition to a wait, as a fraction of that wait: 0.2 adds up to 20%. It keeps many clients from
+   * retrying at the same time.
+   */
   readonly jitter: number;
 }
 
-/** Upper limit for the server's `Retry-After`. */
+/** The longest wait that a server can ask for with `Retry-After`. */
 const MAX_RETRY_AFTER_MS = 5 * 60_000;
 
 /**
- * The wait before the next attempt, in milliseconds.
+ * Returns the number of milliseconds to wait before the next attempt.
  *
- * @param failures number of consecutive failures, from 1
- * @param chance a random number from 0 to below 1
- * @param askedMs the server's `Retry-After`: a lower limit for the wait, at most 5 minutes
+ * @param failures the number of consecutive failures, starting at 1
+ * @param chance a random number that is at least 0 and less than 1
+ * @param askedMs the server's `Retry-After`. The wait is at least this long, but a request for more than 5 minutes
+ * counts as 5 minutes.
  */
 export function backOffMs(settings: BackOffSettings, failures: number, chance: number, askedMs = 0): number {
   const { baseMs, maxMs, jitter } = settings;

@@ -4,19 +4,20 @@ import { createPooledConfig } from './pooled-config.ts';
 
 const NAMESPACE_FILE = '/var/run/secrets/kubernetes.io/serviceaccount/namespace';
 
-/** Access to the cluster of the pod or of a kubeconfig. */
+/** A connection to the API server, made with the pod's service account or with a kubeconfig file. */
 export interface ClusterAccess {
   readonly client: ApiClient;
-  /** The namespace of this program. */
+  /** The namespace in which this program runs. */
   readonly namespace: string;
   close(): Promise<void>;
 }
 
 /**
- * Connects to the cluster of a kubeconfig file, or to the cluster of this pod if there is none.
+ * Creates a client for the cluster of the given kubeconfig file or, without such a file, for the cluster in which this
+ * pod runs.
  *
- * @param given.podNamespace value of POD_NAMESPACE; the default is the namespace of the pod's service account
- * @throws Error that names what is missing
+ * @param given.podNamespace the value of POD_NAMESPACE. The default is the namespace of the pod's service account.
+ * @throws Error if the kubeconfig file cannot be loaded or the namespace is unknown
  */
 export async function createClusterAccess(given: {
   readonly kubeconfig?: string;

@@ -8,18 +8,24 @@ import { ignoreNotFound } from './api-error.ts';
 import { type EventDecision, type EventNote, createEventSeries } from './event-series.ts';
 import { collectionPath, EVENTS, objectPath } from './resource-path.ts';
 
-/** Queued notes. More are dropped, so that an unavailable API server does not use up memory. */
+/**
+ * The most Events that may wait to be written. Further Events are dropped, so that the queue cannot use up the memory
+ * while the API server is unavailable.
+ */
 const MAX_WAITING = 1_000;
-/** Written Events whose count can still be increased. */
+/** The number of written Events whose names the recorder remembers, so that a repeat can increase their count. */
 const MAX_OPEN = 4_096;
 const MAX_NAME_CHARACTERS = 253;
 /** By default, the API server deletes an Event this long after its last write. */
 const EVENT_TTL_MS = 3_600_000;
 const WRITE_TIMEOUT_MS = 10_000;
-/** With a longer queue there is a pause after each Event, so that more important writes come first. */
+/**
+ * While more than this many Events wait, the recorder pauses for `PAUSE_MS` after each write, so that the program's
+ * more important writes come first.
+ */
 const FEW_WAITING = 25;
 const PAUSE_MS = 50;
-/** Events about objects without a namespace are kept there. */
+/** The namespace in which Events about cluster-scoped objects are created. */
 const CLUSTER_NAMESPACE = 'default';
 
 export interface EventRecorderOptions {
@@ -28,23 +34,23 @@ export interface EventRecorderOptions {
   readonly component: string;
   /** The node or pod on which the component runs. */
   readonly host: string;
-  /** Called with each lost note. Must not throw. */
+  /** Called for each Event that is lost because its write failed or the queue was full. Must not throw. */
   readonly onLost?: (note: EventNote, error: unknown) => void;
 }
 
 export interface EventRecorder {
-  /** Never throws and never waits. */
+  /** Queues an Event for writing, and returns at once. Never throws. */
   record(note: EventNote): void;
-  /** Resolves when all notes recorded so far are written or lost. */
+  /** Resolves when every Event that was recorded so far has been written or lost. */
   flush(): Promise<void>;
-  /** Stops writing. Queued notes are lost. */
+  /** Stops writing. The Events that are still queued are lost. */
   stop(): Promise<void>;
   counters(): Readonly<EventCounters>;
 }
 
 export interface EventCounters {
   written: number;
-  /** Dropped because of the rate limit of their object. */
+  /** The number of Events that were dropped because their object had exceeded its rate limit. */
   suppressed: number;
   lost: number;
 }
@@ -54,7 +60,10 @@ interface OpenEvent {
   readonly name: string;
 }
 
-/** Writes notes as Events of the core API, in order. Similar notes are one Event with a count. */
+/**
+ * Creates a recorder that writes `core/v1` Events in order. A repeated Event increases the `count` of the existing
+ * Event instead of creating another.
+ */
 export function createEventRecorder(options: EventRecorderOptions): EventRecorder {
   const { client, component, host, onLost } = options;
   const series = createEventSeries();
@@ -86,7 +95,7 @@ export function createEventRecorder(options: EventRecorderOptions): EventRecorde
         ignoreNotFound(error);
       }
     }
-    // The first note of a series, or its Event has expired.
+    // There is no Event whose count could be increased: this is the first occurrence, or the Event has expired.
     open.delete(decision.series);
     const created = await create(note, decision.message, at);
     setNewest(open, decision.series, { ...created, writtenAtMs: nowMs }, MAX_OPEN);
@@ -165,6 +174,6 @@ export function createEventRecorder(options: EventRecorderOptions): EventRecorde
 
 function eventName(subject: string): string {
   const suffix = `.${randomBytes(8).toString('hex')}`;
-  // A truncated name must not end with a dot or a dash.
+  // Truncation can leave a dot or a dash at the end, which would make the Event's name invalid, so remove it.
   return subject.slice(0, MAX_NAME_CHARACTERS - suffix.length).replace(/[^a-z0-9]+$/, '') + suffix;
 }

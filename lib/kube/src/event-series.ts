@@ -1,4 +1,5 @@
-// Groups similar notes into one Event and limits their rate, like client-go's event correlator.
+// Groups similar Kubernetes Events and limits their rate, like client-go's event correlator. A series consists of all
+// the occurrences that one Event object counts.
 
 import { deleteExpired, setNewest } from '@runtime-enforcer/api/base/bounded-map';
 import { createTokenBuckets } from '@runtime-enforcer/api/base/token-bucket';
@@ -11,11 +12,11 @@ export interface EventSubject {
   readonly namespace?: string;
   readonly name: string;
   readonly uid?: string;
-  /** The part of the object that it is about. */
+  /** The part of the object that the Event is about, such as `spec.containers{app}`. */
   readonly fieldPath?: string;
 }
 
-/** An occurrence to record on an object. */
+/** One occurrence that a program wants to report as a Kubernetes Event. */
 export interface EventNote {
   readonly subject: EventSubject;
   readonly type: 'Normal' | 'Warning';
@@ -24,24 +25,27 @@ export interface EventNote {
   readonly message: string;
 }
 
-/** What to do with a note: create an Event, increase the count of one, or drop the note. */
+/** What to do with an {@link EventNote}: create an Event, increase the count of an existing Event, or drop the note. */
 export type EventDecision =
   | { readonly action: 'create'; readonly series: string; readonly message: string }
   | { readonly action: 'count'; readonly series: string; readonly message: string; readonly count: number }
   | { readonly action: 'drop' };
 
-/** Limits of client-go's event correlator: similar notes share an Event, and each source has a rate limit. */
+/**
+ * A note counts as similar to an earlier note only within this time. This limit and the next two are those of
+ * client-go's event correlator.
+ */
 const SIMILAR_WINDOW_MS = 600_000;
 const MAX_DIFFERENT_MESSAGES = 10;
 const RATE = { burst: 25, refillMs: 300_000 };
-/** Further series replace the least recently used ones. */
+/** The most entries in each cache of this file. A further entry replaces the least recently used entry. */
 const MAX_REMEMBERED = 4_096;
 const MAX_MESSAGE_CHARACTERS = 1_024;
 const COMBINED_PREFIX = '(combined from similar events): ';
 
 export interface EventSeries {
   decide(note: EventNote, nowMs: number): EventDecision;
-  /** The Event of a series has expired: the next similar note creates another one. */
+  /** Forgets a series whose Event could not be created, so that the next similar note creates the Event. */
   forget(series: string): void;
 }
 
@@ -55,7 +59,10 @@ export function createEventSeries(): EventSeries {
   const kinds = new Map<string, Kind>();
   const bucketOf = createTokenBuckets(RATE, MAX_REMEMBERED);
 
-  /** Too many different messages of one kind become one. */
+  /**
+   * Returns the series and the message for a note. Once an object has had 10 different messages with the same type and
+   * reason, all further new messages go into one series, marked "(combined from similar events)".
+   */
   function combine(kindKey: string, message: string, nowMs: number): { key: string; message: string } {
     const kind = recall<Kind>(kinds, kindKey, () => ({ messages: new Set(), lastMs: nowMs }));
     kind.lastMs = nowMs;

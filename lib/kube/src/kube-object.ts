@@ -1,4 +1,4 @@
-/** The metadata fields that this package reads. All others are kept unchanged. */
+/** The metadata of an object. Only the fields that this package reads are declared; the others are kept unchanged. */
 export interface ObjectMeta {
   readonly name: string;
   readonly namespace?: string;
@@ -9,7 +9,7 @@ export interface ObjectMeta {
   readonly [field: string]: unknown;
 }
 
-/** An object of the API as parsed JSON. */
+/** A Kubernetes object as parsed JSON. */
 export interface KubeObject {
   readonly apiVersion?: string;
   readonly kind?: string;
@@ -17,13 +17,13 @@ export interface KubeObject {
   readonly [field: string]: unknown;
 }
 
-/** `namespace/name`, or the name alone for cluster-scoped objects. */
+/** Returns `namespace/name`, or only the name if the object is cluster-scoped. */
 export function objectKey(object: KubeObject): string {
   const { namespace, name } = object.metadata;
   return namespace === undefined ? name : `${namespace}/${name}`;
 }
 
-/** Whether parsed JSON is an object with a name. Other fields are not checked. */
+/** Returns whether parsed JSON is an object that has `metadata.name`. Other fields are not checked. */
 export function isKubeObject(json: unknown): json is KubeObject {
   return isJsonObject(json) && isJsonObject(json['metadata']) && typeof json['metadata']['name'] === 'string';
 }

@@ -6,10 +6,10 @@ const TOKEN = /\s*(?:([A-Za-z0-9][-A-Za-z0-9_./]*)|(==|!=|=|!|<|>|\(|\)|,))/y;
 const SYMBOLS = new Set(['==', '!=', '=', '!', '<', '>', '(', ')', ',']);
 
 /**
- * Reads the text form of flags and queries: `app=web,tier!=db,env in (test,prod),!legacy,cpus>4`. An empty text selects
- * everything.
+ * Parses a label selector in the syntax of `kubectl -l`, such as `app=web,tier!=db,env in (test,prod),!legacy,cpus>4`.
+ * An empty string selects everything.
  *
- * @throws LabelSelectorError
+ * @throws LabelSelectorError if the selector is invalid
  */
 export function parseLabelSelector(text: string): LabelSelector {
   const tokens = tokensOf(text);
@@ -21,7 +21,7 @@ export function parseLabelSelector(text: string): LabelSelector {
     if (token === undefined || SYMBOLS.has(token)) throw expected(what, token);
     return token;
   };
-  /** The value after `=` may be empty. */
+  /** Consumes the next label value. Returns '' if there is none, because a value may be empty, as in `app=`. */
   const valueOrEmpty = (): string =>
     peek() === undefined || SYMBOLS.has(peek() ?? '') ? '' : (take() ?? '');
 

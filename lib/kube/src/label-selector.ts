@@ -6,7 +6,7 @@ import {
 } from '@runtime-enforcer/api/policy/label-requirement';
 import { isJsonObject } from './kube-object.ts';
 
-/** Conditions on an object's labels; none at all selects everything. */
+/** A parsed label selector: the requirements that an object's labels must meet. An empty list selects everything. */
 export type LabelSelector = readonly Requirement[];
 
 /** An invalid label selector; the message names the fault. */
@@ -23,23 +23,23 @@ const MAX_NAME_CHARACTERS = 63;
 const MAX_PREFIX_CHARACTERS = 253;
 const MAX_SHOWN_CHARACTERS = 80;
 
-/** Whether labels match every condition of a selector. */
+/** Returns whether the labels meet every requirement of the selector. */
 export function matchesLabels(
   selector: LabelSelector,
   labels: Readonly<Record<string, string>> | undefined,
 ): boolean {
   return selector.every((requirement) => {
     const { key } = requirement;
-    // A label can have the name of a property of `Object.prototype`.
+    // A label key can be `constructor`, for example. Without `hasOwn`, the lookup would find the inherited property.
     const value = labels !== undefined && Object.hasOwn(labels, key) ? labels[key] : undefined;
     return meetsRequirement(requirement, value);
   });
 }
 
 /**
- * Reads the object form, as in a Deployment's `spec.selector`.
+ * Parses a label selector with `matchLabels` and `matchExpressions`, such as a Deployment's `spec.selector`.
  *
- * @throws LabelSelectorError
+ * @throws LabelSelectorError if the selector is invalid
  */
 export function toLabelSelector(json: unknown): LabelSelector {
   if (!isJsonObject(json))
@@ -74,7 +74,11 @@ function expression(json: unknown): Requirement {
   }
 }
 
-/** @throws LabelSelectorError for an invalid key or value, or an empty set */
+/**
+ * Validates and returns one requirement of a label selector, such as `env in (test,prod)`.
+ *
+ * @throws LabelSelectorError if the key or a value is invalid, or if `In` or `NotIn` has no values
+ */
 export function requirement(
   key: string,
   operator: Exclude<Requirement['operator'], 'Gt' | 'Lt'>,
@@ -93,7 +97,11 @@ export function requirement(
   return { key, operator, values };
 }
 
-/** @throws LabelSelectorError if the text is not an integer */
+/**
+ * Validates and returns a numeric requirement of a label selector, such as `cpus>4`.
+ *
+ * @throws LabelSelectorError if the key is invalid or `text` is not an integer
+ */
 export function comparison(key: string, operator: 'Gt' | 'Lt', text: string): Requirement {
   requireKey(key);
   const value = parseWholeNumber(text);

@@ -1,5 +1,5 @@
-// Leader election with a Lease, as in client-go. The leader renews the lease, and another candidate takes it after it
-// has not changed for its duration.
+// Leader election with a Lease, as in client-go. The leader renews the Lease regularly. Another candidate takes the
+// Lease over when the Lease has not changed for its `leaseDurationSeconds`.
 
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { ApiClient } from './api-client.ts';
@@ -18,34 +18,39 @@ import {
 import { readObject } from './read-object.ts';
 import { collectionPath, LEASES, objectPath } from './resource-path.ts';
 
-/** Random addition to the retry period, as a part of it. */
+/** The largest random addition to the wait between two attempts, as a fraction of that wait. */
 const JITTER = 0.2;
-/** Time limits for releasing the lease, which must fit into a pod's grace period. */
+/** The time limit for all attempts to release the lease at shutdown. It must fit into the pod's grace period. */
 const RELEASE_MS = 4_000;
 const RELEASE_ATTEMPT_MS = 2_000;
 const RELEASE_BACKOFF = { baseMs: 50, maxMs: 500, jitter: JITTER };
 
 export interface LeaseTimings {
-  /** Other candidates may take a lease that has not changed for this long. Whole seconds. */
+  /** Other candidates may take over a lease that has not changed for this long. It is rounded up to whole seconds. */
   readonly leaseMs: number;
-  /** The leader stops leading this long after its last renewal. The difference to `leaseMs` allows for clock drift. */
+  /**
+   * The leader stops leading if it has not renewed the lease for this long. This time is shorter than `leaseMs`, so
+   * that the leader stops before another candidate takes over, even if their clocks run at different speeds.
+   */
   readonly renewDeadlineMs: number;
   readonly retryMs: number;
 }
 
-/** The defaults of client-go. */
+/** The default timings of leader election, which are the same as in Kubernetes' own components. */
 export const LEASE_TIMINGS: LeaseTimings = { leaseMs: 15_000, renewDeadlineMs: 10_000, retryMs: 2_000 };
 
 export interface LeaseElectorOptions {
   readonly client: ApiClient;
   readonly namespace: string;
   readonly name: string;
-  /** Unique for each process, for example the pod's name and a random part. */
+  /**
+   * The name under which this process holds the lease. It must be unique, such as the pod's name plus a random part.
+   */
   readonly identity: string;
   readonly timings?: LeaseTimings;
   /**
-   * Called when this process starts leading. The signal is aborted when it stops. Call `isLeader` immediately before each
-   * write: a suspended process resumes before its timers and signals run.
+   * Called when this process becomes the leader. The signal is aborted when the leadership ends. Also call `isLeader`
+   * immediately before each write: a process that was suspended resumes its work before the timer aborts the signal.
    */
   readonly onStarted: (leadership: AbortSignal) => void;
   /** Called when this process stops leading. */
@@ -56,10 +61,13 @@ export interface LeaseElectorOptions {
   readonly monotonicMs?: () => number;
 }
 
-/** Takes part in the election of one leader by a Lease, until it is stopped. */
+/** Takes part in a leader election through a Lease, until it is stopped. */
 export interface LeaseElector {
   start(): void;
-  /** Stops leading and releases the lease, so that another candidate can acquire it immediately. Retries for 4 s. */
+  /**
+   * Stops leading and releases the lease, so that another candidate can acquire it immediately. A failed release is
+   * retried for up to 4 seconds.
+   */
   stop(): Promise<void>;
   /** Whether this process may act as the leader now. */
   isLeader(): boolean;
@@ -73,9 +81,12 @@ export function createLeaseElector(options: LeaseElectorOptions): LeaseElector {
   let observed: ObservedLease | undefined;
   let lease: KubeObject | undefined;
   let leadership: AbortController | undefined;
-  /** When the last successful renewal was sent. */
+  /** The time at which the last successful renewal was sent. */
   let renewedAtMs = Number.NEGATIVE_INFINITY;
-  /** A claim can be stored although its response is lost, and it outlasts the renew deadline. */
+  /**
+   * Whether the Lease may name this process as its holder, so that `stop` must release it. That is possible without
+   * leading: the response to a successful write can be lost, and the lease lasts longer than the renew deadline.
+   */
   let mayHoldLease = false;
   let watchdog: NodeJS.Timeout | undefined;
   let running: Promise<void> | undefined;
@@ -99,7 +110,7 @@ export function createLeaseElector(options: LeaseElectorOptions): LeaseElector {
 
   function lead(sentAtMs: number): void {
     renewedAtMs = sentAtMs;
-    // The renew deadline may have passed while the response was pending.
+    // If the response took longer than the renew deadline, the renewal is already too old to lead on.
     if (!isFresh()) return;
     clearTimeout(watchdog);
     watchdog = setTimeout(isLeader, timings.renewDeadlineMs - (monotonicMs() - sentAtMs) + 1);
@@ -167,7 +178,7 @@ export function createLeaseElector(options: LeaseElectorOptions): LeaseElector {
       try {
         await attempt(AbortSignal.any([stopping.signal, AbortSignal.timeout(timings.renewDeadlineMs)]));
       } catch (error) {
-        // The current holder must be read before the next write.
+        // After an error, the cached lease may be outdated. Forget it, so that the next attempt reads the lease first.
         lease = undefined;
         if (!isStopped()) onError?.(error);
       }
@@ -185,7 +196,7 @@ export function createLeaseElector(options: LeaseElectorOptions): LeaseElector {
         return;
       } catch (error) {
         onError?.(error);
-        // An uninstallation removes the account and its role first.
+        // An uninstallation deletes the service account and its role before the pod ends, so retries would fail too.
         if (error instanceof ApiError && [401, 403].includes(error.code)) return;
         const askedMs = error instanceof ApiError ? error.retryAfterMs : 0;
         const waitMs = backOffMs(RELEASE_BACKOFF, failures, Math.random(), askedMs);

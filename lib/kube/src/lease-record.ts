@@ -4,7 +4,7 @@ const MAX_LEASE_SECONDS = 3_600;
 
 /** The leader election record of a Lease. */
 export interface LeaseRecord {
-  /** Empty if the lease is free. */
+  /** The identity of the leader, or an empty string if the lease is free. */
   readonly holder: string;
   readonly leaseSeconds: number;
   readonly acquireTime: string;
@@ -19,7 +19,7 @@ export function leaseRecordOf(lease: KubeObject): LeaseRecord {
   const number = (field: string): number => (Number.isSafeInteger(spec[field]) ? (spec[field] as number) : 0);
   return {
     holder: text('holderIdentity'),
-    // Limits an unreasonable duration written by another client.
+    // Cap the duration, because a huge value from another client could keep every candidate from leading.
     leaseSeconds: Math.min(Math.max(number('leaseDurationSeconds'), 0), MAX_LEASE_SECONDS),
     acquireTime: text('acquireTime'),
     renewTime: text('renewTime'),
@@ -38,18 +38,21 @@ export function leaseSpecOf(record: LeaseRecord): Record<string, unknown> {
   };
 }
 
-/** Formats a MicroTime, which has six fractional digits. */
+/** Formats a date as a Kubernetes MicroTime, which has six fractional digits. */
 export function microTime(date: Date): string {
   return date.toISOString().replace('Z', '000Z');
 }
 
-/** A record and when it last changed, by the local monotonic clock. */
+/** The record of a Lease, with the time at which this process first saw that record, by its own monotonic clock. */
 export interface ObservedLease {
   readonly record: LeaseRecord;
   readonly seenAtMs: number;
 }
 
-/** Updates the observed record. Only changes count, because the holder's clock may differ. */
+/**
+ * Returns the record together with the local time at which it last changed. The expiry of a lease is measured from that
+ * time and not from `renewTime`, because the holder's clock may differ from the local clock.
+ */
 export function observe(
   before: ObservedLease | undefined,
   record: LeaseRecord,
@@ -59,13 +62,13 @@ export function observe(
   return isSame ? before : { record, seenAtMs: nowMs };
 }
 
-/** Whether another candidate may still be leading. */
+/** Returns whether another candidate holds the lease and the lease has not expired yet. */
 export function isHeldByOther({ record, seenAtMs }: ObservedLease, identity: string, nowMs: number): boolean {
   if (record.holder === '' || record.holder === identity) return false;
   return nowMs < seenAtMs + record.leaseSeconds * 1_000;
 }
 
-/** The record with which `identity` acquires or renews the lease. */
+/** Returns the record that the claimant must write to acquire or renew the lease. */
 export function claim(
   before: LeaseRecord | undefined,
   claimant: { readonly identity: string; readonly leaseSeconds: number; readonly now: Date },

@@ -1,4 +1,5 @@
-// The cache that a reflector fills: one transformed value for each object, with indexes.
+// The cache that a reflector fills, like client-go's Indexer. For each Kubernetes object, the cache keeps only the
+// value that a `transform` function derives from the object.
 
 import { type KubeObject, objectKey } from './kube-object.ts';
 
@@ -8,16 +9,24 @@ export type StoreChange<Value> =
   | { readonly type: 'updated'; readonly key: string; readonly value: Value; readonly previous: Value }
   | { readonly type: 'deleted'; readonly key: string; readonly value: Value };
 
-/** Index functions by name. Each returns the index keys of a value. */
+/**
+ * The index functions of a store, by index name. Each function returns the keys under which `byIndex` finds a value.
+ */
 export type Indexes<Value, IndexName extends string> = Readonly<
   Record<IndexName, (value: Value) => readonly string[]>
 >;
 
 export interface ObjectStoreOptions<Value, IndexName extends string> {
-  /** Converts an object to the cached value. If it throws or returns undefined, the object is not added. */
+  /**
+   * Converts an object to the value to cache. If it returns undefined, the object is left out of the store. If it
+   * throws, see `onRefused`.
+   */
   readonly transform: (object: KubeObject) => Value | undefined;
   readonly indexes?: Indexes<Value, IndexName>;
-  /** Called if `transform` or an index throws. The previous value stays in the store. */
+  /**
+   * Called if `transform` or an index function throws for an object. The store keeps the object's previous value,
+   * unless the object was recreated with a new uid.
+   */
   readonly onRefused?: (object: KubeObject, error: unknown) => void;
 }
 
@@ -32,8 +41,8 @@ export interface ObjectStore<Value, IndexName extends string = never> {
   put(object: KubeObject): StoreChange<Value>[];
   remove(object: KubeObject): StoreChange<Value>[];
   /**
-   * Transforms an object for {@link replace}, so that the whole object need not be kept. The store must not change
-   * between the two calls.
+   * Transforms an object for a later call of {@link replace}, so that the caller need not keep whole objects in memory
+   * while it reads a list. The store must not change between the two calls.
    */
   prepare(object: KubeObject): PreparedObject<Value>;
   /** Replaces the contents of the store. */
@@ -53,11 +62,11 @@ interface Entry<Value> {
   readonly uid: string | undefined;
   readonly resourceVersion: string | undefined;
   readonly value: Value;
-  /** Its keys in each index that lists it. */
+  /** The keys under which each index lists this entry. An index that does not list the entry is left out. */
   readonly names: readonly (readonly [index: string, names: readonly string[]])[];
 }
 
-/** Callers must not modify the values that the store returns. */
+/** Creates an empty store. The store returns its own values and not copies, so callers must not modify them. */
 export function createObjectStore<Value, IndexName extends string = never>(
   options: ObjectStoreOptions<Value, IndexName>,
 ): ObjectStore<Value, IndexName> {
@@ -127,7 +136,7 @@ export function createObjectStore<Value, IndexName extends string = never>(
     if (outcome.kind === 'refused') {
       const { object, error } = outcome;
       onRefused?.(object, error);
-      // A recreated object must not inherit the previous object's value.
+      // Keep the previous value only if it belongs to the same object. A recreated object must not inherit it.
       return known?.uid === object.metadata.uid ? [] : drop(key);
     }
     const { entry: next } = outcome;

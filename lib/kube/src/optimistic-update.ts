@@ -8,7 +8,7 @@ import { describeReference, objectPath, type ObjectReference } from './resource-
 const ATTEMPTS = 8;
 const BACK_OFF: BackOffSettings = { baseMs: 10, maxMs: 1_000, jitter: 1 };
 
-/** Other clients changed the object during every attempt. */
+/** Thrown if every attempt to update an object ended in a conflict, because other clients kept changing the object. */
 export class ContendedError extends Error {
   constructor(reference: ObjectReference, attempts: number, cause: unknown) {
     super(
@@ -23,35 +23,36 @@ export class ContendedError extends Error {
 
 interface UpdateTarget {
   readonly client: ApiClient;
-  /** With a subresource, the object is read and the subresource is written. */
+  /** The object to update. If the reference names a subresource, the object is read and the subresource is written. */
   readonly reference: ObjectReference;
-  /** The cached object, to save the first read. */
+  /** A cached copy of the object. If it is given, the first attempt uses the copy instead of reading the object. */
   readonly known?: KubeObject;
-  /** The field manager. */
+  /** The name under which `managedFields` records the write. */
   readonly fieldManager?: string;
   readonly signal?: AbortSignal;
 }
 
 export interface OptimisticUpdate extends UpdateTarget {
   /**
-   * Returns the wanted object, or undefined if nothing needs to change. Called again with the newer object after a conflict,
-   * so it must have no side effects. It must keep the resource version.
+   * Returns the object to write, or undefined if nothing needs to change. The result must keep the resource version of
+   * `current`. After a conflict, the function is called again with the newer object, so it must have no side effects.
    */
   readonly change: (current: KubeObject) => KubeObject | undefined;
 }
 
-/** What one attempt writes, and what the caller learns if it is the last. */
+/** The object that one attempt wants to write, and the result that the caller gets if that attempt succeeds. */
 export interface Decision<Result> {
-  /** As {@link OptimisticUpdate.change} returns it. */
+  /** The object to write, or undefined if nothing needs to change. See {@link OptimisticUpdate.change}. */
   readonly wanted: KubeObject | undefined;
   readonly result: Result;
 }
 
 /**
- * Updates an object without losing changes of other clients.
+ * Reads an object, applies `change` and writes the result. After a conflict it starts again with the newer object, so
+ * that the changes of other clients are not lost.
  *
- * @returns the written object, or the current one if nothing had to change
- * @throws ApiError (404 if the object does not exist), ConnectionError, ContendedError, and what `change` throws
+ * @returns the written object, or the current object if nothing had to change
+ * @throws ApiError (404 if the object does not exist), ConnectionError, ContendedError, or the error of `change`
  */
 export async function optimisticUpdate(update: OptimisticUpdate): Promise<KubeObject> {
   const { object } = await updateWithResult(update, (current) => ({
@@ -61,7 +62,7 @@ export async function optimisticUpdate(update: OptimisticUpdate): Promise<KubeOb
   return object;
 }
 
-/** As {@link optimisticUpdate}. Also returns the result of the decision that took effect. */
+/** Works like {@link optimisticUpdate}, and also returns the `result` that `decide` gave in the final attempt. */
 export async function updateWithResult<Result>(
   target: UpdateTarget,
   decide: (current: KubeObject) => Decision<Result>,

@@ -6,11 +6,11 @@ import { isJsonObject, isKubeObject, type KubeObject } from './kube-object.ts';
 const PAGE_OBJECTS = 500;
 
 export interface ListedObjects<Kept = KubeObject> {
-  /** The kept part of each object. */
+  /** What the `keep` function of {@link listAllPages} returned for each object. */
   readonly objects: readonly Kept[];
   /** The resource version to watch from. */
   readonly resourceVersion: string;
-  /** Number of entries that are not objects with a name. */
+  /** The number of list items that were skipped because they are not objects with a name. */
   readonly malformed: number;
 }
 
@@ -22,11 +22,11 @@ export interface ListRequest {
 }
 
 /**
- * Lists all objects of a path in pages of 500, all at one resource version. If it expires between two pages, everything is
- * requested in one response, so that a large list on a busy server still completes.
+ * Lists all objects of a path in pages of 500, all at one resource version. If that version expires between two pages,
+ * the function requests everything in one response, so that a large list on a busy server still completes.
  *
- * @param keep selects what is kept of an object; the default is the whole object
- * @throws ApiError, ConnectionError; MalformedListError if the response is not a list
+ * @param keep returns the part of an object that the caller needs. By default, the whole object is kept.
+ * @throws ApiError, ConnectionError, or MalformedListError if the response is not a list
  */
 export async function listAllPages(client: ApiClient, request: ListRequest): Promise<ListedObjects>;
 export async function listAllPages<Kept>(
@@ -75,7 +75,7 @@ async function list(
     if (!isJsonObject(metadata) || typeof metadata['resourceVersion'] !== 'string') {
       throw new MalformedListError(path);
     }
-    // An empty list can be null.
+    // The API server can send `items: null` for an empty list.
     for (const item of Array.isArray(items) ? (items as unknown[]) : []) {
       if (isKubeObject(item)) objects.push(keep(item));
       else malformed++;

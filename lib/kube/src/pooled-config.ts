@@ -1,4 +1,5 @@
-// Makes the requests of the Kubernetes client library share their connections, and trust what kubectl trusts.
+// Configures the Kubernetes client library so that its requests share connections, and so that it trusts the same
+// certificate authorities as kubectl.
 
 import type { AgentOptions } from 'node:https';
 import { type ConnectionOptions, createSecureContext, getCACertificates } from 'node:tls';
@@ -8,14 +9,17 @@ import { Agent, type buildConnector, type Dispatcher, ProxyAgent } from 'undici'
 import { type TokenFile, createTokenFile, createTokenFileUser, tokenPathOf } from './token-file.ts';
 
 const CONNECT_TIMEOUT_MS = 10_000;
-/** Less than the 90 s after which an API server closes idle connections, so that no request fails because of it. */
+/**
+ * The time after which the client closes an idle connection. The API server does so after 90 seconds. The client must
+ * be first, or it could send a request on a connection that the server is just closing.
+ */
 const IDLE_MS = 60_000;
-/** Each open watch uses one connection. */
+/** The most connections that the client opens to the API server. Each open watch occupies one connection. */
 export const MAX_CONNECTIONS = 32;
 
 /** The API server's address, the client's credentials, and the shared connections. */
 export interface PooledConfig {
-  /** For typed calls: `config.makeApiClient(CoreV1Api)` uses the same connections. */
+  /** The configuration of the client library. Typed clients from `config.makeApiClient()` share the connections too. */
   readonly config: KubeConfig;
   readonly tokens: TokenFile;
   /** Closes all connections. No request may follow. */
@@ -23,8 +27,8 @@ export interface PooledConfig {
 }
 
 /**
- * Prepares a configuration whose requests share connections. The client opens a new pool, and so a TLS connection,
- * for every request; here one lives until the server, the CA or the client's certificate change in content.
+ * Creates a KubeConfig whose requests share one pool of connections. By default, the client library opens a new TLS
+ * connection for every request. The shared pool is replaced only when the server, the proxy or the TLS settings change.
  *
  * @param load fills the empty configuration, for example `(config) => config.loadFromCluster()`
  */
@@ -33,7 +37,8 @@ export function createPooledConfig(load: (config: KubeConfig) => void): PooledCo
   const tokens = createTokenFile();
   config.addAuthenticator(tokens);
   load(config);
-  // The client library caches a rejected token for a minute.
+  // Read token files with our own authenticator. The library's authenticator would keep sending a token for up to a
+  // minute after the server has rejected it.
   config.users = config.users.map((user) => {
     const path = tokenPathOf(user);
     return path === undefined ? user : createTokenFileUser(user.name, path);
@@ -50,13 +55,14 @@ export function createPooledConfig(load: (config: KubeConfig) => void): PooledCo
     return pool.dispatcher;
   }
 
-  /** Requests on the previous pool may complete, also open watches. */
+  /** Closes a replaced pool once its requests, including open watches, have ended. */
   function retire(dispatcher: Dispatcher): void {
     retired.add(dispatcher);
     void dispatcher.close().then(() => retired.delete(dispatcher));
   }
 
-  // Private in the client's types, and the only place where its connections can be shared. A test pins the method.
+  // Overriding `createDispatcher` is the only way to make the library share connections. The method is private in the
+  // library's types, so a test checks that the library still calls it.
   Object.defineProperty(config, 'createDispatcher', { value: dispatcherFor });
   return {
     config,
@@ -77,7 +83,8 @@ function openDispatcher(config: KubeConfig, cluster: Cluster | null, agentOption
   const options = config.createDispatcherOptions(cluster, agentOptions);
   if (options.type === 'proxy') {
     const { uri, requestTls, connect } = options;
-    // kubectl verifies a proxy with the cluster's authority. A public proxy is accepted too: it only carries the tunnel.
+    // Like kubectl, verify an HTTPS proxy with the cluster's certificate authority. The system's authorities are
+    // accepted too, which is safe because the proxy only carries the encrypted tunnel.
     const proxyTls = uri.startsWith('https:')
       ? withTrust({ ca: [requestTls.ca ?? [], readSystemAuthorities()].flat() })
       : {};
@@ -98,12 +105,12 @@ function openDispatcher(config: KubeConfig, cluster: Cluster | null, agentOption
     return create.call({ createDispatcherOptions: () => trusting }, cluster, agentOptions);
   }
   return new Agent({
-    // On one HTTP/2 connection, a watch that is not read can block other requests.
+    // With HTTP/2, all requests share one connection, where a watch that nobody reads can block the other requests.
     allowH2: false,
     connections: MAX_CONNECTIONS,
     keepAliveTimeout: IDLE_MS,
     keepAliveMaxTimeout: IDLE_MS,
-    // Requests and watches have deadlines of their own.
+    // Turn off undici's timeouts, because requests and watches have time limits of their own.
     headersTimeout: 0,
     bodyTimeout: 0,
     connect: {
@@ -113,15 +120,21 @@ function openDispatcher(config: KubeConfig, cluster: Cluster | null, agentOption
   });
 }
 
-/** As in Go, a named authority need not be a root, and the system's authorities count only if none is named. */
+/**
+ * Adjusts TLS options so that certificates are verified as in Go programs such as kubectl: the configured certificate
+ * authority may be an intermediate one, and the system's authorities are trusted only if none is configured.
+ */
 function withTrust(tls: ConnectionOptions): ConnectionOptions {
   const anchored = { ...tls, allowPartialTrustChain: true };
   if (tls.ca !== undefined || tls.rejectUnauthorized === false) return anchored;
-  // All connections share the context, so that its hundreds of certificates are parsed once.
+  // Create one context for all connections, so that the system's hundreds of certificates are parsed only once.
   return { ...tls, secureContext: createSecureContext({ ...anchored, ca: readSystemAuthorities() }) };
 }
 
-/** Those of the operating system or of SSL_CERT_FILE and SSL_CERT_DIR, and Node's own with NODE_EXTRA_CA_CERTS. */
+/**
+ * Returns the certificate authorities of the operating system (or those in SSL_CERT_FILE and SSL_CERT_DIR), together
+ * with the authorities that Node.js bundles and those in NODE_EXTRA_CA_CERTS.
+ */
 function readSystemAuthorities(): string[] {
   return [...getCACertificates('system'), ...getCACertificates('default')];
 }

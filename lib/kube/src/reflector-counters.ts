@@ -1,19 +1,18 @@
-/** Counters of a reflector. */
 export interface ReflectorCounters {
-  /** Complete lists, by pages or as a watch. */
+  /** The number of completed lists, whether they were read in pages or streamed through a watch. */
   lists: number;
   watches: number;
   events: number;
   bookmarks: number;
-  /** Expired resource versions, each followed by a new list. */
+  /** The number of times that the server rejected the resource version as expired, which causes a new list. */
   expired: number;
-  /** Watches that were closed because no event arrived. */
+  /** The number of watches that the reflector closed because no event had arrived for too long. */
   silences: number;
-  /** Failed requests, lost connections and malformed events. */
+  /** The number of failed requests, lost connections and malformed events. */
   failures: number;
-  /** List entries that were not objects. */
+  /** The number of list items that were skipped because they are not objects with a name. */
   malformed: number;
-  /** Errors thrown by `onChange`. */
+  /** The number of errors that the `onChange` callback has thrown. */
   handlerErrors: number;
 }
 

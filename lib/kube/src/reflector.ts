@@ -14,24 +14,33 @@ import { ColumnsChangedError, listRows, type RowReader, ROWS_ONLY, type TableVie
 import { SilentWatchError, watch } from './watch.ts';
 
 const INITIAL_EVENTS_END = 'k8s.io/initial-events-end';
-/** A restore of etcd takes longer. A whole outage can pass unnoticed during a longer backoff. */
+/**
+ * Restoring etcd from a backup takes longer than this. If the reflector waits longer between two attempts, it could
+ * miss a whole restore, so it then lists the objects again instead of resuming its watch.
+ */
 const SHORTEST_RESTORE_MS = 4_000;
 
 export interface ReflectorTimings {
-  /** The server ends a watch after one to two times this long. */
+  /** The reflector asks the server to end each watch after a random time between this value and twice this value. */
   readonly watchSeconds: number;
-  /** Servers send bookmarks about every minute. A watch without any event for this long is opened again. */
+  /**
+   * A watch that delivers no event for this long counts as lost, and is opened again. A healthy server sends a bookmark
+   * about every minute.
+   */
   readonly silenceMs: number;
-  /** A streamed list that sends neither an object nor its closing bookmark for this long has failed. */
+  /**
+   * The time limit for each object of an initial list that is streamed through a watch, and for the bookmark that ends
+   * the list. If the limit passes, the reflector lists the objects in pages instead.
+   */
   readonly listSilenceMs: number;
   readonly backOff: BackOffSettings;
-  /** After a watch of this length, the next failure counts as the first one. */
+  /** The backoff is reset once a watch has lasted this long. */
   readonly stableMs: number;
-  /** Interval of complete lists; 0 for never. */
+  /** The interval at which the reflector lists all objects again. With 0, there are no periodic lists. */
   readonly resyncMs: number;
 }
 
-/** client-go's back-off and watch length. */
+/** The default timings. The backoff and the length of a watch are the same as in client-go. */
 export const REFLECTOR_TIMINGS: ReflectorTimings = {
   watchSeconds: 300,
   silenceMs: 150_000,
@@ -44,35 +53,41 @@ export const REFLECTOR_TIMINGS: ReflectorTimings = {
 export interface ReflectorOptions<Value, IndexName extends string> {
   readonly client: ApiClient;
   readonly resource: Resource;
-  /** All namespaces when left out. */
+  /** The namespace to watch. The default is all namespaces. */
   readonly namespace?: string;
   readonly labelSelector?: string;
   readonly fieldSelector?: string;
   readonly store: ObjectStore<Value, IndexName>;
   /**
-   * Awaited before a watched object is given to the store, so that an expensive transform can be prepared without blocking
-   * other work. It is not called for a list in pages. Must not reject.
+   * Awaited before each object of a watch is passed to the store, so that the caller can prepare an expensive transform
+   * without blocking the event loop. It is not called for a list that is read in pages. Must not reject.
    */
   readonly beforeStore?: ((object: KubeObject) => Promise<void>) | undefined;
-  /** Called after each change of the store. Errors are counted and passed to `onError`. */
+  /** Called after each change of the store. If the callback throws, the error is counted and passed to `onError`. */
   readonly onChange: (change: StoreChange<Value>) => void;
   /**
-   * Called after the changes of each complete list. `isOlder`: its resource version is lower than the store's was, as
-   * after a restore of etcd. Must not throw.
+   * Called after each complete list, when `onChange` has seen the list's changes. Must not throw. `isOlder` is true if
+   * the list has a lower resource version than the store had before, as happens after a restore of etcd.
    */
   readonly onListed?: (list: { readonly isOlder: boolean }) => void;
   /** Called with each error and the wait until the next attempt. Must not throw. */
   readonly onError?: (error: unknown, waitMs: number) => void;
   readonly timings?: Partial<ReflectorTimings>;
-  /** `list`: uses pages even if the server can stream the initial list. */
+  /**
+   * How the reflector lists objects. With `watch`, the default, it streams them through a watch if the server supports
+   * that. With `list`, it always reads them in pages.
+   */
   readonly initial?: 'watch' | 'list';
-  /** Reads only the metadata or some printer columns of each object. If the server lacks them, it reads whole objects. */
+  /**
+   * Makes the reflector read only the metadata, or only some printer columns, of each object. If the server cannot
+   * provide those, the reflector reads whole objects.
+   */
   readonly view?: 'metadata' | TableView;
 }
 
 interface StreamedList<Value> {
   readonly objects: Map<string, PreparedObject<Value>>;
-  /** Aborts `signal`. Only the objects of the initial list restart it. */
+  /** The timer that aborts `signal` if the list stalls. Only the objects of the initial list restart the timer. */
   readonly silence: NodeJS.Timeout;
   readonly signal: AbortSignal;
 }
@@ -84,7 +99,9 @@ export interface Reflector {
   /** Resolves when the store is synced for the first time. Never rejects. */
   readonly synced: Promise<void>;
   counters(): Readonly<ReflectorCounters>;
-  /** Milliseconds since the last event, bookmarks included; undefined before the first one. */
+  /**
+   * Returns the milliseconds since the last list or watch event, including bookmarks, or undefined before the first.
+   */
   quietMs(): number | undefined;
 }
 
@@ -101,12 +118,12 @@ export function createReflector<Value, IndexName extends string = never>(
   const counters = createReflectorCounters();
   const stopping = new AbortController();
   const firstSync = Promise.withResolvers<undefined>();
-  /** The resource version of the store; undefined if a new list is needed. */
+  /** The resource version up to which the store is current, or undefined if the objects must be listed again. */
   let resourceVersion: string | undefined;
   /** The resource version that the store had when a new list became necessary. */
   let previousVersion: string | undefined;
   let listsAsWatch = options.initial !== 'list';
-  /** Set while the store holds the rows of a Table. */
+  /** Converts the Table in a watch event to an object. It is set only while the reflector reads printer columns. */
   let readRow: RowReader | undefined;
   let listedAtMs = 0;
   let heardAtMs: number | undefined;
@@ -150,7 +167,11 @@ export function createReflector<Value, IndexName extends string = never>(
     );
   }
 
-  /** @param streamed collects the objects of the initial list; undefined if the store has them already */
+  /**
+   * Runs one watch until it ends, and applies its events to the store.
+   *
+   * @param streamed if given, the watch starts by streaming all existing objects, which are collected there
+   */
   async function follow(streamed?: StreamedList<Value>): Promise<void> {
     counters.watches++;
     const query = {
@@ -163,7 +184,10 @@ export function createReflector<Value, IndexName extends string = never>(
         : { sendInitialEvents: true, resourceVersionMatch: 'NotOlderThan' }),
     };
     let collecting = streamed?.objects;
-    /** The initial list is an unbroken run of ADDED events. Later events must not restart its timer. */
+    /**
+     * Whether all events so far were ADDED, as those of the initial list are. Later events must not restart the list's
+     * timer, or they would hide that the bookmark which ends the list never arrives.
+     */
     let isInitial = true;
     const signal =
       streamed === undefined ? stopping.signal : AbortSignal.any([stopping.signal, streamed.signal]);
@@ -186,7 +210,7 @@ export function createReflector<Value, IndexName extends string = never>(
         if (collecting !== undefined && object.metadata.annotations?.[INITIAL_EVENTS_END] === 'true') {
           clearTimeout(streamed?.silence);
           takeAll(collecting.values(), version ?? '');
-          // The caller refers to the map until the watch ends.
+          // The caller holds this map until the watch ends, so empty the map to free its memory now.
           collecting.clear();
           collecting = undefined;
         }
@@ -216,8 +240,9 @@ export function createReflector<Value, IndexName extends string = never>(
   }
 
   /**
-   * Returns false if the streamed list failed. API servers rely on clients to list then: they answer 500 if their etcd
-   * is too old for it, and some proxies never send the closing bookmark.
+   * Lists the objects by streaming them through a watch, and then follows that watch until it ends. Returns false if
+   * the streamed list failed, and the caller must then list in pages. For example, an API server answers 500 if its
+   * etcd is too old for streamed lists, and some proxies never deliver the bookmark that ends the list.
    */
   async function streamAndFollow(): Promise<boolean> {
     const silent = new AbortController();
@@ -254,7 +279,7 @@ export function createReflector<Value, IndexName extends string = never>(
       const hasHeard = (heardAtMs ?? 0) >= startMs;
       if (isGone(failure) || failure instanceof ColumnsChangedError || isOutage(failure, hasHeard))
         requireList();
-      // A watch that ended at its time limit is opened again immediately.
+      // The server ended a healthy watch at its time limit, so open the next watch without a backoff.
       if (failure === undefined && isStable) continue;
       failures++;
       const asked = failure instanceof ApiError ? failure.retryAfterMs : undefined;
@@ -280,8 +305,9 @@ export function createReflector<Value, IndexName extends string = never>(
 }
 
 /**
- * Whether the API server may have been down. Its etcd may then have been restored, and it does not reject a watch from a
- * resource version that it has not reached: it only omits the events up to that version.
+ * Returns whether an error suggests that the API server was down. The reflector must then list again, because etcd may
+ * have been restored to an older state. The server would accept a watch from a resource version that it has not reached
+ * yet, and silently omit all events up to that version.
  *
  * @param hasHeard whether the failed watch had delivered anything
  */
@@ -290,12 +316,15 @@ function isOutage(error: unknown, hasHeard: boolean): boolean {
   return !hasHeard && (error instanceof ConnectionError || (error instanceof ApiError && error.code !== 429));
 }
 
-/** A server without this feature rejects its parameters as invalid. */
+/** Returns whether the server rejected a streamed list as invalid, which means that it lacks this feature. */
 function isNotServed(error: unknown): boolean {
   return error instanceof ApiError && (error.code === 400 || error.code === 422);
 }
 
-/** A list would fail too, and costs the server more. */
+/**
+ * Returns whether the server is overloaded or refuses connections. Falling back to a list in pages would then fail too,
+ * and would cost the server more.
+ */
 function isOverloadedOrDown(error: unknown): boolean {
   return (error instanceof ApiError && error.code === 429) || isRefusedConnection(error);
 }

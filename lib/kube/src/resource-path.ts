@@ -1,9 +1,9 @@
-/** A kind of object as the API's paths name it. */
+/** A resource type, described by the parts that form its URL path. */
 export interface Resource {
-  /** Empty for the core group. */
+  /** The API group, or an empty string for the core group. */
   readonly group: string;
   readonly version: string;
-  /** In lower case: `workloadpolicies`. */
+  /** The plural name in lower case, such as `workloadpolicies`. */
   readonly plural: string;
 }
 
@@ -13,7 +13,7 @@ export const PODS: Resource = { group: '', version: 'v1', plural: 'pods' };
 export const EVENTS: Resource = { group: '', version: 'v1', plural: 'events' };
 export const LEASES: Resource = { group: 'coordination.k8s.io', version: 'v1', plural: 'leases' };
 
-/** The path of all objects of a kind, in one namespace or in all of the cluster. */
+/** Returns the URL path that lists a resource, either in one namespace or in the whole cluster. */
 export function collectionPath(resource: Resource, namespace?: string): string {
   const { group, version, plural } = resource;
   const root = group === '' ? `/api/${version}` : `/apis/${group}/${version}`;
@@ -29,16 +29,16 @@ export interface ObjectReference {
 }
 
 /**
- * The path of one object.
+ * Returns the URL path of one object, such as `/api/v1/namespaces/shop/pods/web`.
  *
- * @throws RangeError for an invalid name that would change the path
+ * @throws RangeError if the name or the namespace is empty, `.` or `..`, because the path would then lead elsewhere
  */
 export function objectPath({ resource, namespace, name, subresource }: ObjectReference): string {
   const path = `${collectionPath(resource, namespace)}/${segment(name)}`;
   return subresource === undefined ? path : `${path}/${subresource}`;
 }
 
-/** For messages: `workloadpolicies shop/web`. */
+/** Returns the name of an object for use in messages, such as `workloadpolicies shop/web`. */
 export function describeReference({ resource, namespace, name }: ObjectReference): string {
   return `${resource.plural} ${namespace === undefined ? name : `${namespace}/${name}`}`;
 }

@@ -1,5 +1,6 @@
-// Runs long computations in slices, between which the event loop answers the runtime or the API server. All computations
-// of a process share each slice, and the one that has had least time goes first, so a short one never waits for a long one.
+// Runs long computations in time slices of 2 ms, so that the event loop can serve the container runtime and the API
+// server in between. All computations of a process share each slice. The computation that has used the least time so
+// far runs next, so a short computation never has to wait until a long one ends.
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { toError } from '@runtime-enforcer/api/base/errors';
@@ -8,7 +9,7 @@ import type { Steps } from '@runtime-enforcer/api/base/steps';
 const SLICE_MS = 2;
 
 interface Computation {
-  /** Returns true when the computation has ended. */
+  /** Runs the next step, and returns true if the computation has ended. */
   readonly step: () => boolean;
   spentMs: number;
 }
@@ -16,7 +17,10 @@ interface Computation {
 const computations = new Set<Computation>();
 let isRunning = false;
 
-/** If no other computation runs, the first slice is part of the call. Rejects with what a step throws. */
+/**
+ * Runs a generator to its end in time slices, and resolves with its return value or rejects with its error. If no other
+ * computation is running, the first slice runs synchronously, inside this call.
+ */
 export function runInSlices<Result>(steps: Steps<Result>): Promise<Result> {
   const { promise, resolve, reject } = Promise.withResolvers<Result>();
   const step = (): boolean => {
@@ -44,7 +48,8 @@ async function runAll(): Promise<void> {
     const nowMs = performance.now();
     next.spentMs += nowMs - startMs;
     if (nowMs < sliceEndMs) continue;
-    // Also after the last computation, because its caller may start another one at once.
+    // Yield to the event loop even if no computation is left. Otherwise a caller that starts one computation after
+    // another would get a new slice each time, and block the loop.
     await nextTurn();
     sliceEndMs = performance.now() + SLICE_MS;
   }

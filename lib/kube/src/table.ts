@@ -2,23 +2,31 @@ import type { ApiClient } from './api-client.ts';
 import { isJsonObject, type KubeObject } from './kube-object.ts';
 import type { ListRequest } from './paged-list.ts';
 
-/** The printer columns that a reader needs. A row has a fixed size, however large its object is. */
+/**
+ * Selects the printer columns that a reflector reads instead of whole objects. These are the columns that `kubectl get`
+ * shows, so the data stays small however large an object is.
+ */
 export interface TableView {
   readonly columns: readonly string[];
-  /** @param cells in the order of `columns`; null for a field that the object lacks */
+  /**
+   * Builds an object from the cells of one table row.
+   *
+   * @param cells the values in the order of `columns`, with null for a field that the object lacks
+   */
   readonly toObject: (cells: readonly unknown[]) => KubeObject;
 }
 
-/** Converts the Table of a watch event. */
+/** Converts the one-row Table in a watch event to an object. */
 export type RowReader = (table: Readonly<Record<string, unknown>>) => KubeObject;
 
 /**
- * The query of a watch. Without `-`, which is the API server's name for the option NoHeaders, it repeats the definitions
- * of the columns in each event until it has encoded one for this watch alone.
+ * The query parameters that make a watch send only the cells of each Table. `-` is the API server's name for the option
+ * NoHeaders. Without it, the server repeats the column definitions in each event, until it has encoded an event for
+ * this watch alone.
  */
 export const ROWS_ONLY = { includeObject: 'None', '-': true } as const;
 
-/** The definition of the resource has changed since the list. */
+/** Thrown if a row has an unexpected number of cells, because the CRD's printer columns changed after the list. */
 export class ColumnsChangedError extends Error {
   constructor(path: string) {
     super(`watch of ${path}: the printer columns have changed`);
@@ -29,14 +37,15 @@ export class ColumnsChangedError extends Error {
 export interface ListedRows {
   readonly objects: readonly KubeObject[];
   readonly resourceVersion: string;
-  /** For the watch that follows. Throws a ColumnsChangedError. */
+  /** Converts the events of the watch that follows this list. Throws a ColumnsChangedError if the columns change. */
   readonly readRow: RowReader;
 }
 
 /**
- * Lists all rows in one response: before Kubernetes 1.34, further pages come from etcd and not from the watch cache.
+ * Lists the selected printer columns of all objects. It asks for one response instead of pages, because before
+ * Kubernetes 1.34 the server reads further pages from etcd and not from its watch cache.
  *
- * @returns undefined if the server does not serve all columns
+ * @returns undefined if the server does not serve all the selected columns
  * @throws ApiError, ConnectionError
  */
 export async function listRows(

@@ -6,22 +6,22 @@ import type { KubeConfig, User } from '@kubernetes/client-node';
 
 type Authenticator = Parameters<KubeConfig['addAuthenticator']>[0];
 
-/** Cache time of client-go. The kubelet renews a token long before it expires. */
+/** The time for which a token is cached, as in client-go. The kubelet renews a token long before it expires. */
 const TRUSTED_MS = 60_000;
 const PROVIDER = 'token-file';
 
-/** A bearer token in a file that the kubelet renews. */
+/** An authenticator that reads a bearer token from a file, which the kubelet renews. */
 export interface TokenFile extends Authenticator {
-  /** The server rejected the token: the next request reads the file again. */
+  /** Drops the cached token, so that the next request reads the file again. Call it when the server rejects a token. */
   expire(): void;
 }
 
-/** A user of a KubeConfig that authenticates with a token file. */
+/** Returns a KubeConfig user that authenticates with the token in the given file. */
 export function createTokenFileUser(name: string, path: string): User {
   return { name, authProvider: { name: PROVIDER, config: { path } } };
 }
 
-/** The token file of a KubeConfig user, if it has one. */
+/** Returns the path of a KubeConfig user's token file, or undefined if the user has none. */
 export function tokenPathOf(user: User): string | undefined {
   const provider = user.authProvider as
     | { readonly config?: { readonly path?: unknown; readonly tokenFile?: unknown } }
@@ -30,7 +30,11 @@ export function tokenPathOf(user: User): string | undefined {
   return typeof path === 'string' ? path : undefined;
 }
 
-/** @param nowMs a monotonic clock */
+/**
+ * Creates an authenticator that reads the user's token file, and caches the token for a minute.
+ *
+ * @param nowMs a monotonic clock
+ */
 export function createTokenFile(nowMs: () => number = () => performance.now()): TokenFile {
   let known: { readonly path: string; readonly token: string; readonly readAtMs: number } | undefined;
 

@@ -4,26 +4,30 @@ import { ApiError } from './api-error.ts';
 import { isJsonObject, isKubeObject, type KubeObject } from './kube-object.ts';
 import type { RowReader } from './table.ts';
 
-/** etcd stores objects of up to 1.5 MiB; longer lines are invalid. */
+/**
+ * The size limit for one line of a watch, which is one event. It is far above the 1.5 MiB that etcd allows for an
+ * object, so a longer line cannot be valid.
+ */
 const MAX_LINE_BYTES = 16 * 1024 * 1024;
-/** Longest time for which reading events may occupy the event loop. */
+/** After handling events for this long, a watch yields to the event loop. */
 const TURN_MS = 4;
 const NEWLINE = 0x0a;
 /**
- * `managedFields` has a key for each item of a set, and parsing so many different keys takes several times as long as the
- * rest of a policy. No string can contain this text, because its quotes would be escaped. A list that contains another
- * list does not match, and is parsed.
+ * Matches `managedFields` in the JSON of an event, so that it can be cut out before parsing. The field has a key for
+ * each item of a set, and parsing so many keys takes several times as long as parsing the rest of a policy.
+ *
+ * The pattern cannot match inside a JSON string, where the quotes would be escaped. If `managedFields` contains a
+ * nested list, the pattern does not match, and the field is parsed as usual.
  */
 const MANAGED_FIELDS = /,"managedFields":\[[^"[\]]*(?:"[^"\\]*(?:\\.[^"\\]*)*"[^"[\]]*)*\]/;
 
-/** An event of a watch. */
 export interface WatchEvent {
   readonly type: 'ADDED' | 'MODIFIED' | 'DELETED' | 'BOOKMARK';
-  /** It may lack `managedFields`. A bookmark has only the resource version and annotations. */
+  /** The object, usually without `managedFields`. In a bookmark, it has only a resource version and annotations. */
   readonly object: KubeObject;
 }
 
-/** No event arrived within the time limit: the connection counts as lost. */
+/** Thrown if a watch delivers no event within its time limit. The connection then counts as lost. */
 export class SilentWatchError extends Error {
   constructor(path: string, silenceMs: number) {
     super(`watch of ${path}: no event for ${silenceMs} ms`);
@@ -31,7 +35,7 @@ export class SilentWatchError extends Error {
   }
 }
 
-/** A line of a watch that is not a valid event. */
+/** Thrown if a line of a watch is not a valid event. */
 class MalformedEventError extends Error {
   constructor(path: string, reason: string) {
     super(`watch of ${path}: ${reason}`);
@@ -43,11 +47,11 @@ export interface WatchRequest {
   readonly path: string;
   readonly query: Readonly<Record<string, QueryValue>>;
   readonly as?: ApiRequest['as'];
-  /** Required for a Table. */
+  /** Converts the Table in each event to an object. It is required if `as` is `Table`. */
   readonly readRow?: RowReader | undefined;
-  /** Ends the watch without an error. */
+  /** Aborting this signal ends the watch without an error. */
   readonly signal: AbortSignal;
-  /** Longest time without an event, bookmarks included. */
+  /** The watch fails with a SilentWatchError if no event, not even a bookmark, arrives for this long. */
   readonly silenceMs: number;
 }
 
@@ -80,7 +84,7 @@ export async function* watch(client: ApiClient, request: WatchRequest): AsyncGen
     }
   } catch (error) {
     if (request.signal.aborted) return;
-    // The stream can report the closed connection instead of the reason for closing it.
+    // When our timer has closed the connection, the stream may report only the closed connection. Throw the real cause.
     if (controller.signal.reason instanceof SilentWatchError) throw controller.signal.reason;
     throw error;
   } finally {
@@ -110,7 +114,11 @@ export async function* linesOf(body: AsyncIterable<Buffer>, path: string): Async
   }
 }
 
-/** @throws ApiError for an ERROR event; MalformedEventError */
+/**
+ * Parses one line of a watch response.
+ *
+ * @throws ApiError if the line is an ERROR event, and MalformedEventError if it is not a valid event
+ */
 export function eventOf(line: string, path: string, readRow?: RowReader): WatchEvent {
   let json: unknown;
   try {

@@ -4,7 +4,9 @@
 import { ApiError } from './api-error.ts';
 import { backOffMs, type BackOffSettings } from './back-off.ts';
 
-/** An error that a retry cannot repair: the key is dropped until it is added again. */
+/**
+ * An error that a retry cannot repair. If `process` throws it, the queue drops the key until the key is added again.
+ */
 export class TerminalError extends Error {
   constructor(message: string, options?: ErrorOptions) {
     super(message, options);
@@ -14,49 +16,63 @@ export class TerminalError extends Error {
 
 export interface WorkQueueOptions {
   /**
-   * Reconciles one key. Never runs concurrently for the same key.
-   * @returns milliseconds after which to run again, or undefined
+   * Reconciles one key. The queue never runs it twice at the same time for the same key.
+   *
+   * @returns the milliseconds after which the key should be processed again, or undefined if that is not needed
    */
   readonly process: (key: string, signal: AbortSignal) => Promise<number | undefined> | number | undefined;
-  /** Keys processed at the same time; the default is 1. */
+  /** The number of keys that may be processed at the same time. The default is 1. */
   readonly concurrency?: number;
   /** A key that has run for this long no longer counts against `concurrency`, so that it cannot delay others. */
   readonly slowMs?: number;
-  /** Shortest time between two starts of the same key; the default is 0. */
+  /** The shortest time between two starts of `process` for the same key. The default is 0. */
   readonly minIntervalMs?: number;
-  /** Awaited before each run, to share the event loop. Must not reject. Additions during the wait cause no further run. */
+  /**
+   * Awaited before each call of `process`, so that the caller can let other work use the event loop. Must not reject.
+   * If the key is added again during this wait, the key is still processed only once.
+   */
   readonly beforeProcess?: () => Promise<void>;
   /** Called whenever the queue becomes idle, except after `stop`. Must not throw. */
   readonly onIdle?: () => void;
   readonly backOff?: BackOffSettings;
   /** After this many consecutive failures a key is dropped; the default is 15. */
   readonly maxFailures?: number;
-  /** Called with each error; `retryMs` is undefined if the key is dropped. Must not throw. */
+  /** Called with each error of `process`. `retryMs` is undefined if the key will not be retried. Must not throw. */
   readonly onFailure: (key: string, error: unknown, retryMs: number | undefined) => void;
 }
 
-/** Values of client-go, with a lower maximum and jitter. */
+/** The default backoff. It starts at 5 ms as in client-go, but has a lower maximum and adds jitter. */
 const BACK_OFF: BackOffSettings = { baseMs: 5, maxMs: 60_000, jitter: 0.5 };
 const MAX_FAILURES = 15;
 
-/** A queue of keys. A key that is added several times is processed once. Additions after `stop` are ignored. */
+/**
+ * A queue of keys to reconcile. A key that is added several times while it waits is processed once. Keys that are added
+ * after `stop` are ignored.
+ */
 export interface WorkQueue {
-  /** Processes the key as soon as possible, and again if it is being processed now. Cancels its delay. */
+  /**
+   * Processes the key as soon as possible, and cancels any delay that was set for it. If the key is being processed
+   * now, it is processed again afterwards.
+   */
   add(key: string): void;
   /** Adds the key after `ms`, unless it is added earlier. */
   addAfter(key: string, ms: number): void;
-  /** Adds the key `quietMs` after the last call, and at most `maxMs` after the first, unless it is added earlier. */
+  /**
+   * Adds the key once this method has not been called for it for `quietMs`, but no later than `maxMs` after the first
+   * call. A call of `add` in the meantime cancels the delay.
+   */
   addDebounced(key: string, debounce: { readonly quietMs: number; readonly maxMs: number }): void;
   /**
-   * Runs a waiting or delayed key now, regardless of `concurrency`, `minIntervalMs` and `beforeProcess`. Resolves when
-   * all previous additions of the key are processed, with or without success, or when the queue has stopped.
+   * Processes a waiting or delayed key now, regardless of `concurrency`, `minIntervalMs` and `beforeProcess`. Resolves
+   * when `process` has handled every earlier request for the key, with or without success, or when the queue has
+   * stopped.
    */
   flush(key: string): Promise<void>;
   /** Whether the key is waiting or running. */
   has(key: string): boolean;
   /** Whether no key is waiting or running. Delayed keys do not count. */
   isIdle(): boolean;
-  /** Number of keys that have been waiting or running for more than `ms` without interruption. */
+  /** Returns the number of keys that have been waiting or running for more than `ms` without interruption. */
   countOlderThan(ms: number): number;
   start(): void;
   /** Aborts running work and waits for its end. Waiting and delayed keys are dropped. */
@@ -76,19 +92,19 @@ export function createWorkQueue(options: WorkQueueOptions): WorkQueue {
   const { maxFailures = MAX_FAILURES, backOff = BACK_OFF, slowMs } = options;
   const stopping = new AbortController();
   const { signal } = stopping;
-  /** Keys with an addition that `process` has not seen. */
+  /** The keys that have been added since `process` last started for them. */
   const dirty = new Set<string>();
-  /** Dirty keys that only wait for a free worker. */
+  /** The keys in `dirty` that wait only for a free worker. */
   const ready = new Set<string>();
   const running = new Map<string, { readonly done: Promise<void>; readonly skipWait: () => void }>();
   /** Running keys that have exceeded `slowMs`. */
   const slow = new Set<string>();
-  /** Since when each key has been dirty or running. */
+  /** The time since which each key has been waiting or running without interruption. */
   const activeSinceMs = new Map<string, number>();
   const delays = new Map<string, Delay>();
-  /** Keys that started within the last `minIntervalMs`. */
+  /** The keys that started within the last `minIntervalMs`, and so must not start again yet. */
   const throttled = new Map<string, NodeJS.Timeout>();
-  /** Resolved at the end of the key's next run. */
+  /** The promises that calls of `flush` wait for. Each is resolved when `process` has next run for its key. */
   const flushes = new Map<string, PromiseWithResolvers<undefined>>();
   const failures = new Map<string, number>();
   let isStarted = false;
@@ -107,7 +123,7 @@ export function createWorkQueue(options: WorkQueueOptions): WorkQueue {
     const now = performance.now();
     const previous = delays.get(key);
     const latestMs = Math.min(now + maxMs, previous?.latestMs ?? Infinity);
-    // Only a debounce postpones a key.
+    // Only a debounce (`quietMs < maxMs`) may postpone a key that is already delayed. Otherwise the earlier time wins.
     const limitMs = quietMs < maxMs ? latestMs : Math.min(latestMs, previous?.dueMs ?? Infinity);
     const dueMs = Math.min(now + quietMs, limitMs);
     if (previous?.dueMs === dueMs && previous.latestMs === latestMs) return;
@@ -116,7 +132,7 @@ export function createWorkQueue(options: WorkQueueOptions): WorkQueue {
     delays.set(key, { timer, dueMs, latestMs });
   }
 
-  /** Starts the key if nothing holds it back, and gives free workers the keys that are ready. */
+  /** Queues the key for a worker unless it is running or throttled, and then starts queued keys on all free workers. */
   function dispatch(key: string): void {
     if (!isStarted) return;
     if (dirty.has(key) && !running.has(key)) {
