@@ -26,7 +26,11 @@ export class AgentCallError extends Error {
   }
 }
 
-/** @param agent name of the agent for the message */
+/**
+ * Converts any error of a gRPC call to an {@link AgentCallError}.
+ *
+ * @param agent the name of the agent, for the error's message
+ */
 export function toAgentCallError(agent: string, error: unknown): AgentCallError {
   if (error instanceof AgentCallError) return error;
   const { code, details } = error as Partial<ServiceError>;

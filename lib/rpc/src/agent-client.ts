@@ -21,49 +21,56 @@ import { readReport } from './report-codec.ts';
 import type { NodeReport, ReportedBinding, ReportedPod, ReportedPolicy, WatchRequest } from './reported.ts';
 
 const CALL_MS = 10_000;
-/** No node has more pages; an agent that sends more is faulty. */
+/** The most pages that the client reads of one list. No node has this many, so an agent that sends more is faulty. */
 const MAX_PAGES = 1_000;
 /**
- * A watch starts on a new connection if the present one is older. An agent ends a watch after at most 27.5 minutes, and a
- * connection after at least 31.5 minutes, together with its calls.
+ * If the connection is older than this, a new watch opens a new connection. An agent ends a watch after at most 27.5
+ * minutes, and closes a connection with all its calls after 31.5 minutes at the earliest. This limit therefore lets a
+ * watch end normally before its connection is closed.
  */
 const MAX_AGE_FOR_WATCH_MS = 120_000;
-/** About the time to compute one status of a large cluster, so that reports and statuses share the event loop. */
+/**
+ * The time for which agents' reports may occupy the event loop before other work runs. Computing one policy status in a
+ * large cluster takes about as long, so reports and statuses get similar shares.
+ */
 const REPORT_SLICE_MS = 50;
 
 /**
- * Shared by the clients of all agents. The event loop runs no timer while 1,024 or more sockets stay ready. If each report
- * were processed when its socket is read, a storm could last for one turn, in which the lease expires and no webhook answers.
+ * Spreads the processing of all agents' reports over several iterations of the event loop. The loop runs no timer while
+ * 1,024 or more sockets have data. If each report were processed as soon as it is read, a burst of violations could
+ * hold the loop for so long that the leader's lease expires and the webhooks do not answer.
  */
 const paceReports = createPacer(REPORT_SLICE_MS);
 
 export interface AgentClientOptions {
-  /** IP address of the agent's pod. */
+  /** The IP address of the agent's pod. */
   readonly address: string;
   readonly port: number;
   readonly podName: string;
   readonly namespace: string;
-  /** DNS name in the agent's certificate; the default is `<pod>.<namespace>`. */
+  /** The DNS name that the agent's certificate must have. The default is `<pod>.<namespace>`. */
   readonly serverName?: string | undefined;
   readonly certificates: Pick<CertificateStore, 'current'>;
-  /** Shared by the clients of many agents; each client has its own by default. */
+  /**
+   * A cache of decoded policy states that the clients of many agents can share. By default, each client has its own.
+   */
   readonly policyPool?: PolicyEntryPool;
-  /** Time limit of a call in milliseconds; the default is 10,000. */
+  /** The time limit for each call except a watch. The default is 10 seconds. */
   readonly callMs?: number;
   readonly handshakeMs?: number;
 }
 
-/** Calls one agent. Every rejection is an {@link AgentCallError}. */
+/** A client for the gRPC API of one agent. Its methods reject only with an {@link AgentCallError}. */
 export interface AgentClient {
   /** Yields the state of the node and its changes, and reconnects if needed; see {@link watchAgent}. */
   watch(options: WatchOptions): AsyncGenerator<WatchEvent, void>;
   acknowledge(acknowledgement: Acknowledgement): Promise<AcknowledgeResult>;
-  /** By `namespace/name`. */
+  /** Returns the state of each policy on the agent's node, keyed by `namespace/name`. */
   listPoliciesStatus(): Promise<ReadonlyMap<string, ReportedPolicy>>;
   listPods(
     filter?: Partial<Pick<PodListRequest, 'namespace' | 'podName'>>,
   ): AsyncGenerator<ReportedPod, void>;
-  /** The current contents of the kernel's maps. An older agent does not know this call. */
+  /** Yields the containers that the BPF maps of the node currently hold. An older agent does not know this call. */
   listBindings(): AsyncGenerator<ReportedBinding, void>;
   /** Whether the agent's health service reports `SERVING`. */
   isServing(): Promise<boolean>;
@@ -72,16 +79,17 @@ export interface AgentClient {
 }
 
 const CHANNEL_OPTIONS = {
-  // A controller with a thousand agents buffers this much for each: one page.
+  // The controller buffers this much unread data for each agent. Keep it small, because there can be a thousand agents.
   'grpc-node.flow_control_window': 16 * 1024,
   'grpc.max_receive_message_length': 4 * 1024 * 1024,
   'grpc.max_send_message_length': 64 * 1024,
-  // Detects a hanging agent within twenty seconds. With a thousand agents, shorter intervals slow down the controller.
+  // These pings detect a hanging agent within 20 seconds. With a thousand agents, more frequent pings would slow down
+  // the controller.
   'grpc.keepalive_time_ms': 15_000,
   'grpc.keepalive_timeout_ms': 5_000,
-  // A proxy for external traffic cannot reach agents.
+  // Ignore the proxy variables of the environment, because a proxy for external traffic cannot reach the agents.
   'grpc.enable_http_proxy': 0,
-  // Calls fail at once until the next attempt to connect. The default is two minutes.
+  // Between two attempts to connect, every call fails at once. So wait at most 10 seconds, not the default 2 minutes.
   'grpc.max_reconnect_backoff_ms': 10_000,
   'grpc.enable_channelz': 0,
   'grpc.use_local_subchannel_pool': 1,
@@ -90,13 +98,13 @@ const CHANNEL_OPTIONS = {
 interface Connection {
   readonly channel: Client;
   readonly credentials: AgentCredentials;
-  /** Monotonic. */
+  /** The time at which the connection was created, from `performance.now()`. */
   readonly createdMs: number;
 }
 
 /**
- * Creates a client for the agent of one pod. The agent's certificate must be valid for the server name. It connects with
- * the first call.
+ * Creates a client for the agent in one pod. The client connects when it makes its first call, and accepts the agent
+ * only if the agent's certificate is valid for `serverName`.
  */
 export function createAgentClient(options: AgentClientOptions): AgentClient {
   const { address, port, podName, namespace, callMs = CALL_MS } = options;
@@ -108,7 +116,7 @@ export function createAgentClient(options: AgentClientOptions): AgentClient {
   let connection: Connection | undefined;
   let isClosed = false;
 
-  /** @throws AgentCallError after `close` */
+  /** Returns the gRPC channel, and creates it if there is none. Throws an AgentCallError after `close`. */
   function channel(): Client {
     if (isClosed) throw new AgentCallError('cancelled', `agent ${agent}: the client is closed`);
     if (connection === undefined) {
@@ -119,7 +127,7 @@ export function createAgentClient(options: AgentClientOptions): AgentClient {
     return connection.channel;
   }
 
-  /** The next call connects again. Open calls complete on the previous connection. */
+  /** Makes the next call open a new connection. Calls in progress complete on the old connection. */
   function retireConnection(): void {
     connection?.channel.close();
     connection = undefined;
@@ -183,7 +191,7 @@ export function createAgentClient(options: AgentClientOptions): AgentClient {
   return {
     watch: (watchOptions) => watchAgent({ agent, open: openWatch, decode, renew: disconnect }, watchOptions),
     async acknowledge(acknowledgement) {
-      // Its credit brings further reports, so it waits behind those that have arrived.
+      // An acknowledgement lets the agent send more reports, so first process the reports that have already arrived.
       await paceReports();
       return await call(observerMethods.acknowledge, acknowledgement);
     },

@@ -5,19 +5,20 @@ import { ChannelCredentials, CallCredentials, type experimental } from '@grpc/gr
 import type { CertificateStore } from '@runtime-enforcer/certs/certificate-store';
 import type { KeyPair } from '@runtime-enforcer/certs/key-pair';
 
-/** Time limit of a handshake. */
+/** The default time limit for a TLS handshake. */
 const HANDSHAKE_MS = 10_000;
 
 export interface AgentCredentialsOptions {
   readonly certificates: Pick<CertificateStore, 'current'>;
-  /** DNS name in the agent's certificate. */
+  /** The DNS name that the agent's certificate must have. */
   readonly serverName: string;
   readonly handshakeMs?: number | undefined;
 }
 
 /**
- * Mutual TLS 1.3 for a channel to one agent. Each connection uses the current pair of the store. The credentials of
- * grpc-js have no time limit for a handshake, and no TLS version together with certificates that change.
+ * The gRPC credentials for mutual TLS 1.3 with one agent. Each new connection uses the current certificate of the
+ * store. The built-in credentials of grpc-js do not suffice: they have no time limit for the handshake, and cannot
+ * require a TLS version if the certificates are reloaded.
  */
 export class AgentCredentials extends ChannelCredentials {
   readonly #options: AgentCredentialsOptions;
@@ -29,7 +30,9 @@ export class AgentCredentials extends ChannelCredentials {
     this.#options = options;
   }
 
-  /** Ends every connection at once. A closed channel waits for its calls and for the agent, which may hang. */
+  /**
+   * Destroys all sockets at once. Only closing the channel would wait for open calls and for an agent that may hang.
+   */
   destroyConnections(): void {
     this.#isDestroyed = true;
     for (const socket of this.#sockets) socket.destroy();
@@ -60,7 +63,7 @@ export class AgentCredentials extends ChannelCredentials {
   }
 }
 
-/** Connections with the same pair share the parsed certificates. */
+/** Caches the TLS context of each key pair, so that its certificates are not parsed again for every connection. */
 const contexts = new WeakMap<KeyPair, SecureContext>();
 
 function secureContextOf(pair: KeyPair): SecureContext {
@@ -89,9 +92,10 @@ async function secure(
       secureContext,
       servername: serverName,
       ALPNProtocols: ['h2'],
-      // The default depends on NODE_TLS_REJECT_UNAUTHORIZED.
+      // Set this explicitly, because NODE_TLS_REJECT_UNAUTHORIZED=0 in the environment would otherwise turn it off.
       rejectUnauthorized: true,
-      // The check below replaces the default one: wildcards and names in the subject do not count.
+      // `identityError` checks the server's name instead. Unlike Node's check, it accepts neither a wildcard nor a name
+      // in the certificate's subject.
       checkServerIdentity: () => undefined,
     });
     const timer = setTimeout(() => {

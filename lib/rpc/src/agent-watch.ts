@@ -1,5 +1,5 @@
-// The client's side of a watch. It keeps the cursors of what the reader has processed, and continues from them after a
-// lost connection.
+// The client side of the Watch call, through which an agent streams reports to the controller. The client remembers the
+// position (cursor) of the last report that its caller has processed, and resumes there after a lost connection.
 
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Writable } from '@runtime-enforcer/api/base/writable';
@@ -14,61 +14,64 @@ import {
   type WatchRequest,
 } from './reported.ts';
 
-/** Time limit for the first report, which an agent sends immediately. */
+/** The time limit for the first report of a watch. A healthy agent sends that report immediately. */
 const FIRST_REPORT_MS = 15_000;
-/** Three times the interval of empty reports. */
+/** The time limit for each further report. An idle agent sends an empty report every 30 seconds. */
 const SILENCE_MS = 90_000;
 /**
- * If the reader takes longer over one report, the call ends and later continues from the cursors. An agent closes the
- * connection of a client that does not read for a minute.
+ * If the caller takes longer than this to process one report, the client cancels the call, and later resumes after that
+ * report. Otherwise the agent could close the whole connection, as it does when a client reads nothing for a minute.
  */
 const MAX_UNREAD_MS = 5_000;
-/** All watches of a process share its event loop. */
+/** Limits the concurrent attempts to connect. All watches share this limit, because they share one event loop. */
 const TURNS = new ConnectionTurns();
 
 export interface WatchOptions {
-  /** The stored cursors to continue from; the default is the beginning. */
+  /** The saved positions in the agent's reports from which to resume. By default, the watch starts at the beginning. */
   readonly cursors?: Partial<WatchCursors>;
   readonly signal: AbortSignal;
-  /** Lets the agent summarize its policies. */
+  /** If set, the agent may send a {@link PolicySummary}, which is mainly a hash, instead of listing every policy. */
   readonly summaries?: {
     readonly salt: string;
-    /** Called before the report is yielded. If it resolves to false, the report is read again with pages of policies. */
+    /**
+     * Checks a summary before its report is yielded. If the result is false, the client drops the report and asks the
+     * agent for the full list of policies.
+     */
     readonly accept: (summary: PolicySummary) => Promise<boolean>;
   };
-  /** How each call limits the agent's entries. */
+  /** Returns the limits on how fast the agent may report. It is called each time a Watch call starts. */
   readonly limits?: () => Pick<WatchRequest, 'credit' | 'spreadMs'>;
-  /** For tests. */
+  /** Replaces the backoff between two attempts to connect. Only tests set it. */
   readonly delayMs?: (failures: number) => number;
   readonly silenceMs?: number;
   readonly turns?: ConnectionTurns;
 }
 
-/** `lost`: the connection was lost; the watch connects again after `retryMs` milliseconds. */
+/** A report from the agent, or the notice (`lost`) that the watch has failed and will reconnect after `retryMs`. */
 export type WatchEvent =
   | { readonly kind: 'report'; readonly report: NodeReport }
   | {
       readonly kind: 'lost';
       readonly error: AgentCallError;
-      /** Number of consecutive failures. */
       readonly failures: number;
       readonly retryMs: number;
     };
 
-/** The connection of a watch. */
+/** The operations that {@link watchAgent} needs from the connection to an agent. */
 export interface WatchSource<Message> {
-  /** Name of the agent for messages. */
+  /** The name of the agent, for error messages. */
   readonly agent: string;
   open(request: WatchRequest): ClientReadableStream<Message>;
-  /** The time spent decoding does not count as silence of the agent. */
+  /** Decodes one message. The time that this takes does not count towards the agent's time limit for a report. */
   decode(message: Message): NodeReport | Promise<NodeReport>;
-  /** The next `open` uses a new connection. */
+  /** Drops the connection, so that the next call of `open` makes a new one. */
   renew(): void;
 }
 
 /**
- * Yields the reports of one agent in order, each exactly once, until the signal is aborted. After an error, the next call
- * continues after the last report that the reader has processed. A slow reader slows down the agent.
+ * Yields the reports of one agent in order, each exactly once, until the signal is aborted. After an error, it
+ * reconnects and resumes after the last report that the caller has processed. If the caller is slow, the agent sends
+ * more slowly.
  */
 export async function* watchAgent<Message>(
   source: WatchSource<Message>,
@@ -84,7 +87,10 @@ export async function* watchAgent<Message>(
   };
   let failures = 0;
   let pagesFirst = false;
-  /** A watch that has ended normally continues without a turn, because its last report still counts as current. */
+  /**
+   * Whether the next call must queue behind other attempts to connect. After a call that ended normally, it need not,
+   * because the agent's last report still counts as current.
+   */
   let needsTurn = true;
   const isOver = (): boolean => signal.aborted;
   while (!isOver()) {
@@ -117,14 +123,14 @@ export async function* watchAgent<Message>(
         const wasCancelled = yield* handOver(report, cancel);
         cursors = advance(cursors, report);
         if (wasCancelled) {
-          // The readers of many agents can resume together, each with a new connection.
+          // The watches of many agents can resume at the same moment, each with a new connection, so queue this one.
           needsTurn = true;
           waitMs = 0;
           break;
         }
       }
       endTurn?.();
-      // The agent ends a watch after some time, so that its client connects with a new certificate.
+      // The agent regularly ends a watch without an error, so that the client reconnects with its current certificate.
       await pause(waitMs, signal);
     } catch (cause) {
       if (isOver()) return;
@@ -143,7 +149,7 @@ export async function* watchAgent<Message>(
   }
 }
 
-/** Yields one report. Returns whether the reader took so long that the call was cancelled. */
+/** Yields one report. If the caller takes too long to process the report, cancels the gRPC call and returns true. */
 function* handOver(report: NodeReport, cancel: () => void): Generator<WatchEvent, boolean> {
   let wasCancelled = false;
   const timer = setTimeout(() => {
@@ -158,7 +164,7 @@ function* handOver(report: NodeReport, cancel: () => void): Generator<WatchEvent
   return wasCancelled;
 }
 
-/** The cursors after a report. */
+/** Returns the positions from which a watch resumes once the given report has been processed. */
 export function advance(cursors: WatchCursors, report: NodeReport): WatchCursors {
   return {
     policies: report.policies?.cursor ?? report.summary?.cursor ?? cursors.policies,
@@ -200,10 +206,11 @@ const RECONNECT_BASE_MS = 500;
 const RECONNECT_MAX_MS = 30_000;
 
 /**
- * The wait before the next attempt in milliseconds: up to 30 seconds, half of it random.
+ * Returns the milliseconds to wait before reconnecting. The upper limit starts at half a second and doubles with each
+ * failure, up to 30 seconds. The wait is a random time between half of that limit and the whole limit.
  *
- * @param failures number of consecutive failures, from 1
- * @param random a random number from 0 to below 1
+ * @param failures the number of consecutive failures, starting at 1
+ * @param random a random number that is at least 0 and less than 1
  */
 export function reconnectDelayMs(failures: number, random: number): number {
   const most = Math.min(RECONNECT_MAX_MS, RECONNECT_BASE_MS * 2 ** Math.min(failures - 1, 16));

@@ -8,12 +8,12 @@ import {
 import { clientIdentity, type ClientNames, type ClientRole } from './client-identity.ts';
 import { createRefusalLog, type RpcLog } from './refusal-log.ts';
 
-/** Time limit to receive a request. */
+/** The default time within which a client must send the whole request after it has started a call. */
 const REQUEST_MS = 10_000;
 
 export interface CallGuardOptions {
   readonly clients: ClientNames;
-  /** The roles that may call a method, by its path. Other methods are forbidden. */
+  /** The components that may call each gRPC method, keyed by the method's path. Nobody may call an unlisted method. */
   readonly allowed: ReadonlyMap<string, readonly ClientRole[]>;
   readonly log: RpcLog;
   readonly requestMs?: number | undefined;
@@ -25,7 +25,10 @@ interface Refusal {
   readonly details: string;
 }
 
-/** Rejects forbidden calls before the request is read, and cancels incomplete requests. */
+/**
+ * Creates a gRPC interceptor that checks the client's certificate, and rejects a forbidden call before its request is
+ * read. The interceptor also ends a call whose request does not arrive in time.
+ */
 export function createCallGuard(options: CallGuardOptions): ServerInterceptor {
   const { requestMs = REQUEST_MS, now = () => new Date() } = options;
   const refusals = createRefusalLog(options.log);

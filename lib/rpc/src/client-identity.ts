@@ -1,10 +1,10 @@
 import type { X509Certificate } from 'node:crypto';
 import { quote } from '@runtime-enforcer/api/schema/field-error';
 
-/** The component of a client. It decides which methods the client may call. */
+/** The component that calls the agent. It determines which gRPC methods the client may call. */
 export type ClientRole = 'controller' | 'debugger';
 
-/** Roles by the DNS name in a client's certificate. */
+/** Maps the DNS name in a client's certificate to the component that the client counts as. */
 export type ClientNames = ReadonlyMap<string, ClientRole>;
 
 export const DEFAULT_CLIENT_NAMES: ClientNames = new Map([
@@ -19,10 +19,10 @@ export interface ClientIdentity {
   readonly notAfter: Date;
 }
 
-/** Only DNS names in the certificate count, not its subject or wildcards. */
+/** Makes `checkHost` accept only an exact DNS name, and neither a wildcard nor a name in the certificate's subject. */
 const EXACT_DNS_NAME = { subject: 'never', wildcards: false } as const;
 
-/** The client of a verified certificate. */
+/** Identifies a client by the DNS names in its certificate. The caller must already have verified the certificate. */
 export function clientIdentity(certificate: X509Certificate, names: ClientNames): ClientIdentity {
   const notAfter = certificate.validToDate;
   for (const [name, role] of names) {

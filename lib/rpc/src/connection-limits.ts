@@ -1,19 +1,20 @@
-// Limits the TLS handshakes of clients that are not authenticated yet, so that a flood cannot keep the controller out.
+// Limits the TLS handshakes of clients that are not authenticated yet, so that a flood of connections cannot keep the
+// controller from reaching the agent.
 
 import { createTokenBuckets } from '@runtime-enforcer/api/base/token-bucket';
 
 /** Limits for clients that are not authenticated yet. */
 export interface HandshakeLimits {
-  /** Concurrent handshakes; then the oldest one is cancelled. */
+  /** The most handshakes in progress at one time. A further connection cancels the oldest handshake. */
   readonly pending: number;
-  /** Concurrent handshakes from one address; further ones are rejected. */
+  /** The most handshakes in progress from one IP address. Further connections from that address are rejected. */
   readonly pendingPerAddress: number;
-  /** New connections per second from one address, and the burst. */
+  /** The number of connections that one IP address may open per second, after an initial `burst`. */
   readonly perSecond: number;
   readonly burst: number;
 }
 
-/** The controller and the debugger open a few connections per hour. */
+/** The default limits. They are generous, because the controller and the debugger open few connections. */
 export const HANDSHAKE_LIMITS: HandshakeLimits = {
   pending: 128,
   pendingPerAddress: 16,
@@ -21,22 +22,29 @@ export const HANDSHAKE_LIMITS: HandshakeLimits = {
   burst: 32,
 };
 
-/** Addresses with a rate limit; further ones replace the least recent. */
+/** The number of IP addresses whose rate is tracked. A further address replaces the least recently seen address. */
 const MAX_ADDRESSES = 4096;
 
 /** Decides which connections may start a handshake. `C` is the type of a connection. */
 export interface HandshakeAdmission<C> {
   /**
-   * @param nowMs monotonic
-   * @returns whether the handshake may start; `evicted` is an older one to cancel
+   * Decides whether a new connection may start its handshake. If the result has `evicted`, the caller must close that
+   * older connection to make room.
+   *
+   * @param nowMs the time on a monotonic clock
    */
   begin(connection: C, address: string, nowMs: number): { readonly admitted: boolean; readonly evicted?: C };
-  /** The handshake has ended. */
+  /**
+   * Records that the connection's handshake has succeeded or failed, so that it no longer counts towards the limits.
+   */
   end(connection: C): void;
   readonly pending: number;
 }
 
-/** Creates limits under which a new client always gets its turn. */
+/**
+ * Creates the limiter for handshakes. When the total limit is reached, it evicts the oldest handshake instead of
+ * rejecting the new one, so that stalled handshakes cannot lock out a new client.
+ */
 export function createHandshakeAdmission<C>(limits: HandshakeLimits): HandshakeAdmission<C> {
   const addressOf = new Map<C, string>();
   const pendingOf = new Map<string, number>();

@@ -1,27 +1,32 @@
-// Limits how many connections to agents are being opened at the same time.
+// Limits how many connections to agents are being opened at the same time. In this file, a "turn" is the permission to
+// make one attempt to connect.
 //
-// Opening one takes several milliseconds of processor time. If thousands begin together on a controller that is short of
-// it, they all time out, the pings of the established connections time out behind them, and everything starts again.
-// An agent that does not answer costs nothing, so its turn expires once the event loop has had time to spare.
+// Opening a connection takes several milliseconds of CPU time. If a controller that is short of CPU starts thousands at
+// once, they all time out. The pings of the established connections then time out too, and everything starts again.
+//
+// Waiting for an agent that does not answer costs no CPU time and should not hold up other agents. A turn therefore
+// expires once the event loop has been idle for a while.
 
 import { performance } from 'node:perf_hooks';
 
 const MAX_OPEN_TURNS = 64;
-/** The idle time of the event loop after which a turn expires. */
+/** An attempt to connect stops counting towards the limit once the event loop has been idle for this long in total. */
 const SPARE_MS = 250;
 
-/** Call it when the attempt has succeeded or failed. Further calls do nothing. */
+/**
+ * Lets the next attempt to connect begin. Call it when your attempt has succeeded or failed. Later calls do nothing.
+ */
 export type EndTurn = () => void;
 
 export class ConnectionTurns {
   readonly #idleMs: () => number;
-  /** Each with the idle time at its start. */
+  /** The attempts in progress, each with the total idle time that the event loop had when the attempt began. */
   readonly #open = new Map<EndTurn, number>();
-  /** Oldest first. */
+  /** The callbacks of the attempts that wait to begin, oldest first. */
   readonly #waiting = new Set<(endTurn: EndTurn) => void>();
   #timer: NodeJS.Timeout | undefined;
 
-  /** @param idleMs for tests: the total idle time of the event loop */
+  /** @param idleMs returns the total idle time of the event loop. Only tests replace it. */
   constructor(idleMs: () => number = () => performance.eventLoopUtilization().idle) {
     this.#idleMs = idleMs;
   }

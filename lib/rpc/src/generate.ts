@@ -9,7 +9,7 @@ const NOTE = '// Generated from proto/agent.proto and proto/health.proto by lib/
 const LONG_TYPES: readonly string[] = ['int64', 'uint64', 'sint64', 'fixed64', 'sfixed64'];
 const TYPES: Readonly<Record<string, string>> = { string: 'string', bool: 'boolean', bytes: 'Uint8Array' };
 
-/** The texts of the generated files: the .proto files as a protobufjs descriptor, and the types of their messages. */
+/** Returns the contents of the generated files by path: a protobufjs descriptor, and the types of the messages. */
 function generatedFiles(): ReadonlyMap<string, string> {
   const root = new protobuf.Root();
   root.addJSON(protobuf.common.get('google/protobuf/timestamp.proto')?.nested ?? {});
@@ -29,7 +29,7 @@ function messagesOf(namespace: protobuf.NamespaceBase): protobuf.Type[] {
   });
 }
 
-/** The form that `messageCodec` reads and writes: a message that was not sent is null. */
+/** Renders the TypeScript interface of a message as `createMessageCodec` decodes it. An absent submessage is null. */
 function renderMessage({ name, fieldsArray }: protobuf.Type): string {
   const fields = fieldsArray.map((field) => {
     const type = typeOf(field);

@@ -1,4 +1,4 @@
-// gRPC's health checking protocol, for the agent's server.
+// Implements the standard gRPC health checking protocol for the agent's server.
 
 import {
   status,
@@ -11,12 +11,12 @@ import { createMessageCodec, createMethod } from './message-codec.ts';
 const SERVICE = 'grpc.health.v1.Health';
 
 export interface HealthRequest {
-  /** Empty for the whole server. */
+  /** The name of the service to check, or an empty string for the whole server. */
   readonly service: string;
 }
 
 export interface HealthResponse {
-  /** Number of the enum in proto/health.proto. */
+  /** A value of the enum `ServingStatus` in proto/health.proto. */
   readonly status: number;
 }
 
@@ -24,7 +24,7 @@ export const HEALTH_SERVING = 1;
 const HEALTH_NOT_SERVING = 2;
 const HEALTH_SERVICE_UNKNOWN = 3;
 
-/** Unread responses of a watch; then it is closed. */
+/** The server ends a health watch if its client has left this many responses unread. */
 const MAX_UNREAD = 8;
 
 const request = createMessageCodec<HealthRequest>('grpc.health.v1.HealthCheckRequest');
@@ -36,7 +36,6 @@ export const healthMethods = {
   watch: createMethod(SERVICE, 'Watch', request, response, { responseStream: true }),
 };
 
-/** The health service of a server. */
 export interface HealthService {
   readonly handlers: {
     readonly check: handleUnaryCall<HealthRequest, HealthResponse>;
@@ -46,8 +45,8 @@ export interface HealthService {
 }
 
 /**
- * Creates the health service for one service and the whole server, which have the same state. The package grpc-health-check
- * reads its .proto file at run time, which a bundle does not contain.
+ * Creates a health service that reports one shared state for the named service and for the whole server. The package
+ * grpc-health-check is not used, because it reads its .proto file at run time, and our bundles lack that file.
  */
 export function createHealthService(serviceName: string): HealthService {
   let serving = false;

@@ -14,22 +14,26 @@ export interface MessageCodec<T> {
 
 const TO_OBJECT = { defaults: true, arrays: true, objects: true, longs: BigInt } as const;
 
-/** A larger buffer of a writer is not reused. */
+/** After a larger message than this, the protobuf writer is not reused, so that its large buffer is freed. */
 const MAX_SPARE_BYTES = 64 * 1024;
 
 let root: protobuf.Root | undefined;
 let spareWriter: protobuf.Writer | undefined;
 
 export interface CodecOptions {
-  /** Values have the types of the wire format and no bigint, so that they need no conversion. */
+  /**
+   * Set this if the values to encode already have protobuf's types and contain no bigint. The codec then skips their
+   * conversion.
+   */
   readonly isExact?: boolean;
 }
 
 /**
- * Creates the codec of a message type. 64-bit numbers are encoded from number or bigint and decoded as bigint, enums are
- * numbers, missing fields have their default value, and a missing message is null.
+ * Creates the codec for a protobuf message type. It encodes a 64-bit integer from a number or a bigint, and decodes it
+ * as a bigint. Enums are numbers. After decoding, an absent field has its default value, and an absent submessage is
+ * null.
  *
- * @param name full name of the message type
+ * @param name the full name of the message type, such as `grpc.health.v1.HealthCheckRequest`
  */
 export function createMessageCodec<T extends object>(
   name: string,
@@ -53,10 +57,13 @@ export function createMessageCodec<T extends object>(
   };
 }
 
-/** Reuses one writer, because a new one copies its buffer each time it grows. */
+/**
+ * Calls `write` with a protobuf writer, and returns the bytes written. One writer is reused for all messages, because a
+ * new writer would have to copy its buffer each time the buffer grows.
+ */
 function written(write: (writer: protobuf.Writer) => void): Uint8Array {
   const writer = spareWriter ?? protobuf.Writer.create();
-  // After an error the writer is not reused.
+  // Take the writer out of reuse until it has finished, because an error would leave half a message in it.
   spareWriter = undefined;
   write(writer);
   const bytes = writer.finish();
@@ -72,7 +79,7 @@ function lookupType(name: string): protobuf.Type {
   return root.lookupType(name);
 }
 
-/** Creates a codec with a conversion to and from the wire form. */
+/** Creates a codec that converts values with `toPlain` before encoding, and with `fromPlain` after decoding. */
 export function createMappedCodec<Plain extends object, T>(
   name: string,
   toPlain: (value: T) => Plain,
@@ -86,7 +93,7 @@ export function createMappedCodec<Plain extends object, T>(
   };
 }
 
-/** The definition of a method with a single request for grpc-js. */
+/** Returns the grpc-js definition of a method that takes one request, and returns one response or a stream. */
 export function createMethod<Request, Response>(
   service: string,
   name: string,
@@ -107,11 +114,14 @@ export function createMethod<Request, Response>(
 
 const LENGTH_DELIMITED = 2;
 
-/** Called with the position of a field: `start` of its tag, `content` of its value, and `end`. */
+/**
+ * Receives the number of a protobuf field and three byte offsets: where its tag starts (`start`), where its value
+ * starts (`content`), and where the field ends (`end`).
+ */
 type TakeField = (number: number, start: number, content: number, end: number) => void;
 
 /**
- * Calls the visitor for each field of a message, in order, without decoding its value.
+ * Calls `take` for each field of an encoded protobuf message, in order, without decoding the field's value.
  *
  * @throws Error if the bytes are not a message
  */
@@ -131,7 +141,7 @@ export function eachField(bytes: Uint8Array, take: TakeField): void {
 }
 
 /**
- * Returns the start of the first field with this number, or the end of the message.
+ * Returns the byte offset of the first field with the given number, or the message's length if there is no such field.
  *
  * @throws Error if the bytes are not a message
  */
@@ -146,10 +156,10 @@ export function startOfField(bytes: Uint8Array, wanted: number): number {
   return bytes.length;
 }
 
-/** A 64-bit number: encoded from number or bigint, decoded as bigint. */
+/** A 64-bit protobuf integer. It can be encoded from a number or a bigint, and is always decoded as a bigint. */
 export type WireLong = number | bigint;
 
-/** Converts RFC 3339 to a timestamp in milliseconds; null if the text is invalid. */
+/** Converts an RFC 3339 time to a protobuf Timestamp with millisecond precision. Returns null for an invalid time. */
 export function timestampToWire(text: string): WireTimestamp | null {
   const ms = Date.parse(text);
   if (Number.isNaN(ms)) return null;
@@ -157,14 +167,17 @@ export function timestampToWire(text: string): WireTimestamp | null {
   return { seconds, nanos: (ms - seconds * 1000) * 1_000_000 };
 }
 
-/** Converts a timestamp to RFC 3339 in milliseconds; empty if it is missing or out of range. */
+/**
+ * Converts a protobuf Timestamp to an RFC 3339 time with millisecond precision. Returns an empty string if the
+ * timestamp is missing or out of range.
+ */
 export function timestampFromWire(time: WireTimestamp | null): string {
   if (time === null) return '';
   const date = new Date(Number(time.seconds) * 1000 + Math.floor(time.nanos / 1_000_000));
   return Number.isNaN(date.getTime()) ? '' : date.toISOString();
 }
 
-/** The name of an enum's number; `unknown` for a number of a newer version. */
+/** Returns the name of an enum value, or `unknown` for a value that only a newer version of the sender knows. */
 export function nameOfNumber<const N extends readonly string[]>(
   names: N,
   number: number,
@@ -172,7 +185,7 @@ export function nameOfNumber<const N extends readonly string[]>(
   return names[number] ?? 'unknown';
 }
 
-/** Converts a text to valid UTF-8: an unpaired surrogate becomes U+FFFD. */
+/** Makes a string valid UTF-8, as protobuf requires, by replacing each unpaired surrogate with U+FFFD. */
 export function wireText(text: string): string {
   return text.isWellFormed() ? text : text.toWellFormed();
 }

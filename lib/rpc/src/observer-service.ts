@@ -20,38 +20,41 @@ import {
   type WatchRequest,
 } from './reported.ts';
 
-/** Full name of the service in proto/agent.proto. */
+/** The full name of the agent's gRPC service in proto/agent.proto. */
 export const OBSERVER_SERVICE = 'runtimeenforcer.agent.v1.AgentObserver';
 
-/** Cursors up to which the client has stored all entries. */
+/** Tells the agent up to which positions the controller has stored its violations and its learned programs. */
 export interface Acknowledgement {
   readonly violations?: Cursor;
   readonly observations?: Cursor;
-  /** Replaces what is left of {@link WatchRequest.credit}. */
+  /** The number of further reports that the agent may send. It replaces what is left of {@link WatchRequest.credit}. */
   readonly credit?: number;
 }
 
-/** False if the cursor is missing or of another incarnation. */
+/**
+ * Says whether the agent accepted each cursor of an {@link Acknowledgement}. The agent ignores a cursor that is
+ * missing, or that was issued before the agent restarted its numbering.
+ */
 export interface AcknowledgeResult {
   readonly violationsAccepted: boolean;
   readonly observationsAccepted: boolean;
 }
 
 export interface PolicyListRequest {
-  /** Token of the previous page; empty for the first one. */
+  /** The `nextPageToken` of the previous page, or an empty string for the first page. */
   readonly pageToken: string;
 }
 
 export interface PolicyListPage {
-  /** By `namespace/name`. */
+  /** The state of each policy, keyed by `namespace/name`. */
   readonly policies: ReadonlyMap<string, ReportedPolicy>;
-  /** Empty in the last page. */
+  /** The token with which to request the next page, or an empty string if this is the last page. */
   readonly nextPageToken: string;
 }
 
 export interface PodListRequest {
   readonly pageToken: string;
-  /** Empty for all. */
+  /** Lists only the pods of this namespace. An empty string selects all namespaces. */
   readonly namespace: string;
   readonly podName: string;
 }
@@ -66,7 +69,7 @@ export interface BindingListRequest {
 }
 
 export interface BindingListPage {
-  /** Sorted by cgroup id and slot. */
+  /** The containers in the kernel's maps, sorted by cgroup id and then by `slot`. */
   readonly bindings: readonly ReportedBinding[];
   readonly nextPageToken: string;
 }
@@ -139,7 +142,7 @@ const bindingListPage = createMappedCodec<WireListBindingsResponse, BindingListP
   ({ bindings, nextPageToken }) => ({ bindings: bindings.map(bindingFromWire), nextPageToken }),
 );
 
-/** The methods by the names that handlers and calls use. */
+/** The definitions of the agent's gRPC methods, which the server and the client share. */
 export const observerMethods = {
   watch: createMethod(OBSERVER_SERVICE, 'Watch', watchRequest, reportCodec, { responseStream: true }),
   acknowledge: createMethod(

@@ -2,13 +2,17 @@
 
 import { setImmediate as nextLoopTurn } from 'node:timers/promises';
 
-/** Resolves in the order of the calls. What the caller then does without waiting counts towards the slice. */
+/**
+ * Resolves when the caller may do its next piece of work, in the order of the calls. The work that the caller then does
+ * synchronously counts towards the current time slice.
+ */
 export type Pacer = () => Promise<void>;
 
 /**
- * A slice begins with the first caller in a turn of the event loop. When it is used up, callers wait for the next turn.
+ * Creates a {@link Pacer} that lets callers work for `sliceMs` in each iteration of the event loop. The time starts
+ * with the first caller in an iteration. When the time is used up, further callers wait for the next iteration.
  *
- * @param nextTurn waits for at least one turn of the event loop
+ * @param nextTurn waits for at least one iteration of the event loop
  */
 export function createPacer(sliceMs: number, nextTurn: () => Promise<void> = nextLoopTurn): Pacer {
   let lastCaller = Promise.resolve();
@@ -20,7 +24,8 @@ export function createPacer(sliceMs: number, nextTurn: () => Promise<void> = nex
       await nextTurn();
     }
     sliceEndMs = performance.now() + sliceMs;
-    // The next caller need not wait if the loop has turned meanwhile.
+    // End the slice at the next iteration of the event loop. Other work has run by then, so a later caller need not
+    // wait.
     void nextLoopTurn().then(() => (sliceEndMs = undefined));
   };
   return () => (lastCaller = lastCaller.then(admit));

@@ -1,8 +1,9 @@
-/** Maximum size of the tag, length and number of one field. */
+/** The most bytes that protobuf needs for the tag of one field, together with its length or its numeric value. */
 const FIELD_BYTES = 16;
 
 /**
- * Upper limit for the encoded size of a value, from its texts and the number of its fields. It is much faster than encoding.
+ * Returns an upper bound for the size of a value as a protobuf message, computed from the lengths of its strings and
+ * the number of its fields. This is much faster than encoding the value.
  */
 export function encodedBytesAtMost(value: unknown): number {
   if (typeof value === 'string') return Buffer.byteLength(value) + FIELD_BYTES;
@@ -17,18 +18,21 @@ export function encodedBytesAtMost(value: unknown): number {
 }
 
 /**
- * Size limit of a page with more than one entry. It is far below the limit of gRPC, and encoding a page blocks the event loop
- * for a few milliseconds only.
+ * The size limit for one page of a gRPC list. Only a page with a single entry may be larger. The limit is far below
+ * that of gRPC, so that encoding a page blocks the event loop for only a few milliseconds.
  */
 const PAGE_BYTES = 64 * 1024;
 
 export interface PageSize<E> {
   readonly maxBytes: number;
-  /** Upper limit for the size of an entry. */
+  /** Returns an upper bound for the encoded size of an entry. */
   readonly bytesOf: (entry: E) => number;
 }
 
-/** Converts items to entries until the page is full, at least one. `full` is true if items are left. */
+/**
+ * Converts items to the entries of one page, until the page reaches its size limit. The first item is always included,
+ * however large it is. In the result, `full` is true if some items did not fit.
+ */
 export function fillPage<I, E>(
   items: Iterable<I>,
   entryOf: (item: I) => E,

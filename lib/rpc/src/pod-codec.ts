@@ -3,7 +3,7 @@ import { nameOfNumber, wireText } from './message-codec.ts';
 import { modeFromWire, modeToWire } from './policy-codec.ts';
 import type { ReportedContainer, ReportedPod, ReportedBinding } from './reported.ts';
 
-/** By the numbers of the enum, 0 for unspecified. */
+/** The states of a container, indexed by their numbers in the protobuf enum. The number 0 means unspecified. */
 const STATES = [
   'unknown',
   'enforced',

@@ -7,14 +7,14 @@ import { nameOfNumber, wireText } from './message-codec.ts';
 import { versionFromWire, versionToWire } from './policy-version.ts';
 import type { PolicySummary, ReportedPolicy } from './reported.ts';
 
-/** By the numbers of the enums, 0 for unspecified. */
+/** The states of a policy, indexed by their numbers in the protobuf enum, as in `MODES`. 0 means unspecified. */
 const STATES = ['unknown', 'ready', 'error', 'retained'] as const;
 const MODES = ['unknown', 'monitor', 'protect'] as const;
 
-/** Tags, lengths and numbers of an entry. */
+/** The bytes that an encoded policy needs for protobuf's tags, lengths and numeric fields. */
 const OTHER_BYTES = 32;
 
-/** Longest `namespace/name`. */
+/** The greatest length of a policy's key, which is `namespace/name`. */
 const MAX_KEY_CHARACTERS = 253 + 1 + 253;
 
 const MAX_REVISION_CHARACTERS = 128;
@@ -31,8 +31,8 @@ function policyToWire(policy: ReportedPolicy): WirePolicyStatus {
 }
 
 /**
- * Upper limit for the encoded size of a policy, or of its name if it was removed. It is more exact and faster than
- * `encodedBytesAtMost`, because a node reports all its policies at once.
+ * Returns an upper bound for the encoded size of a policy's state, or of only its key if the policy was removed. A node
+ * reports all its policies at once, so they get this function, which is faster and tighter than `encodedBytesAtMost`.
  */
 export function policyBytesAtMost(key: string, policy: ReportedPolicy | undefined): number {
   const texts =

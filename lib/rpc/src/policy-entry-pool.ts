@@ -1,40 +1,42 @@
-// Caches decoded policy states by their bytes. Nearly all nodes report the same state of a policy, so equal entries are
-// decoded and stored once, and comparing the references is usually enough. Whole pages are often equal, too.
+// Caches the policy states that agents report, keyed by their encoded bytes. Nearly all nodes report the same state for
+// a policy, so that state is decoded and stored only once, and can usually be compared by reference. Whole pages of
+// policies are often equal too, and are cached in the same way.
 
 import type { ReportedPolicy } from './reported.ts';
 
-/** Entries of a generation; two generations are kept. */
+/** When the cache has this many entries, a new cache is started. Only the previous cache is kept besides it. */
 const MAX_ENTRIES = 32_768;
-/** Longer entries contain an error message, which differs between nodes. */
+/** Longer entries are not cached, because they contain an error message, which differs between nodes. */
 const MAX_ENTRY_BYTES = 512;
-/** Cached pages; then the oldest one is dropped. */
+/** The number of pages that are cached. A further page replaces the oldest page. */
 const MAX_PAGES = 64;
 /** Pages with fewer bytes are not cached. */
 const MIN_PAGE_BYTES = 4_096;
-/** Longest page of an agent. */
+/** Larger pages are not cached. A correct agent sends no page above this size. */
 const MAX_PAGE_BYTES = 65_536;
 
-/** `namespace/name` of a policy, and its state on a node. */
+/** A policy's `namespace/name`, together with the policy's state on one node. */
 export type PolicyEntry = readonly [key: string, policy: ReportedPolicy];
 
-/** The contents of a page after its cursor. */
+/** The part of a page of policies that can be equal on many nodes, which is everything after the page's cursor. */
 export interface PolicyPageEntries {
   readonly policies: ReadonlyMap<string, ReportedPolicy>;
-  /** All other fields, encoded. */
+  /** The remaining fields of the page, still encoded. */
   readonly others: Uint8Array;
 }
 
 export interface PolicyEntryPool {
-  /** @param read decodes the entry; undefined to drop it */
+  /** Returns the cached entry for these bytes, or calls `read` to decode it. `read` returns undefined to drop it. */
   take(bytes: string, read: () => PolicyEntry | undefined): PolicyEntry | undefined;
-  /** @param read decodes all entries of a page */
+  /** Returns the cached page for these bytes, or calls `read` to decode it. */
   takePage(bytes: Uint8Array, read: () => PolicyPageEntries): PolicyPageEntries;
 }
 
 export function createPolicyEntryPool(): PolicyEntryPool {
   let entries = new Map<string, PolicyEntry>();
   let earlier: typeof entries = new Map();
-  // Comparing bytes is faster than creating and hashing a string.
+  // Pages are kept in a list and not in a map, because comparing bytes is faster than creating and hashing a string
+  // key.
   const pages: { readonly bytes: Buffer; readonly page: PolicyPageEntries }[] = [];
   return {
     take(bytes, read) {
@@ -54,7 +56,7 @@ export function createPolicyEntryPool(): PolicyEntryPool {
       const known = pages.find((each) => each.bytes.length === bytes.length && each.bytes.equals(bytes));
       if (known !== undefined) return known.page;
       const page = read();
-      // A copy, because the bytes are part of a larger buffer.
+      // Copy the bytes, or the cache would keep the larger buffer alive that they are a part of.
       pages.push({ bytes: Buffer.from(bytes), page });
       if (pages.length > MAX_PAGES) pages.shift();
       return page;

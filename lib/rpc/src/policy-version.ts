@@ -4,10 +4,11 @@ import type { ReportedPolicy } from './reported.ts';
 const VERSION_BYTES = 16;
 
 /**
- * What one ready policy contributes to a version. The version of a set of policies is the XOR of their terms, so it
- * depends only on the contents of the set, and an edit updates it in constant time.
+ * Returns the 128-bit hash of one policy's name, mode and digest. The `version` of a set of policies is the XOR of
+ * these hashes. It therefore does not depend on the order of the policies, and can be updated in constant time when one
+ * policy changes.
  *
- * @param salt a secret of the controller. A tenant who knew it could write policies whose terms cancel out.
+ * @param salt a secret of the controller. A tenant who knew it could write policies whose hashes cancel each other out.
  */
 export function versionTerm(
   salt: string,

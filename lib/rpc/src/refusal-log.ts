@@ -1,18 +1,18 @@
 import { RepeatFilter } from '@runtime-enforcer/api/base/repeat-filter';
 
-/** The logger of both ends of a connection. */
+/** The part of a logger that this package uses. */
 export interface RpcLog {
   info(fields: object, message: string): void;
   warn(fields: object, message: string): void;
   error(fields: object, message: string): void;
 }
 
-/** Each message is logged once per interval, with the number of suppressed ones. */
+/** Each message is logged only once in this interval. At its end, a second line gives the number of repeats. */
 const INTERVAL_MS = 10_000;
-/** Different messages that are tracked. */
+/** The number of different messages whose repeats are tracked. */
 const MAX_MESSAGES = 16;
 
-/** Logs rejected connections with a rate limit. */
+/** Logs rejected connections and calls, and suppresses repeats so that a client cannot flood the log. */
 export interface RefusalLog {
   refused(fields: object, message: string): void;
   stop(): void;

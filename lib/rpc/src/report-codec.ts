@@ -1,5 +1,5 @@
-// Converts the reports of an agent to and from the wire. Decoding bounds and validates them, because an agent may be
-// faulty or hostile.
+// Encodes and decodes the reports that an agent sends to the controller. Decoding validates each report and limits its
+// size, because an agent may be faulty or compromised.
 
 import type { Writable } from '@runtime-enforcer/api/base/writable';
 import { EXEC_ORIGINS } from '@runtime-enforcer/api/resources/exec-origin';
@@ -52,23 +52,27 @@ import {
   FEATURES,
 } from './reported.ts';
 
-/** A page of entries of either sequence. */
+/** The protobuf form of a page of violations, or of a page of learned programs (observations). */
 type WirePage<Entry> = Omit<WireViolationPage, 'entries'> & { readonly entries: readonly Entry[] };
 
-/** Longest text in the state of a node. */
+/** Each string in the state of a node is truncated to this length. */
 const MAX_NODE_TEXT_CHARACTERS = 1024;
-/** Longest JSON text in an observation. */
+/** The length limit for each JSON field of a learned program. An entry with a longer field is rejected. */
 const MAX_JSON_CHARACTERS = 32 * 1024;
-/** Rejected entries of a page whose error is kept. */
+/** The most validation errors that are kept for one page. Further invalid entries are only counted. */
 const MAX_REJECTIONS = 5;
 
 const MESSAGE = 'runtimeenforcer.agent.v1.Report';
-/** Number of the policies' page in a report, and of an entry in that page. */
+/** The protobuf field number of `Report.policies`. `ENTRY_FIELD` is the number of `PolicyPage.policies`. */
 const POLICIES_FIELD = 2;
 const ENTRY_FIELD = 3;
-/** Field numbers of the pages of violations and observations, and of the summary. */
+/** The protobuf field numbers of `violations`, `observations` and `summary` in a Report. */
 const OTHER_PAGE_FIELDS: ReadonlySet<number> = new Set([3, 4, 5]);
-/** Two bytes on the wire decode to an entry of hundreds of bytes. An agent's page holds a tenth of this limit. */
+/**
+ * The most protobuf fields that the pages of one report may have in total. Without this limit, a small message could
+ * use up much memory, because two encoded bytes can decode to an entry of hundreds of bytes. A page from a correct
+ * agent has about a tenth as many fields.
+ */
 const MAX_PAGE_FIELDS = 10_000;
 
 const codec = createMappedCodec(MESSAGE, reportToWire, reportFromWire, { isExact: true });
@@ -78,16 +82,17 @@ const policiesCodec = createMappedCodec(
   policyPageFromWire,
 );
 
-/** `Report` of proto/agent.proto. */
+/** The codec for the message `Report` of proto/agent.proto. */
 export const reportCodec: MessageCodec<NodeReport> = {
   encode: (report) => codec.encode(report),
   decode: (bytes) => readReport(bytes, createPolicyEntryPool()),
 };
 
 /**
- * Reads a report.
- * @param pool of the policies in it
- * @throws Error that names the message type if `bytes` are not such a message
+ * Decodes and validates an agent's report.
+ *
+ * @param pool the cache of decoded policy states, which avoids decoding equal states again
+ * @throws Error if `bytes` are not a valid Report message
  */
 export function readReport(bytes: Uint8Array, pool: PolicyEntryPool): NodeReport {
   try {
@@ -115,7 +120,7 @@ function countOtherPageFields(report: Uint8Array): number {
   return fields;
 }
 
-/** Adds the fields of a page to the count of its report, without decoding them. Throws above the limit. */
+/** Returns `count` plus the number of protobuf fields in a page. Throws if the sum exceeds `MAX_PAGE_FIELDS`. */
 function countFields(page: Uint8Array, count: number): number {
   let fields = count;
   eachField(page, () => {
@@ -125,7 +130,7 @@ function countFields(page: Uint8Array, count: number): number {
 }
 
 function readPolicies(page: Buffer, pool: PolicyEntryPool, before: number): ReportedPolicies {
-  // The cursor in front of the entries differs between nodes.
+  // The page starts with a cursor, which differs between nodes. Split it off, so that the rest can be cached.
   const at = startOfField(page, ENTRY_FIELD);
   const [head, entries] = [page.subarray(0, at), page.subarray(at)];
   const fields = countFields(head, before);
@@ -136,7 +141,10 @@ function readPolicies(page: Buffer, pool: PolicyEntryPool, before: number): Repo
   return { ...policiesCodec.decode(Buffer.concat([head, others])), policies };
 }
 
-/** Each field of a page can be decoded as a page with one entry. */
+/**
+ * Decodes the policies of a page one by one, so that each can come from the cache. This works because the bytes of a
+ * single protobuf field are themselves a valid page with one entry.
+ */
 function readEntries(page: Buffer, pool: PolicyEntryPool): PolicyPageEntries {
   const others: Uint8Array[] = [];
   const policies = new Map<string, ReportedPolicy>();
@@ -184,7 +192,7 @@ function reportToWire({ node, policies, summary, violations, observations }: Nod
   };
 }
 
-/** Converts everything but the policies. */
+/** Converts a decoded report, except for its page of policies, which `readPolicies` decodes separately. */
 function reportFromWire({ node, summary, violations, observations }: WireReport): NodeReport {
   const report: Writable<NodeReport> = {};
   if (node) report.node = nodeFromWire(node);
@@ -278,7 +286,8 @@ function entryOf<T>(
     return invalid('previous', message, 'a count that does not decrease');
   }
   const number = Number(sequence);
-  // The API server would reject a status with this number, and with it the entries of all other agents.
+  // The sequence number is stored in a policy's status. If it is out of range, the API server would reject that status,
+  // and with it the violations of all other agents.
   if (!Number.isSafeInteger(number))
     return invalid('sequence', `${sequence} is out of range`, 'a sequence number');
   return { ok: true, value: { sequence: number, value, previousCount } };
@@ -314,8 +323,8 @@ function violationToWire(reported: ReportedViolation): WireViolationRecord {
 }
 
 /**
- * Validates a violation against the limits of `api/`. An unknown reason or origin of a newer agent is dropped, and the
- * violation still counts.
+ * Converts a received violation and validates it against the limits in lib/api. If a newer agent sends a `reason` or an
+ * `origin` that this version does not know, that field is dropped and the violation still counts.
  */
 function violationFromWire(wire: WireViolationRecord): Parsed<ReportedViolation> {
   const { namespace, name: policyName } = parsePolicyKey(wire.policyName);
@@ -332,7 +341,7 @@ function violationFromWire(wire: WireViolationRecord): Parsed<ReportedViolation>
     lastObservedTimestamp: timestampFromWire(wire.timestamp),
     ...toExecFacts(wire),
   };
-  // On the wire, an empty text and the pid 0 stand for an absent field.
+  // In the protobuf message, an empty string or the pid 0 means that the field is absent.
   for (const name of ['workloadName', 'workloadKind', 'parentName', 'containerId', 'image'] as const) {
     if (wire[name] !== '') fields[name] = wire[name];
   }
@@ -397,7 +406,7 @@ function loadsToWire(loads: NodeObservation['loads']): Pick<WireObservation, 'lo
   return { loads: JSON.stringify({ ...loads, files }), loadFacts: facts ? JSON.stringify(facts) : '' };
 }
 
-/** Validates an observation against the limits of `api/`. */
+/** Converts a received record of a learned program, and validates it against the limits in lib/api. */
 function observationFromWire(wire: WireObservation): Parsed<NodeObservation> {
   const {
     namespace,
@@ -455,7 +464,10 @@ function withLoadFacts(loads: unknown, facts: unknown): unknown {
   return { ...loads, files };
 }
 
-/** Undefined for an empty field, and null, which no check accepts, for an invalid one. */
+/**
+ * Parses a field that holds JSON. Returns undefined if the field is empty. Returns null if the JSON is invalid or too
+ * long, which makes the later validation reject the entry.
+ */
 function parseJsonField(json: string): unknown {
   if (json === '') return undefined;
   try {

@@ -2,13 +2,16 @@ import type { PolicyMode } from '@runtime-enforcer/api/resources/container-rules
 import type { NodeObservation } from '@runtime-enforcer/api/resources/node-observation';
 import type { Violation } from '@runtime-enforcer/api/resources/violation';
 
-/** A position in a sequence of changes; see `Cursor` in proto/agent.proto. */
+/**
+ * A position in a numbered sequence of changes that an agent reports, such as its violations. `incarnation` identifies
+ * the sequence: when the agent restarts the numbering, it picks a new `incarnation`, and older cursors no longer apply.
+ */
 export interface Cursor {
   readonly incarnation: string;
   readonly sequence: number;
 }
 
-/** Before the first change of any sequence. */
+/** The position before the first change of any sequence. */
 export const NO_CURSOR: Cursor = { incarnation: '', sequence: 0 };
 
 export interface WatchCursors {
@@ -18,13 +21,25 @@ export interface WatchCursors {
 }
 
 export interface WatchRequest extends WatchCursors {
-  /** Absent if the reader takes no summaries. With `pagesFirst` it takes them once it is up to date. */
+  /**
+   * If set, the agent may send a {@link PolicySummary} instead of listing every policy. With `pagesFirst`, the agent
+   * lists the policies until the client is up to date, and only then sends summaries.
+   */
   readonly summaries?: { readonly salt: string; readonly pagesFirst: boolean };
-  /** The reader compares digests that cover the roles of policies. */
+  /**
+   * Asks for policy digests that also cover how a policy applies to pods that do not name it, for example through
+   * `binding.allPods`.
+   */
   readonly withRoles?: true;
-  /** The reports with entries that the agent may send until an acknowledgement grants more. Absent: no limit. */
+  /**
+   * The number of reports with violations or learned programs that the agent may send before it must wait for an
+   * acknowledgement that allows more. If it is absent, there is no limit.
+   */
   readonly credit?: number;
-  /** The agent delays the report of new entries by a random time up to this. */
+  /**
+   * The agent delays new violations and learned programs by a random time up to this value, so that the nodes of a
+   * large cluster do not all report a burst at the same moment.
+   */
   readonly spreadMs?: number;
 }
 
@@ -33,29 +48,29 @@ export interface NodeState {
   readonly nodeName: string;
   readonly agentVersion: string;
   readonly startedAt: string;
-  /** How execs are checked: `lsm`, `fmod_ret` or `fmod_ret+copies`. */
+  /** How the eBPF program is attached to the kernel: `lsm`, `fmod_ret` or `fmod_ret+copies`. */
   readonly attachment: string;
   readonly kernel: string;
   readonly attached: boolean;
-  /** Cause and remedy if enforcement is degraded; otherwise empty. */
+  /** If enforcement on the node is degraded, the cause and its remedy. Otherwise an empty string. */
   readonly degraded: string;
-  /** The manual override of this node, or `none`. */
+  /** The node's manual override: `none`, `monitor` (nothing is denied) or `off` (nothing is checked). */
   readonly override: string;
   readonly runtimeConnected: boolean;
   readonly policiesLoaded: boolean;
-  /** Absent if the agent reports none that this version knows. */
+  /** The agent's optional features, out of {@link FEATURES}. It is absent if the agent reports none of those. */
   readonly features?: readonly string[];
 }
 
-/** The agent accepts `executables.foreignRoot`. */
+/** An agent with this feature accepts the field `executables.foreignRoot` in policies and proposals. */
 export const FOREIGN_ROOT_FEATURE = 'foreignRoot';
-/** The agent honours {@link WatchRequest.withRoles}. */
+/** An agent with this feature honours {@link WatchRequest.withRoles}. */
 export const ROLES_FEATURE = 'roles';
-/** The agent names the workload of a pod by its owners. */
+/** An agent with this feature finds the workload of a pod by following the pod's owner references. */
 export const OWNERS_FEATURE = 'owners';
-/** The agent honours {@link WatchRequest.credit} and {@link WatchRequest.spreadMs}. */
+/** An agent with this feature honours {@link WatchRequest.credit} and {@link WatchRequest.spreadMs}. */
 export const CREDIT_FEATURE = 'credit';
-/** The features of this version. */
+/** The optional features that an agent of this version announces to the controller. */
 export const FEATURES: readonly string[] = [
   FOREIGN_ROOT_FEATURE,
   ROLES_FEATURE,
@@ -63,23 +78,34 @@ export const FEATURES: readonly string[] = [
   CREDIT_FEATURE,
 ];
 
-/** The state of a policy in a node's kernel. Values of a newer agent are `unknown`. */
+/** The state of a policy in a node's kernel. A `state` or `mode` that only a newer agent knows becomes `unknown`. */
 export interface ReportedPolicy {
   readonly state: 'ready' | 'error' | 'retained' | 'unknown';
   readonly mode: PolicyMode | 'unknown';
-  /** The error; otherwise empty. */
+  /** The reason why the policy failed to load, or an empty string. */
   readonly message: string;
-  /** Digest of the containers and allow-lists as read back from the kernel; empty if none are loaded. */
+  /**
+   * A hash of the policy's containers and allow-lists, as read back from the kernel. It is empty if none are loaded.
+   */
   readonly digest: string;
   readonly paths: number;
-  /** Set in place of the digest if no pod of the node needs the policy. */
+  /**
+   * The policy's `UID/GENERATION`. It replaces the digest if the agent has not loaded the policy into the kernel
+   * because no pod on the node needs it.
+   */
   readonly revision?: string;
 }
 
-/** A violation. With `overflow` it counts the violations of a container that have no entry of their own. */
+/**
+ * A violation as an agent reports it. If `overflow` is true, the record names no program, and instead counts all the
+ * violations of a container that got no record of their own.
+ */
 export type ReportedViolation = Violation & { readonly overflow?: boolean };
 
-/** An entry of a cumulative log. The increase is the count of `value` minus `previousCount`. */
+/**
+ * A violation or a learned program in an agent's report. The count in `value` is a running total, so the number of new
+ * occurrences is that count minus `previousCount`.
+ */
 export interface ReportedEntry<T> {
   readonly sequence: number;
   readonly value: T;
@@ -87,36 +113,45 @@ export interface ReportedEntry<T> {
 }
 
 export interface ReportedPage<T> {
-  /** The position of the last entry. */
+  /** The position of the last entry of this page in the agent's sequence. */
   readonly cursor: Cursor;
-  /** The reader's cursor belongs to another incarnation. */
+  /** True if the client's cursor did not apply, because the agent has restarted its numbering since it issued it. */
   readonly resync: boolean;
   readonly entries: readonly ReportedEntry<T>[];
   readonly more: boolean;
-  /** Number of entries that failed validation. A correct agent sends none. */
+  /** The number of entries that were dropped because they failed validation. A correct agent sends no such entries. */
   readonly rejected: number;
-  /** The first validation errors. */
+  /** The validation errors of the first few dropped entries. */
   readonly rejections: readonly string[];
 }
 
 export interface ReportedPolicies {
   readonly cursor: Cursor;
-  /** A full list starts. It replaces the reader's state when a page without `more` arrives. */
+  /**
+   * True if this page starts a full list of policies. That list replaces what the client knew, once its last page
+   * (where `more` is false) has arrived.
+   */
   readonly resync: boolean;
-  /** By `namespace/name`. */
+  /** The state of each policy, keyed by `namespace/name`. */
   readonly policies: ReadonlyMap<string, ReportedPolicy>;
   readonly removed: readonly string[];
   readonly more: boolean;
 }
 
-/** The state of all policies on a node: those of a version are ready, the exceptions are not, and there are no others. */
+/**
+ * A short form of the state of all policies on a node. The policies that are ready are represented only by one hash,
+ * `version`. All other policies are listed in `exceptions`, which has nothing to do with the exceptions of a policy.
+ */
 export interface PolicySummary {
   readonly cursor: Cursor;
-  /** See policy-version.ts. */
+  /** The XOR of the hashes of the summarized policies. `versionTerm` in policy-version.ts computes each hash. */
   readonly version: bigint;
-  /** By `namespace/name`. */
+  /** The policies that `version` does not cover, keyed by `namespace/name`. */
   readonly exceptions: ReadonlyMap<string, ReportedPolicy>;
-  /** The version covers the policies with a revision, and those that are loaded are exceptions. */
+  /**
+   * If true, `version` covers only the policies that no pod of the node needs, and hashes their `revision`. The
+   * policies that are loaded into the kernel are then listed in `exceptions`.
+   */
   readonly byRevision?: true;
 }
 
@@ -143,49 +178,66 @@ export interface ReportedContainer {
   readonly name: string;
   readonly cgroupId: bigint;
   readonly state: ReportedContainerState;
-  /** `namespace/name` of the policy that the pod's label names; empty if it names none. */
+  /**
+   * The `namespace/name` of the policy that the pod's label names, or of the namespace's default policy if that applies
+   * instead. It is empty if there is neither.
+   */
   readonly policyName: string;
   readonly listed: boolean;
   readonly image: string;
-  /** In the node's pid namespace; 0: not known. */
+  /** The pid of the container's first process in the node's pid namespace, or 0 if it is unknown. */
   readonly pid: number;
-  /** The binding that the agent wrote, see {@link ReportedBinding}; slot 0 if there is none. */
+  /**
+   * The index of the entry that the agent wrote for this container into the kernel's `containers` map, or 0 if there is
+   * none. The next three fields are values of that entry. See {@link ReportedBinding}.
+   */
   readonly slot: number;
   readonly generation: number;
   readonly mountNamespace: number;
   readonly policyId: number;
-  /** The id of the cgroup directory at the time of the request; 0 if it is missing. */
+  /** The id that the container's cgroup directory has at the time of the request, or 0 if the directory is missing. */
   readonly presentCgroupId: bigint;
-  /** The policies for all pods that are enforced in addition to `policyName`. One may have the first slot. */
+  /**
+   * The policies that apply in addition to `policyName` because they cover all pods, such as a cluster policy. One of
+   * them may have the same `slot` as the container itself.
+   */
   readonly allPodsPolicies: readonly Pick<
     ReportedContainer,
     'policyName' | 'slot' | 'generation' | 'policyId'
   >[];
 }
 
-/** A container slot in a node's BPF maps, found through the cgroup map or by its own cgroup id. */
+/**
+ * A container's entry (slot) in the BPF map `containers`, as read back from the kernel. The agent finds the entry
+ * through the kernel's index of cgroups, or by the cgroup id that the entry itself holds.
+ */
 export interface ReportedBinding {
   readonly cgroupId: bigint;
   readonly slot: number;
-  /** Whether the cgroup map points to this slot. */
+  /** Whether the kernel's index of cgroups points to this entry. */
   readonly indexed: boolean;
-  /** The cgroup id in the slot; 0 if there is none. */
+  /** The cgroup id that is stored in the entry itself, or 0 if there is none. */
   readonly slotCgroupId: bigint;
   readonly generation: number;
-  /** 0: not compared. */
+  /** The container's mount namespace, or 0 if the kernel does not compare mount namespaces for this container. */
   readonly mountNamespace: number;
-  /** 0: no policy. */
+  /** The id of the container's policy in the kernel, or 0 if the container has no policy. */
   readonly policyId: number;
   readonly learning: boolean;
-  /** `unknown` if the kernel has no allow-list for the policy id; every exec is then denied. */
+  /**
+   * The mode of the policy. It is `unknown` if the kernel has no allow-list for `policyId`, and so denies every exec.
+   */
   readonly mode: PolicyMode | 'unknown';
-  /** Whether the mount namespace map points to this slot. Also true for the host's namespace, or none. */
+  /**
+   * Whether the kernel's index of mount namespaces points to this entry. It is also true if the container uses the
+   * host's mount namespace, or if the entry names no mount namespace.
+   */
   readonly namespaceIndexed: boolean;
-  /** The slots of the container's further policies. */
+  /** The entries for the container's other policies, in the order in which the kernel checks them. */
   readonly further: readonly Pick<ReportedBinding, 'slot' | 'generation' | 'policyId' | 'mode'>[];
 }
 
-/** A pod as its node's agent knows it. All texts come from tenants. */
+/** A pod as the agent on its node knows it. Tenants choose these strings, so treat them as untrusted. */
 export interface ReportedPod {
   readonly uid: string;
   readonly name: string;
@@ -194,6 +246,6 @@ export interface ReportedPod {
   readonly workloadKind: string;
   readonly labels: ReadonlyMap<string, string>;
   readonly containers: readonly ReportedContainer[];
-  /** Number of labels and containers over the size limit. */
+  /** The number of labels and containers that the agent left out because the pod exceeded the size limit. */
   readonly omitted: number;
 }

@@ -1,5 +1,6 @@
-// Serves proto/agent.proto over mutual TLS 1.3. `TlsListener` accepts and authenticates connections and passes them to
-// gRPC: the server of grpc-js does not limit handshakes, and loses the TLS version when a certificate is replaced.
+// The agent's gRPC server, which serves proto/agent.proto over mutual TLS 1.3. Our own `TlsListener` accepts and
+// authenticates the connections and passes them to grpc-js, because the TLS server of grpc-js does not limit
+// handshakes, and forgets the minimum TLS version when a certificate is replaced.
 
 import {
   Server,
@@ -30,7 +31,7 @@ import type { RpcLog } from './refusal-log.ts';
 import type { NodeReport, WatchRequest } from './reported.ts';
 import { createTlsListener, type ListenerCounters } from './tls-listener.ts';
 
-/** The handlers of the service. Callers are already authenticated. */
+/** The functions that answer the agent's gRPC calls. The server has already authenticated and authorized the client. */
 export interface ObserverHandlers {
   /**
    * Sends reports until the signal is aborted.
@@ -42,28 +43,30 @@ export interface ObserverHandlers {
     signal: AbortSignal,
   ): Promise<void>;
   acknowledge(acknowledgement: Acknowledgement): AcknowledgeResult;
-  /** @throws InvalidRequestError */
+  /** Returns one page of the node's policies. Throws an {@link InvalidRequestError} for an invalid request. */
   listPoliciesStatus(request: PolicyListRequest): PolicyListPage;
-  /** @throws InvalidRequestError */
+  /** Returns one page of the node's pods. Throws an {@link InvalidRequestError} for an invalid request. */
   listPods(request: PodListRequest): PodListPage;
-  /** Rejects with an InvalidRequestError. */
+  /**
+   * Returns one page of the containers in the kernel's maps. Rejects an invalid request with an InvalidRequestError.
+   */
   listBindings(request: BindingListRequest): Promise<BindingListPage>;
 }
 
-/** An invalid request; the message names the field. */
+/** Thrown by a handler for an invalid request. The client receives the message, which should name the invalid field. */
 export class InvalidRequestError extends Error {
   override readonly name = 'InvalidRequestError';
 }
 
 export interface RpcServerOptions {
   readonly host: string;
-  /** 0 for any free one. */
+  /** The port to listen on. With 0, the system picks a free port. */
   readonly port: number;
   readonly certificates: Pick<CertificateStore, 'current' | 'onChange'>;
   readonly clients?: ClientNames | undefined;
   readonly handlers: ObserverHandlers;
   readonly log: RpcLog;
-  /** For tests. */
+  /** Replaces the default limits. Only tests set it. */
   readonly limits?: Partial<RpcLimits>;
 }
 
@@ -72,12 +75,12 @@ export interface RpcLimits {
   readonly handshakeMs: number;
   readonly requestMs: number;
   readonly writeMs: number;
-  /** Duration of a watch, plus or minus a tenth. The client then connects again. */
+  /** The server ends each watch after this time, plus or minus a random 10%. The client then connects again. */
   readonly watchMs: number;
 }
 
 export interface RpcServer {
-  /** Returns the port. Rejects if it cannot be bound. */
+  /** Starts listening, and returns the port. Rejects if the port cannot be bound. */
   start(): Promise<number>;
   /** Ends all watches, gives open calls a short time to complete, and closes every connection. */
   stop(): Promise<void>;
@@ -89,12 +92,15 @@ const MINUTE_MS = 60_000;
 const WATCH_MS = 25 * MINUTE_MS;
 const STOP_GRACE_MS = 2_000;
 
-/** The leading controller has one watch, and the previous leader can have another. With more, the oldest one ends. */
+/**
+ * The most watches that are open at one time. A further watch ends the oldest one. The leading controller needs one
+ * watch, and the previous leader may still have another.
+ */
 const MAX_WATCHES = 4;
 
-/** Requests contain only cursors and names. */
+/** The size limit for a request. It can be small, because requests contain only cursors and names. */
 const MAX_REQUEST_BYTES = 64 * 1024;
-/** Default limit of gRPC clients. */
+/** The size limit for a response, which is the most that a gRPC client accepts by default. */
 const MAX_RESPONSE_BYTES = 4 * 1024 * 1024;
 
 const CHANNEL_OPTIONS = {
@@ -103,13 +109,13 @@ const CHANNEL_OPTIONS = {
   'grpc.max_send_message_length': MAX_RESPONSE_BYTES,
   'grpc.keepalive_time_ms': 30_000,
   'grpc.keepalive_timeout_ms': 10_000,
-  // The client then connects again with its current certificate.
+  // Close old connections, so that each client regularly has to present its current certificate.
   'grpc.max_connection_age_ms': 35 * MINUTE_MS,
   'grpc.max_connection_age_grace_ms': 10_000,
   'grpc.enable_channelz': 0,
 };
 
-/** The methods of each role. */
+/** The components that may call each gRPC method. */
 const ALLOWED: ReadonlyMap<string, readonly ClientRole[]> = new Map<string, readonly ClientRole[]>([
   [observerMethods.watch.path, ['controller']],
   [observerMethods.acknowledge.path, ['controller']],
@@ -172,7 +178,10 @@ export function createRpcServer(options: RpcServerOptions): RpcServer {
       .finally(() => ended.abort());
   };
 
-  /** An error of a handler is sent to the client and does not end the agent. */
+  /**
+   * Wraps the handler of a unary call, so that its errors become a gRPC status for the client and cannot crash the
+   * agent.
+   */
   function unary<Request, Response>(
     handler: (request: Request) => Response | Promise<Response>,
   ): handleUnaryCall<Request, Response> {
@@ -224,17 +233,18 @@ export function createRpcServer(options: RpcServerOptions): RpcServer {
   };
 }
 
-/** Time limit for a client to read a report. */
+/** The default time within which a client must read a report. After that, the server closes the connection. */
 const WRITE_MS = 60_000;
 
-/** A report cannot be sent, because the call has ended or the client does not read. */
+/** Thrown if a report cannot be sent, because the call has ended or the client does not read. */
 class StreamClosedError extends Error {
   override readonly name = 'StreamClosedError';
 }
 
 /**
- * Sends one message and waits until it is flushed, so that a stream buffers at most one. Rejects with a
- * StreamClosedError. Calls `onStalled` if the client does not read.
+ * Sends one report and waits until it is flushed, so that a stream never buffers more than one report. Rejects with a
+ * StreamClosedError if the call has ended or the client does not read in time. In the second case, it also calls
+ * `onStalled`.
  */
 async function sendReport<T>(
   call: ServerWritableStream<unknown, T>,

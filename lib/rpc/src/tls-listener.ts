@@ -1,5 +1,5 @@
-// Accepts TLS 1.3 connections of clients with a certificate of the trusted authority. It limits handshakes, and the
-// connections of each client.
+// Accepts TLS 1.3 connections from clients whose certificate comes from the trusted authority. The listener limits the
+// number of handshakes, and the number of connections that each client may keep open.
 
 import { constants } from 'node:crypto';
 import { createServer, type AddressInfo, type Socket } from 'node:net';
@@ -16,17 +16,23 @@ import { createHandshakeAdmission, HANDSHAKE_LIMITS, type HandshakeLimits } from
 import { createRefusalLog, type RpcLog } from './refusal-log.ts';
 
 const HANDSHAKE_MS = 5_000;
-/** Backlog of the socket. */
+/** The number of connections that the kernel queues until the listener accepts them. */
 const BACKLOG = 2_048;
-/** Open connections of one client name; then the oldest one is closed, because its client may no longer exist. */
+/**
+ * The most open connections for one client name, such as `controller`. A further connection closes the oldest one,
+ * because the process that opened the oldest one may no longer exist.
+ */
 const MAX_CONNECTIONS_PER_CLIENT = 8;
-/** The same for all clients without a role. They are accepted only to get an error message. */
+/**
+ * The most open connections, in total, of clients whose certificate is valid but has none of the expected DNS names.
+ * The listener accepts such clients only so that they get an error message.
+ */
 const MAX_UNAUTHORIZED = 4;
 const UNAUTHORIZED_MS = 5_000;
 
 export interface TlsListenerOptions {
   readonly host: string;
-  /** 0 for any free one. */
+  /** The port to listen on. With 0, the system picks a free port. */
   readonly port: number;
   readonly certificates: Pick<CertificateStore, 'current' | 'onChange'>;
   readonly clients: ClientNames;
@@ -38,20 +44,19 @@ export interface TlsListenerOptions {
 }
 
 export interface ListenerCounters {
-  /** Connections with a completed handshake. */
+  /** The number of connections that completed their handshake. */
   accepted: number;
-  /** Failed handshakes. */
   handshakesFailed: number;
-  /** Connections over a limit. */
+  /** The number of connections that were rejected or closed because a limit was reached. */
   connectionsRefused: number;
 }
 
 export interface TlsListener {
-  /** Returns the port. Rejects if it cannot be bound. */
+  /** Starts listening, and returns the port. Rejects if the port cannot be bound. */
   start(): Promise<number>;
   /** Closes the port and every connection. */
   stop(): Promise<void>;
-  /** @param peer `address:port` */
+  /** Closes the connection of one client, which is given as `address:port`. */
   close(peer: string): void;
   readonly counters: Readonly<ListenerCounters>;
 }
@@ -71,7 +76,10 @@ export function createTlsListener(options: TlsListenerOptions): TlsListener {
   const refusals = createRefusalLog(options.log);
   let stopFollowing = (): void => undefined;
   let tls: ReturnType<typeof createTlsServer> | undefined;
-  /** Node's server ignores `allowPartialTrustChain`, except in the context for a server name, which our clients send. */
+  /**
+   * The TLS context for clients that send a server name (SNI), as our clients do. It is needed because Node's TLS
+   * server honours `allowPartialTrustChain` only in a context that `SNICallback` returns.
+   */
   let namedContext: SecureContext | undefined;
   const tcp = createServer({ noDelay: true }, accept);
 
@@ -144,7 +152,7 @@ export function createTlsListener(options: TlsListenerOptions): TlsListener {
       return;
     }
     options.log.info({ fingerprint: pair.fingerprint, notAfter: pair.notAfter }, 'certificate replaced');
-    // Connected clients were verified against authorities that may no longer be trusted.
+    // If the authorities have changed, disconnect all clients, because their certificates may no longer be trusted.
     if (pair.authorities !== before.authorities)
       for (const { socket } of connections.values()) socket.destroy();
   }
@@ -165,7 +173,7 @@ export function createTlsListener(options: TlsListenerOptions): TlsListener {
       tls.on('secureConnection', secured);
       tls.on('tlsClientError', (error: Error & { code?: string }, socket) => {
         counters.handshakesFailed++;
-        // A probe of the port connects and disconnects.
+        // Do not log ECONNRESET, which a TCP probe of the port causes by connecting and disconnecting at once.
         if (error.code !== 'ECONNRESET')
           refusals.refused({ address: socket.remoteAddress, error: error.message }, 'TLS handshake failed');
         socket.destroy();
@@ -200,15 +208,15 @@ export function createTlsListener(options: TlsListenerOptions): TlsListener {
 }
 
 function secureContext(pair: KeyPair) {
-  // `setSecureContext` resets missing options to their defaults.
+  // Always return every option, because `setSecureContext` resets the missing options to their defaults.
   return {
     cert: pair.certificate,
     key: pair.key,
     ca: pair.authorities,
-    // The authority may be an intermediate one. Its parent is then not trusted.
+    // Allow ca.crt to hold an intermediate authority, without trusting the root authority above it.
     allowPartialTrustChain: true,
     minVersion: 'TLSv1.3',
-    // The certificate of a resumed session is not verified again.
+    // Turn off session tickets, because the client's certificate is not verified again when a session is resumed.
     secureOptions: constants.SSL_OP_NO_TICKET,
   } as const;
 }
