@@ -12,7 +12,7 @@ function print(text: string, exitCode = 0): number {
   return exitCode;
 }
 
-/** Returns the exit code. Each command loads only its own modules. */
+/** Runs a command and returns its exit code. Modules are imported on demand, so that a command loads only its own. */
 async function run(command: Command): Promise<number> {
   switch (command.name) {
     case 'help':
@@ -61,9 +61,9 @@ async function main(): Promise<void> {
     process.stderr.write(`agent: ${describeError(error)}${hint}\n`);
     process.exitCode = error instanceof UsageError ? EXIT_USAGE : EXIT_FAILED;
   }
-  // Exit after the output is flushed, even if handles are still open.
+  // If open handles keep the process alive, exit anyway after giving the output time to be written.
   setTimeout(() => process.exit(), FLUSH_TIMEOUT_MS).unref();
 }
 
-// The bundle is a script, which has no top-level `await`.
+// The agent is bundled as a script and not as a module, so top-level `await` is not available.
 void main();

@@ -13,7 +13,7 @@ const MARKS = {
   unknown: 'unknown',
 } as const satisfies Record<CheckedProperty['state'], string>;
 
-/** Checks whether this node can run the agent, one line per check. Changes nothing. */
+/** Implements `agent check`: checks whether this node can run the agent, and returns the report. Changes nothing. */
 export async function checkNode(
   nriSocketPath: string,
   format: 'text' | 'json',

@@ -66,7 +66,7 @@ export type Command =
   | { readonly name: 'override'; readonly mode: (typeof OVERRIDES)[number] }
   | { readonly name: 'release' | 'resume'; readonly stateDirectory: string };
 
-/** Reads the command line. Throws a {@link UsageError}. */
+/** Parses the agent's command line. Throws a {@link UsageError} if it is invalid. */
 export function readCommand(args: readonly string[], environment: NodeJS.ProcessEnv): Command {
   const [first, ...rest] = args;
   const name = COMMAND_NAMES.find((each) => each === first);
@@ -113,7 +113,7 @@ function readPromoteOptions(flags: Flags<string>): PromoteOptions {
   return options;
 }
 
-/** The help of a command, or of the agent itself. */
+/** Returns the help for a command, or for the agent itself if `command` is undefined. */
 export function helpText(command?: CommandName): string {
   const usage = (name: CommandName): string => (name === 'promote' ? 'promote FILE' : name);
   if (command !== undefined) {

@@ -6,9 +6,10 @@ import { BPF_FS, isBpfFs } from '../kernel/load/node-facts.ts';
 import { removeReleaseMark, writeReleaseMark } from '../node/release-mark.ts';
 import { requestStatus } from '../node/status-socket.ts';
 
-/** Removes all enforcement from this node and marks it as released until {@link resume}. Returns the output. */
+/** Implements `agent release`: ends all enforcement on this node until `agent resume`. Returns the text to print. */
 export async function release(stateDirectory: string): Promise<string> {
-  // Write the mark first, for an agent that starts meanwhile. A failure does not prevent the release.
+  // First write the file that records the release, so that an agent which starts now does not enforce again. If that
+  // write fails, release the node anyway.
   const problem = await writeReleaseMark(stateDirectory).then(() => undefined, describeError);
   const removed = await releaseNode();
   const done =
@@ -20,7 +21,7 @@ export async function release(stateDirectory: string): Promise<string> {
     : `${done}, but the next agent enforces again because the release mark could not be written: ${problem}\n`;
 }
 
-/** Enables enforcement on a released node. Returns the output. */
+/** Implements `agent resume`: lets agents enforce on a released node again. Returns the text to print. */
 export async function resume(stateDirectory: string): Promise<string> {
   const wasReleased = await removeReleaseMark(stateDirectory);
   if (!wasReleased) return 'this node was not released\n';
@@ -30,7 +31,10 @@ export async function resume(stateDirectory: string): Promise<string> {
     : 'restart the agent on this node to resume enforcement\n';
 }
 
-/** Mounts the BPF file system unless there is one, whose pins a new mount would hide. Returns the output. */
+/**
+ * Implements `agent mount`: mounts the BPF file system, and returns the text to print. If one is already mounted,
+ * nothing is done, because a new mount would hide the pinned programs.
+ */
 export function mount(path = BPF_FS): string {
   const native = loadNative(builtFiles().addon);
   if (isBpfFs(native.filesystemType(path).magic)) return `a BPF file system is already mounted at ${path}\n`;
@@ -38,7 +42,7 @@ export function mount(path = BPF_FS): string {
   return `mounted a BPF file system at ${path}\n`;
 }
 
-/** Sets or clears the override of all policies on this node. Returns the output. */
+/** Implements `agent override`: sets or clears the mode that overrides all policies here. Returns the text to print. */
 export async function override(mode: 'monitor' | 'off' | 'clear'): Promise<string> {
   await setOverrideOnNode(loadNative(builtFiles().addon), mode === 'clear' ? 'none' : mode);
   switch (mode) {

@@ -18,7 +18,7 @@ import { CommandError } from '../base/command-error.ts';
 import { readBoundedFile } from '../base/bounded-file.ts';
 import { writeFileAtomically } from '../base/atomic-file.ts';
 
-/** Where pods, workloads and CronJobs have their pod spec. */
+/** The fields that hold the pod spec in a Pod, in a workload such as a Deployment, and in a CronJob. */
 const POD_SPEC_FIELDS = ['spec', 'spec.template.spec', 'spec.jobTemplate.spec.template.spec'];
 
 export interface PromoteOptions {
@@ -26,11 +26,14 @@ export interface PromoteOptions {
   readonly mode: PolicyMode;
   readonly output: string;
   readonly restrict?: { readonly workloadFile: string | undefined };
-  /** Writes a policy in protect mode although it denies an observation. */
+  /** Set by `--yes`: write a policy in protect mode even if it would deny a program that was learned. */
   readonly insists?: boolean;
 }
 
-/** Converts the proposals in a file to policies, and writes them atomically to `output` (`-`: returns them). */
+/**
+ * Implements `agent promote`: converts the proposals in a file to policies, and writes them atomically to `output`.
+ * Returns the text to print, which is the policies themselves if `output` is `-`.
+ */
 export async function promoteFile(options: PromoteOptions, note: (line: string) => void): Promise<string> {
   const { file, mode, output, restrict } = options;
   const read = await readBoundedFile(file);

@@ -10,31 +10,37 @@ import type { RunOptions } from '../options/run-options.ts';
 import type { RunContext } from '../node/run-context.ts';
 import { createStopStack } from '../base/stop-stack.ts';
 
-/** Buffer limit for each of standard output and standard error. */
+/** How much output may wait to be written, separately for standard output and for standard error. */
 const MAX_WAITING_OUTPUT_BYTES = 4 * 1024 * 1024;
 const FLUSH_TIMEOUT_MS = 500;
 
 /**
- * These are set once the modules are loaded, and before much is allocated. After any change of a flag, V8 rejects the
- * code cache of Node's own modules and compiles them.
+ * The V8 flags that reduce the agent's memory use. They are set after the modules are loaded, but before much is
+ * allocated. Setting them earlier would make V8 reject the code cache of Node's own modules, and compile them again.
  */
 const START_V8_FLAGS = [
-  // Memory that the heap takes while policies load stays resident.
+  // Grow the heap slowly, because the memory that it takes while policies load stays resident.
   '--semi-space-growth-factor=1',
   '--heap-growing-percent=50',
-  // The optimizing compilers take time, and 5 MiB once they have run. Code that runs only at startup needs neither.
+  // Optimize only code that runs very often. The optimizing compilers take time and 5 MiB of memory, which code that
+  // runs only at startup does not justify.
   '--invocation-count-for-turbofan=30000',
   '--invocation-count-for-maglev=2500',
   '--no-use-osr',
-  // One thread collects the small young generation faster than several.
+  // The young generation is small, so one thread collects it faster than several.
   '--no-parallel-scavenge',
-  // Optimizing undici's HTTP parser, which is WebAssembly, takes 17 MiB.
+  // Do not optimize WebAssembly. Optimizing the HTTP parser of undici would take 17 MiB.
   '--no-wasm-tier-up',
   '--no-wasm-dynamic-tiering',
 ].join(' ');
-/** After startup, latency matters more: a long loop delays the container runtime. */
+/**
+ * The V8 flag that is set once the agent is ready. It lets V8 optimize long loops, which would delay container starts.
+ */
 const READY_V8_FLAGS = '--use-osr';
-/** Reduces full collections, which delay container starts. On a slow node, loading continues after the agent is ready. */
+/**
+ * The V8 flag that is set once all policies are loaded, which on a slow node is after the agent is ready. It makes full
+ * garbage collections rarer, because they delay container starts.
+ */
 const LOADED_V8_FLAGS = '--heap-growing-percent=100';
 
 /** Runs the agent until SIGTERM or SIGINT and returns the exit code. Rejects if it cannot start. */
@@ -47,7 +53,7 @@ export async function runAgent(
   const onOutputError = (): void => counters.add('output_errors');
   const out = createBoundedOutput(process.stdout, MAX_WAITING_OUTPUT_BYTES, onOutputError);
   const errors = createBoundedOutput(process.stderr, MAX_WAITING_OUTPUT_BYTES, onOutputError);
-  // In a pod there is nothing else on standard output, and collectors expect logs there.
+  // In a cluster, log to standard output, where collectors expect logs. The standalone agent prints violations there.
   const logOutput = options.cluster === undefined ? errors : out;
   const log = createLogger({
     component: 'agent',
@@ -59,7 +65,9 @@ export async function runAgent(
     log.error({ err: error, part: name }, 'agent component failed to stop'),
   );
 
-  /** After a bug, only the state in the kernel can be trusted. */
+  /**
+   * Exits after an unexpected error, because the state in memory can no longer be trusted. The kernel keeps enforcing.
+   */
   const onFault = (error: unknown): void => {
     log.error({ err: error }, 'agent exits after an internal error; the kernel keeps enforcing');
     void logOutput.flush(FLUSH_TIMEOUT_MS).then(() => process.exit(1));
@@ -84,7 +92,7 @@ export async function runAgent(
   const start = async (): Promise<void> => {
     await ensureDirectory(options.stateDirectory, '--state-dir', 0o700);
     log.info({ version: PRODUCT_VERSION, pid: process.pid, node: process.version }, 'starting agent');
-    // Each mode loads only its own modules.
+    // Import dynamically, so that the standalone agent does not load the modules for Kubernetes, and vice versa.
     if (options.cluster === undefined) {
       const { startStandalone } = await import('../standalone/run-standalone.ts');
       setFlagsFromString(START_V8_FLAGS);
@@ -114,7 +122,10 @@ export async function runAgent(
   }
 }
 
-/** Completes the start of a unit with `Type=notify`. Node itself cannot write to a Unix datagram socket. */
+/**
+ * Reports readiness to systemd, for a unit with `Type=notify`. It runs `systemd-notify`, because Node cannot write to a
+ * Unix datagram socket.
+ */
 function notifySystemd(log: Logger): void {
   if (!process.env['NOTIFY_SOCKET']) return;
   execFile('systemd-notify', ['--ready'], (err) => {
@@ -122,7 +133,7 @@ function notifySystemd(log: Logger): void {
   });
 }
 
-/** The first SIGTERM or SIGINT starts a graceful stop; the second exits immediately. */
+/** Handles SIGTERM and SIGINT. The first signal requests a graceful stop, and a second one exits immediately. */
 function waitForTermination(): { readonly requested: Promise<void>; readonly signal: AbortSignal } {
   const abort = new AbortController();
   const { promise, resolve } = Promise.withResolvers<undefined>();

@@ -7,7 +7,10 @@ import { builtFiles } from '../base/built-files.ts';
 import { inspectNode } from '../kernel/load/node-control.ts';
 import { CommandError } from '../base/command-error.ts';
 
-/** The status of the running agent. @throws CommandError with what the kernel still enforces, if no agent runs */
+/**
+ * Implements `agent status`: returns the status of the running agent as text or JSON. If no agent is running, throws a
+ * CommandError that says what the kernel still enforces.
+ */
 export async function agentStatus(stateDirectory: string, format: 'text' | 'json'): Promise<string> {
   const status = await requestStatus(stateDirectory);
   if (status === undefined) {
@@ -15,7 +18,7 @@ export async function agentStatus(stateDirectory: string, format: 'text' | 'json
       `no agent enforces with --state-dir ${stateDirectory}; ${await describePinnedPrograms()}${await readReleaseNote(stateDirectory)}`,
     );
   }
-  // The response is trusted and not validated, because the agent can be of another version.
+  // Do not validate the response, because the running agent may be of another version than this command.
   return format === 'json'
     ? `${JSON.stringify(status, undefined, 2)}\n`
     : formatStatus(status as AgentStatus);

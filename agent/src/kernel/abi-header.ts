@@ -32,7 +32,10 @@ const FIELD_BYTES: Readonly<Record<string, number>> = {
   __s64: 8,
 };
 
-/** Parses numeric defines, key sizes, explicit enums and fixed-width structs. Throws on any other C. */
+/**
+ * Parses bpf/abi.h: its numeric defines, the key sizes of the allow-list maps, enums with explicit values, and structs
+ * of fixed-width fields. Throws if the header contains any other C construct.
+ */
 export function parseAbiHeader(text: string): AbiHeader {
   const constants: { name: string; value: number }[] = [];
   const enums: AbiEnum[] = [];
@@ -82,7 +85,7 @@ function parseMembers(body: string, constantValue: (word: string) => number): Ab
     });
 }
 
-/** Natural alignment, as every 64-bit C compiler lays such structs out. */
+/** Computes the size and the field offsets of a struct, with the natural alignment that 64-bit C compilers use. */
 function layOut(name: string, body: string, constantValue: (word: string) => number): AbiStruct {
   const fields: AbiField[] = [];
   let end = 0;

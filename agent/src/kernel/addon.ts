@@ -17,7 +17,7 @@ import type {
 
 const BUILT_ADDON = new URL('../../native/build/enforcer_native.node', import.meta.url);
 
-/** A C++ object as JavaScript holds it: opaque, and checked by its type tag on every use. */
+/** An opaque reference to a C++ object. The addon checks the object's type on every use. */
 type Handle = object;
 
 type MapDescription = { readonly handle: Handle } & Pick<
@@ -102,7 +102,7 @@ interface Addon {
 
 const mapHandles = new WeakMap<NativeMap, Handle>();
 
-/** Throws if the addon is missing or was built for another platform. */
+/** Loads the C++ addon. Throws if the addon is missing or was built for another platform. */
 export function loadNative(
   path = process.env['RUNTIME_ENFORCER_NATIVE'] ?? fileURLToPath(BUILT_ADDON),
 ): Native {

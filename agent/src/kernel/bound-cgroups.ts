@@ -3,14 +3,19 @@ import { ABI_VERSION, CONTAINER_LAYOUT, ContainerFlag } from './gen/abi.ts';
 import type { Native } from './native.ts';
 import { listPins, pinDirectory, pinnedAbis, type PinDirectory } from './load/pins.ts';
 
-/** Its key is a container's cgroup id in every ABI, see bpf/maps.h. */
+/**
+ * The name of the BPF map whose keys are the cgroup IDs of containers. This holds in every ABI version (bpf/maps.h).
+ */
 const MAP = 'cgroups';
 const ID_BYTES = 8;
 const CONTAINERS_MAP = 'containers';
 
 export type PreviousCgroupState = 'bound' | 'refused';
 
-/** Reads the bound cgroups from the pinned maps of every ABI. Rejects with a NativeError. */
+/**
+ * Returns the cgroups that the previous agent bound or refused, according to the pinned BPF maps of every ABI version.
+ * Rejects with a NativeError.
+ */
 export async function boundCgroups(
   native: Native,
   pinRoot: string,
@@ -27,7 +32,7 @@ export async function boundCgroups(
     } finally {
       map.close();
     }
-    // The slot layout of another ABI is unknown.
+    // Refusals are stored in the `containers` map, whose layout this agent knows only for its own ABI version.
     if (abi !== ABI_VERSION || !maps.includes(CONTAINERS_MAP)) continue;
     for (const cgroup of await refusedCgroups(native, pins)) bound.set(cgroup, 'refused');
   }

@@ -2,7 +2,8 @@ import type { MapEntries } from './native.ts';
 
 const BLOCK_VALUES = 64;
 
-// Keys and values of BPF maps are little-endian on every supported architecture.
+// These functions encode and decode the keys and values of BPF maps, which are little-endian on every supported
+// architecture.
 
 export function u32(value: number): Uint8Array {
   const bytes = new Uint8Array(4);
@@ -28,7 +29,9 @@ export function readU64(bytes: Uint8Array, at = 0): bigint {
   return viewOf(bytes).getBigUint64(at, true);
 }
 
-/** The indexes of the values that are not all zeros. Most of an array map is unused, and is skipped in blocks. */
+/**
+ * Yields the index of each value that is not all zeros. Most of an array map is unused, so zeros are skipped in blocks.
+ */
 export function* usedIndexes(values: Uint8Array, valueSize: number): Generator<number> {
   const zeros = Buffer.alloc(valueSize * BLOCK_VALUES);
   const isZero = (start: number, end: number): boolean =>

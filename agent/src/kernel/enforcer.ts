@@ -9,13 +9,15 @@ export interface EnforcerAttachment {
   readonly programs: readonly string[];
   readonly kind: 'lsm' | 'fmod_ret' | 'fmod_ret+copies';
   readonly reason: string;
-  /** Set where an exec can pass unchecked: what it means and what to do. */
+  /** Set if the kernel can skip the check on this node. The text explains the risk and how to remove it. */
   readonly degraded?: string;
   readonly kernel: string;
   readonly pathBytesMax: number;
   /**
-   * `fresh`: nothing was pinned. `adopted`: the previous agent's maps and links are kept. `replaced`: the
-   * program is new, and possibly the maps, see {@link KernelEnforcer.commit}.
+   * What the agent did with the BPF program that it found on the node.
+   * - `fresh`: there was none.
+   * - `adopted`: the previous agent's program and maps are kept.
+   * - `replaced`: the program is new, and the maps may be new too; see {@link KernelEnforcer.commit}.
    */
   readonly adopted: 'fresh' | 'adopted' | 'replaced';
 }
@@ -23,40 +25,47 @@ export interface EnforcerAttachment {
 /** The values of the API's `ExecOrigin` that the kernel reports. */
 export type KernelOrigin = 'entrypoint' | 'exec' | 'unknown';
 
-/** Links an event to the count of its repeats. */
+/**
+ * Identifies a counter in the `seen` map. It connects an {@link ExecEvent} with the {@link SeenEntry} of its repeats.
+ */
 export type RecordKey = string & { readonly recordKey: unique symbol };
 
-/** The first exec of its kind. Repeats are counted, see {@link SeenEntry}. */
+/**
+ * A violation or a learned exec, as the BPF program reports it. The kernel sends an event only for the first
+ * occurrence, and counts identical execs in a {@link SeenEntry}.
+ */
 export interface ExecEvent extends Omit<ExecFacts, 'reason'> {
   readonly kind: 'learned' | 'violation';
   readonly key: RecordKey;
-  /** Unix epoch, in milliseconds. */
+  /** The time of the exec, in milliseconds since 1970. */
   readonly timeMs: number;
   readonly slot: number;
   readonly generation: number;
   readonly cgroupId: bigint;
-  /** Undefined if the container ended long ago or under the previous agent. */
+  /** The container that made the exec. Undefined if the container ended long ago, or under the previous agent. */
   readonly container: BoundContainer | undefined;
-  /** A copy of the raw bytes. In a violation, not always a valid allow-list path. */
+  /** The raw bytes of the executable's path. In a violation, they may not be a path that an allow-list can hold. */
   readonly path: Uint8Array;
   readonly arguments?: RedactedArguments;
-  /** Undefined for `learned`. */
+  /** The mode of the violated policy. Undefined for a learned exec. */
   readonly mode: 'monitor' | 'protect' | undefined;
-  /** Undefined for a `learned` file of the container. */
+  /** Why the exec is not allowed. Undefined if an ordinary file of the container was learned. */
   readonly reason: ViolationReason | undefined;
   /** The executable is a host file, and `path` is its path on the host. */
   readonly foreignRoot?: true;
   readonly origin: KernelOrigin;
-  /** In the node's pid namespace, as `parentPid`; 0 for a process that is not in it. */
+  /** The process ID in the node's PID namespace, or 0 if the process is outside it. The same holds for `parentPid`. */
   readonly pid: number;
   readonly parentPid: number;
   readonly uid: number;
-  /** Command names are chosen by tenants; unprintable bytes are written `\xHH`. */
+  /**
+   * The name of the process (`comm`). The container can choose it freely, so unprintable bytes are written as `\xHH`.
+   */
   readonly command: string;
   readonly parentCommand: string;
 }
 
-/** How often one kind of record has occurred, the first time included. */
+/** The kernel's counter of identical execs in one container. The count includes the first occurrence. */
 export interface SeenEntry {
   readonly key: RecordKey;
   readonly slot: number;
@@ -65,19 +74,19 @@ export interface SeenEntry {
   readonly pathHash: bigint;
   readonly mode: 'monitor' | 'protect' | undefined;
   readonly reason: ViolationReason | undefined;
-  /** It counts another use of the file than its exec. */
+  /** Set if the file was not executed, but used as an interpreter, a library or a script. */
   readonly isLoad?: true;
   readonly count: bigint;
-  /** Unix epoch, in milliseconds. */
+  /** The time of the first occurrence, in milliseconds since 1970. */
   readonly firstMs: number;
   readonly lastMs: number;
 }
 
-/** Receives the records of the ring buffers, by kind. */
+/** The callbacks that receive the violations and the learned execs which the BPF program reports. */
 export interface ExecEventHandlers {
   violation(events: readonly ExecEvent[]): void;
   learned(events: readonly ExecEvent[]): void;
-  /** Called with the size of a batch whose decoding or handling threw an error. */
+  /** Called with the number of events in a batch that could not be decoded or handled. */
   failed(count: number): void;
 }
 
@@ -88,40 +97,63 @@ export interface KernelEnforcer {
   readonly attachment: EnforcerAttachment;
   readonly maps: KernelMaps;
   readonly fileChecks: FileChecks;
-  /** Exact counts since the maps were made, by outcome name such as `denied`. Rejects with a NativeError. */
+  /**
+   * Returns how often each outcome, such as `denied`, has occurred since the BPF maps were created. Rejects with a
+   * NativeError.
+   */
   outcomes(): Promise<Readonly<Record<string, bigint>>>;
-  /** How often the kernel skipped an agent program; on `fmod_ret` each may be an exec that passed. */
+  /**
+   * Returns how often the kernel skipped one of the agent's BPF programs. With the `fmod_ret` attachment, each skip may
+   * be an exec that ran unchecked.
+   */
   recursionMisses(): bigint;
-  /** The same by program, without the skips of file checks that only learning needed. */
+  /**
+   * Returns how often the kernel skipped each BPF program. Skips of programs that only learning needed are left out.
+   */
   missesByProgram(): ReadonlyMap<string, bigint>;
-  /** Exact totals of the slot's current container, even if records were dropped. */
+  /**
+   * Returns the totals of the container at this index of the `containers` map. They are exact even if events were lost.
+   */
   containerTotals(slot: number): { readonly violations: bigint; readonly learned: bigint };
-  /** Returns at least the entries changed since the last call, and all at first. The map evicts by LRU. */
+  /**
+   * Returns the counters of repeated execs. The first call returns all counters, and later calls return at least those
+   * that have changed. When the `seen` map is full, the kernel evicts the least recently used counter.
+   */
   seen(lookup: ContainerLookup): Promise<readonly SeenEntry[]>;
-  /** Deletes a counter, so that its next occurrence sends a record again. Throws a NativeError. */
+  /** Deletes a counter, so that the kernel sends an event again when that exec recurs. Throws a NativeError. */
   forgetSeen(key: RecordKey): void;
-  /** Call once, when containers can be looked up. Buffered records are delivered first. */
+  /**
+   * Starts delivering events to `handlers`, beginning with those that are already buffered. Call this method once, as
+   * soon as `lookup` knows the running containers.
+   */
   startEvents(lookup: ContainerLookup, handlers: ExecEventHandlers): void;
-  /** Leaves further records in the ring buffers, for the next agent. */
+  /** Stops delivering events. Later events stay in the ring buffers, where the next agent reads them. */
   stopEvents(): Promise<void>;
   /**
-   * Calls `handler` when a slot has a new violation or learned exec, and not again for that slot until {@link rearm}. Call it once,
-   * and read all slots afterwards.
+   * Calls `handler` with a container's index in the `containers` map when the container's counters change. The handler
+   * is not called again for that index until {@link rearm}. Call this method only once, and then read the counters of
+   * all containers, because earlier changes may not be reported.
    */
   onMarked(handler: (slot: number) => void): Promise<void>;
-  /** Call before reading the slot's counters. Throws a NativeError. */
+  /**
+   * Re-enables the {@link onMarked} notification for one container. Call it before reading the container's counters, so
+   * that no change is missed. Throws a NativeError.
+   */
   rearm(slot: number): void;
-  /** False after an operator has released the node. */
+  /** Returns whether the BPF program is still attached. It is not after someone has run `agent release` on the node. */
   attached(): Promise<boolean>;
-  /** Returns the problem if the kernel does not call the program. Rejects if the test exec fails. */
+  /**
+   * Runs a test exec, and returns a description of the problem if the kernel did not call the BPF program for it.
+   * Rejects if the test exec itself fails.
+   */
   selfTest(): Promise<string | undefined>;
   readonly settings: NodeSettings;
   override(): Override;
   setOverride(override: Override): void;
-  /** True while the old maps are still in effect. */
+  /** True while the previous agent's maps are still in effect, and the new maps wait for {@link commit}. */
   readonly pending: boolean;
-  /** Activates pending maps once they are filled. The program is replaced without a gap. */
+  /** Switches to the new maps after they have been filled. Execs are checked throughout the switch. */
   commit(): Promise<void>;
-  /** Without `release`, the pinned program continues to enforce. */
+  /** Stops reading from the kernel and closes the maps. The BPF program keeps enforcing unless `release` is true. */
   stop(options: { readonly release: boolean }): Promise<void>;
 }

@@ -42,9 +42,12 @@ import type { KernelMaps } from './maps.ts';
 import type { Native, RecordBatch, RecordReader } from './native.ts';
 import { recordKey } from './record-key.ts';
 
-/** Further records wait in the ring buffer. */
+/** The maximum number of events that are read at once. Further events wait in the ring buffer. */
 const EVENTS_PER_BATCH_MAX = 512;
-/** A tenant can choose so many bytes of arguments that their redaction and sampling take about 10 ms. */
+/**
+ * The number of argument bytes after which processing pauses for the event loop. In the worst case that a container can
+ * construct, redacting and sampling this many bytes takes about 10 ms.
+ */
 const ARGUMENT_BYTES_PER_SLICE = 1000;
 
 const REASONS: ReadonlyMap<number, ViolationReason> = new Map([
@@ -73,7 +76,7 @@ const RUNTIME_CALLERS: ReadonlyMap<number, string> = new Map([
   [Caller.CALLER_RUNTIME, RUNTIME],
 ]);
 
-/** Includes the truncated text of a path that is too long. */
+/** The maximum length of the path in an event. The extra byte is for a path that is too long and was cut off. */
 const PATH_TEXT_MAX_BYTES = PATH_BYTES_MAX + 1;
 
 const EVENT = EXEC_EVENT_LAYOUT.offsets;
@@ -81,7 +84,7 @@ const CALL = CALL_LAYOUT.offsets;
 const SEEN_KEY = SEEN_KEY_LAYOUT.offsets;
 const SEEN_VALUE = SEEN_VALUE_LAYOUT.offsets;
 
-/** Reads both ring buffers until stopped. An error of a handler is logged and counted. */
+/** Starts reading the ring buffers of violations and of learned execs. An error in a handler is logged and counted. */
 export function readExecEvents(
   parts: { native: Native; maps: KernelMaps; log: Logger; countFailure: CountFailure },
   clock: BootClock,
@@ -97,8 +100,9 @@ export function readExecEvents(
 }
 
 /**
- * Decodes and delivers a batch, in order. Many arguments take several turns of the event loop, and so does the search of a
- * container's environment, for which its first record with arguments waits. Never rejects.
+ * Decodes a batch of events, and passes them to the handlers in order. Never rejects. The work is split up so that it
+ * does not block the event loop. A container's first event with arguments waits until the container's environment has
+ * been searched for credentials, which the redaction needs.
  */
 export async function handleBatch(
   batch: RecordBatch,
@@ -137,7 +141,7 @@ function findUnsearched({ data, offsets }: RecordBatch, lookup: ContainerLookup)
   return unsearched;
 }
 
-/** Repeats each until its search has ended. */
+/** Yields each container's credentials again and again, until the search of its environment has finished. */
 function* untilSearched(all: readonly ContainerCredentials[]): Generator<ContainerCredentials> {
   for (const credentials of all) while (!credentials.isSearched) yield credentials;
 }
@@ -163,14 +167,14 @@ function countArgumentBytes(view: DataView, start: number, end: number): number 
   return callStart + CALL_LAYOUT.size > end ? 0 : view.getUint16(callStart + CALL.arguments_bytes, true);
 }
 
-/** Passes each record to the handler of its kind. Errors of a handler propagate. */
+/** Passes violations and learned execs to their handlers. Errors of a handler are not caught. */
 export function deliverExecEvents(events: readonly ExecEvent[], handlers: ExecEventHandlers): void {
   const { violation = [], learned = [] } = Object.groupBy(events, ({ kind }) => kind);
   handlers.violation(violation);
   handlers.learned(learned);
 }
 
-/** Decodes a batch. Malformed records are skipped and counted. */
+/** Decodes a batch of ring buffer records into events. Malformed records are skipped and counted. */
 export function decodeExecEvents(
   { data, offsets }: RecordBatch,
   clock: BootClock,
@@ -199,7 +203,7 @@ function decodeExecEvent(
   if (pathStart > end || end > view.byteLength) return undefined;
   const u32 = (offset: number): number => view.getUint32(start + offset, true);
   const pathBytes = u32(EVENT.path_bytes);
-  // The ring buffer pads records to eight bytes and never truncates them.
+  // A record may be longer than its content, because the ring buffer pads it to eight bytes, but never shorter.
   if (pathBytes > PATH_TEXT_MAX_BYTES || pathStart + pathBytes > end) return undefined;
 
   const kind = kindOf(view.getUint8(start + EVENT.kind));
@@ -294,7 +298,7 @@ function decodeCall(
   return { ...call, ...redacted };
 }
 
-/** Reads one entry of the `seen` map, whose key and value begin at these offsets. */
+/** Decodes one entry of the `seen` map. `key` and `value` are the entry's byte offsets in `keys` and `values`. */
 export function seenEntryAt(
   keys: DataView,
   key: number,
@@ -324,7 +328,7 @@ export function seenEntryAt(
   return entry;
 }
 
-/** Decodes an `enum file_state`, which lists the states in the API's order after `FILE_UNKNOWN`. */
+/** Decodes the kernel's `enum file_state`. Code 0 means unknown, and the others follow the order of `FILE_STATES`. */
 export function toFileState(code: number): FileState | undefined {
   return code === 0 ? undefined : FILE_STATES[code - 1];
 }
@@ -339,7 +343,10 @@ function modeOf(mode: number): ExecEvent['mode'] {
   return mode === Mode.MODE_PROTECT ? 'protect' : undefined;
 }
 
-/** To the kernel, a container that its policy omits has an empty allow-list. */
+/**
+ * Decodes the reason of a violation. The kernel reports `Unlisted` also for a container that the policy does not name,
+ * because it sees only an empty allow-list. This function turns that case into `UnlistedContainer`.
+ */
 function reasonOf(
   reason: number,
   container: BoundContainer | undefined,
@@ -351,7 +358,7 @@ function reasonOf(
     : name;
 }
 
-/** A task's name: up to 15 bytes of the tenant's choice and a zero. */
+/** Decodes the name of a process (`comm`), which is up to 15 arbitrary bytes followed by a zero. */
 function commandAt(view: DataView, start: number): string {
   const bytes = bytesAt(view, start, COMMAND_BYTES);
   const end = bytes.indexOf(0);

@@ -1,4 +1,4 @@
-/** Errors that are counted instead of returned to a caller. */
+/** The kinds of error that have no caller to report to, and are counted in a metric instead. */
 export type KernelFailure =
   | 'event_undecodable'
   | 'event_handler'
@@ -17,5 +17,5 @@ export type KernelFailure =
   | 'list_removal'
   | 'policy_word';
 
-/** Must not throw. */
+/** Counts one error in the agent's metrics. An implementation must not throw. */
 export type CountFailure = (place: KernelFailure) => void;

@@ -1,5 +1,5 @@
-// Keeps the programs for interpreters, libraries and scripts attached while a policy or learning needs them, and
-// detaches them afterwards.
+// Attaches and detaches the "file checks": the BPF programs that check interpreters, libraries and scripts. They are
+// attached only while a policy or learning needs them.
 
 import { rename, rm } from 'node:fs/promises';
 import type { FlagSetting } from '@runtime-enforcer/api/resources/rule-settings';
@@ -9,7 +9,7 @@ import type { CountFailure } from './failures.ts';
 import type { NativeObject } from './native.ts';
 import { listPins, type PinDirectory } from './load/pins.ts';
 
-/** The hooks of bpf/file_checks.h. They also name the pins. */
+/** The kernel hooks for which bpf/file_checks.h has a program. These names also appear in the paths of the pins. */
 export const FILE_HOOKS = ['interpreter', 'mmap', 'mprotect', 'open'] as const;
 export type FileHook = (typeof FILE_HOOKS)[number];
 
@@ -34,20 +34,26 @@ export function isFileHook(name: string): name is FileHook {
 }
 
 export interface FileChecks {
-  /** Replaces what `holder` needs. Programs are attached and detached in the background. */
+  /**
+   * Declares the policy settings that `holder` needs checked, replacing its earlier declaration. `holder` is any value
+   * that identifies the caller. The programs are attached or detached in the background.
+   */
   require(holder: unknown, checks: readonly FlagSetting[] | undefined, purpose?: 'policy' | 'learning'): void;
   /** Resolves when exactly the required programs are attached. Rejects with the kernel's error. */
   reconcile(): Promise<void>;
 }
 
 export interface OwnedFileChecks extends FileChecks {
-  /** For new maps: pins into `next` what is required, or attached in `replaced`. */
+  /**
+   * Attaches the programs for a new set of BPF maps, and pins them in `next`. These are the programs that are required
+   * now, and those that the previous agent pinned in `replaced`.
+   */
   prepare(next: PinDirectory, replaced: PinDirectory | undefined): Promise<void>;
-  /** Declares that the maps are in effect. Until then, nothing is attached or detached. */
+  /** Declares that the maps pinned in `live` are in effect. Before this call, `reconcile` does nothing. */
   start(live: PinDirectory): void;
-  /** The hooks that a policy has needed at any time since the previous call. */
+  /** Returns the hooks that a policy, and not only learning, has needed at any time since the previous call. */
   takeEnforcedHooks(): ReadonlySet<FileHook>;
-  /** Attached programs stay pinned. */
+  /** Stops attaching and detaching programs. The programs that are attached stay pinned, and keep running. */
   stop(): Promise<void>;
 }
 
@@ -59,7 +65,10 @@ export function createFileChecks(parts: {
 }): OwnedFileChecks {
   const { load, kind, log, countFailure } = parts;
   const holders = new Map(FILE_HOOKS.map((hook) => [hook, new Set<unknown>()]));
-  /** Attached by this agent. Programs of the previous one are replaced, because they may be of another build. */
+  /**
+   * The hooks that this agent has attached. The previous agent's programs do not count, and are replaced, because they
+   * may come from another build.
+   */
   const attached = new Set<FileHook>();
   const learners = new Set<unknown>();
   let enforced = new Set<FileHook>();

@@ -7,7 +7,7 @@ import { parseAbiHeader, type AbiEnum, type AbiHeader, type AbiStruct } from './
 const HEADER = new URL('../../../bpf/abi.h', import.meta.url);
 const COPY = new URL('gen/abi.ts', import.meta.url);
 
-/** The text of gen/abi.ts for a parsed header. */
+/** Returns the source code of gen/abi.ts for a parsed header. */
 export function renderAbi(header: AbiHeader): string {
   return [
     '// Generated from bpf/abi.h by agent/src/kernel/generate-abi.ts: change the header, then run that again.\n',

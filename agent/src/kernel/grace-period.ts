@@ -4,7 +4,7 @@
 import type { Native } from './native.ts';
 
 export interface GracePeriod {
-  /** Resolves when every program that ran at the call has ended. Callers at about the same time share one wait. */
+  /** Resolves when every BPF program that is running now has finished. Concurrent callers share one wait. */
   passed(): Promise<void>;
 }
 
@@ -23,7 +23,7 @@ export function createGracePeriod(native: Pick<Native, 'waitForReaders'>): Grace
   return {
     passed() {
       if (running === undefined) return start();
-      // The current wait may have started before the caller's change.
+      // A wait that is already running may have started before the caller changed the map, so queue another one.
       next ??= running
         .catch(() => undefined)
         .then(() => {

@@ -4,18 +4,30 @@ import type { InitTimes, Span } from '@runtime-enforcer/api/policy/init-runs';
 import { INIT_MOUNTS_MAX, INIT_VOLUMES_LAYOUT } from './gen/abi.ts';
 import type { Mount } from './mount-info.ts';
 
-/** These date a write through a shared mapping, which tmpfs does not. Others have not been tested. */
+/**
+ * The file systems on which every write updates a file's change time, even a write through a shared mapping. tmpfs does
+ * not do that, and other file systems have not been tested.
+ */
 const DATING_TYPES: ReadonlySet<string> = new Set(['ext4', 'xfs']);
-/** The root of a mount shows the pod's directory, also through `subPath`. It lacks `pods/` if that is a disk of its own. */
+/**
+ * Extracts the pod UID and the volume name from the root of an `emptyDir` mount, also with `subPath`. The pattern does
+ * not require `pods/`, which is missing if kubelet's pod directory is a separate disk.
+ */
 const EMPTY_DIR = /\/([^/]+)\/volumes\/kubernetes\.io~empty-dir\/([^/]+)/;
 const NS_PER_MS = 1_000_000n;
 
 const { offsets: OFFSETS, size: SIZE } = INIT_VOLUMES_LAYOUT;
 
-/** By mount id, the spans of its volume. There are none if the change time proves nothing there. */
+/**
+ * For each mount ID, the periods in which init containers wrote to that volume. The list is empty if the file system's
+ * change times are not reliable.
+ */
 export type InitMounts = ReadonlyMap<number, readonly Span[]>;
 
-/** The first mounts only, as many as the kernel holds. */
+/**
+ * Finds a container's mounts of the `emptyDir` volumes that init containers wrote to. Returns at most `INIT_MOUNTS_MAX`
+ * mounts, because the kernel stores no more.
+ */
 export function findInitMounts(mounts: readonly Mount[], podUid: string, { spans }: InitTimes): InitMounts {
   const found = new Map<number, readonly Span[]>();
   for (const { id, root, type } of mounts) {
@@ -27,7 +39,7 @@ export function findInitMounts(mounts: readonly Mount[], podUid: string, { spans
   return found;
 }
 
-/** A `struct init_volumes`. */
+/** Encodes a container's mounts as a `struct init_volumes`, the value of the `init_volumes` map. */
 export function encodeInitVolumes(
   namespaceSerial: number,
   mounts: InitMounts,

@@ -1,14 +1,15 @@
-// Makes the kernel report the libraries and interpreters of learned containers, and remembers since when it does.
+// Makes the kernel report which libraries and interpreters containers use during learning, and remembers when that
+// reporting began.
 
 import type { FileChecks } from './file-checks.ts';
 
-/** The settings whose hooks report libraries and interpreters. */
+/** The policy settings whose BPF programs see libraries and interpreters. Learning attaches the same programs. */
 const LEARNED_CHECKS = ['libraries', 'denied'] as const;
 
 export interface LoadLearning {
-  /** Resolves when the programs are attached, or have failed. A failure is logged and counted. */
+  /** Attaches the BPF programs. Never rejects: a failure is logged and counted. */
   readonly attach: () => Promise<void>;
-  /** Whether the programs were attached at a time, in milliseconds since 1970. */
+  /** Returns whether the programs were already attached at `timeMs`, in milliseconds since 1970. */
   readonly covers: (timeMs: number) => boolean;
 }
 
@@ -21,7 +22,8 @@ export function createLoadLearning(fileChecks: FileChecks): LoadLearning {
         await fileChecks.reconcile();
         sinceMs = Math.min(sinceMs, Date.now());
       } catch {
-        // After a failure, proposals report that libraries were not learned.
+        // `reconcile` has logged the failure. `sinceMs` stays unchanged, so proposals say that libraries were not
+        // learned.
       }
     },
     covers: (timeMs) => timeMs >= sinceMs,

@@ -2,13 +2,16 @@ import { LIST_ID_BYTES } from './gen/abi.ts';
 import type { NativeMap, NativeObject } from './native.ts';
 import { allowedTableName, type LoadPlan } from './load/load-plan.ts';
 
-/** One table of allowed paths: all entries of one key size. */
+/** One of the `allowed_*` BPF maps. Each holds the allow-list entries that need one key size. */
 export interface AllowedTable {
   readonly keyBytes: number;
   readonly map: NativeMap;
 }
 
-/** The text in the key of an allow-list entry, without its padding. That of a pattern can contain zeros. */
+/**
+ * Returns the path or pattern in the key of an allow-list entry, without the list ID and the trailing zeros. A pattern
+ * can contain zeros in the middle.
+ */
 export function entryText(key: Uint8Array): Buffer {
   let end = key.length;
   while (end > LIST_ID_BYTES && key[end - 1] === 0) end--;
@@ -37,14 +40,17 @@ export interface KernelMaps {
   readonly furtherOutcomes: NativeMap;
   readonly spareScratches: NativeMap;
   readonly enteringMarks: NativeMap;
-  /** By rising key size; only those that this kernel can use. */
+  /** The allow-list maps that this kernel supports, in ascending order of key size. */
   readonly allowed: readonly AllowedTable[];
 }
 
-/** Path buffers, which are not pinned. */
+/** The maps that are not pinned, because they only hold the BPF program's temporary path buffers. */
 const PRIVATE_MAPS: ReadonlySet<string> = new Set(['scratches', 'blank_scratch']);
 
-/** Maps that not every agent of this ABI pins. They may start empty beside the pinned ones. */
+/**
+ * The maps that older agents of the same ABI version did not pin. If one of them is missing, it is created empty, and
+ * the other pinned maps are kept.
+ */
 export const OPTIONAL_MAPS: ReadonlySet<string> = new Set([
   'spare_scratches',
   'monitor_windows',
@@ -58,12 +64,12 @@ export const OPTIONAL_MAPS: ReadonlySet<string> = new Set([
   'init_volumes',
 ]);
 
-/** The maps of a loaded object that outlive the agent, by name. */
+/** Returns the maps of a loaded BPF object that are pinned, and therefore outlive the agent. */
 export function createSharedMaps(object: NativeObject): Map<string, NativeMap> {
   return new Map([...object.maps].filter(([name]) => !PRIVATE_MAPS.has(name)));
 }
 
-/** Throws if a map is missing. */
+/** Converts BPF maps that are keyed by name into a {@link KernelMaps} object. Throws if a map is missing. */
 export function createKernelMaps(maps: ReadonlyMap<string, NativeMap>, plan: LoadPlan): KernelMaps {
   const map = (name: string): NativeMap => {
     const found = maps.get(name);
@@ -96,7 +102,7 @@ export function createKernelMaps(maps: ReadonlyMap<string, NativeMap>, plan: Loa
   };
 }
 
-/** Whether the program can reuse a pinned map. */
+/** Returns whether a pinned map has the same type, sizes and flags as a newly created one, and so can be reused. */
 export function isSameDefinition(pinned: NativeMap, made: NativeMap): boolean {
   return (
     pinned.type === made.type &&

@@ -1,18 +1,21 @@
 import { closeSync, openSync, readSync } from 'node:fs';
 
-/** The agent runs in the host PID namespace, so this process has the host mount namespace. */
+/** A process that is in the host's mount namespace. PID 1 is the host's init, because the agent runs with `hostPID`. */
 export const HOST_PID = 1;
 
-/** About 1,000 mounts. A tenant can create any number. */
+/** The most that is read of a mountinfo file, enough for about 1,000 mounts. A container could create any number. */
 const BYTES_MAX = 262_144;
 const FIXED_FIELDS = 6;
-/** A new buffer for each container of a node would cause full garbage collections while the runtime waits. */
+/**
+ * The buffer that all reads share. A new buffer for each container would cause full garbage collections while the
+ * container runtime waits for the agent.
+ */
 let sharedBuffer: Buffer | undefined;
 
 /** A line of /proc/PID/mountinfo. Paths have one character for each byte. */
 export interface Mount {
   readonly id: number;
-  /** `MAJOR:MINOR` */
+  /** The device number, as `MAJOR:MINOR`. */
   readonly device: string;
   /** The mounted directory or file within its file system. */
   readonly root: string;
@@ -24,7 +27,10 @@ export interface Mount {
   readonly superOptions: string;
 }
 
-/** Undefined if the process has ended or has more mounts than fit. Synchronous: the runtime waits, and /proc is in memory. */
+/**
+ * Reads the mounts of a process. Returns undefined if the process has ended or its mountinfo exceeds `bytesMax`. The
+ * read is synchronous, because the container runtime is waiting and /proc is in memory.
+ */
 export function readMounts(pid: number, bytesMax = BYTES_MAX): readonly Mount[] | undefined {
   sharedBuffer ??= Buffer.allocUnsafe(BYTES_MAX);
   const buffer = bytesMax === BYTES_MAX ? sharedBuffer : Buffer.allocUnsafe(bytesMax);
@@ -47,7 +53,7 @@ export function readMounts(pid: number, bytesMax = BYTES_MAX): readonly Mount[] 
 
 export function parseMount(line: string): Mount {
   const fields = line.split(' ');
-  // A dash ends the optional fields.
+  // A line has a variable number of optional fields, then a dash, and then the file system type.
   const typeAt = fields.indexOf('-', FIXED_FIELDS) + 1 || FIXED_FIELDS;
   return {
     id: Number(fields[0]),
@@ -61,13 +67,13 @@ export function parseMount(line: string): Mount {
   };
 }
 
-/** The value of an option of the file system. */
+/** Returns the value of a file system option, such as `upperdir` of an overlay, or undefined if it is not set. */
 export function readOption({ superOptions }: Mount, name: string): string | undefined {
   const option = superOptions.split(',').find((each) => each.startsWith(`${name}=`));
   return option && unescape(option.slice(name.length + 1));
 }
 
-/** The kernel writes the separators within a field as octal numbers. */
+/** Decodes the octal escapes in a field of mountinfo, such as `\040` for a space. */
 function unescape(text: string): string {
   if (!text.includes('\\')) return text;
   return text.replace(/\\([0-7]{3})/g, (_, digits: string) =>

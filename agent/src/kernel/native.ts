@@ -1,16 +1,16 @@
-/** The error of every failed addon operation. */
+/** The error that the C++ addon throws when a system call or a call of libbpf fails. */
 export interface NativeError extends Error {
-  /** The errno's name ('EPERM'), or 'LIBBPF_FORMAT' and the like where libbpf itself refuses. */
+  /** The name of the errno, such as `EPERM`, or an error of libbpf itself, such as `LIBBPF_FORMAT`. */
   readonly code: string;
-  /** The function that failed: 'load', 'attach', 'updateMany'. */
+  /** The function that failed, such as `load`, `attach` or `updateMany`. */
   readonly operation: string;
   /** The last 64 KiB of the verifier's log, if a program was rejected. */
   readonly verifierLog?: string;
-  /** updateMany: how many entries were written before the failure. */
+  /** The number of entries that `updateMany` wrote before it failed. */
   readonly written?: number;
 }
 
-/** `count` concatenated keys, and as many values. */
+/** Several entries of a BPF map. `keys` holds `count` keys back to back, and `values` holds their values. */
 export interface MapEntries {
   readonly keys: Uint8Array;
   readonly values: Uint8Array;
@@ -18,16 +18,19 @@ export interface MapEntries {
 }
 
 /**
- * A BPF map. A key or value of the wrong size is a RangeError. After `close()`, new operations fail with EBADF
- * and running ones complete.
+ * A BPF map. Its methods throw a RangeError for a key or value of the wrong size. After `close()`, new operations fail
+ * with EBADF, while running operations still complete.
  */
 export interface NativeMap {
-  /** The name in the object; of a pinned map the kernel's, which is cut at 15 bytes. */
+  /** The name of the map. For a map that was opened from a pin, the kernel has cut the name to 15 bytes. */
   readonly name: string;
   readonly type: number;
   readonly keySize: number;
   readonly valueSize: number;
-  /** Size of a value in this API. For a per-CPU map: the values of all possible CPUs, each padded to 8 bytes. */
+  /**
+   * The size of the values that the methods take and return. For a per-CPU map, such a value consists of the values of
+   * all possible CPUs, each padded to 8 bytes.
+   */
   readonly valueBytes: number;
   readonly maxEntries: number;
   readonly flags: number;
@@ -35,29 +38,38 @@ export interface NativeMap {
   lookup(key: Uint8Array): Uint8Array | undefined;
   /** Whether the key has this value. Cheaper than `lookup`, whose result is a new buffer. */
   holds(key: Uint8Array, value: Uint8Array): boolean;
-  /** `flags`: the kernel's BPF_ANY (0, default), BPF_NOEXIST (1), BPF_EXIST (2). A full map is E2BIG. */
+  /**
+   * Writes one entry, and throws E2BIG if the map is full. `flags` is BPF_ANY (0, the default), BPF_NOEXIST (1) or
+   * BPF_EXIST (2).
+   */
   update(key: Uint8Array, value: Uint8Array, flags?: number): void;
-  /** False if the key was missing. */
+  /** Deletes one entry. Returns false if the key was not in the map. */
   delete(key: Uint8Array): boolean;
-  /** Reads the whole map on a worker thread. Not atomic. */
+  /** Reads the whole map on a worker thread. The result is not an atomic snapshot. */
   entries(): Promise<MapEntries>;
-  /** Writes `count` entries on a worker thread, in order. Resolves with `count`; a NativeError carries `written`. */
+  /**
+   * Writes `count` entries in order on a worker thread, and resolves with `count`. On failure, the `written` field of
+   * the NativeError says how many entries were written.
+   */
   updateMany(keys: Uint8Array, values: Uint8Array, count: number): Promise<number>;
-  /** Deletes on a worker thread; a missing key is no error. Resolves with how many were there. */
+  /** Deletes `count` keys on a worker thread, and resolves with how many of them existed. */
   deleteMany(keys: Uint8Array, count: number): Promise<number>;
-  /** One byte per key, read on a worker thread: 1 present, 0 absent. */
+  /** Looks up `count` keys on a worker thread. The result has one byte for each key: 1 if it exists, and 0 if not. */
   lookupMany(keys: Uint8Array, count: number): Promise<Uint8Array>;
   /** Maps the values of a BPF_F_MMAPABLE array into this process. The buffer keeps the map alive. */
   mmap(): ArrayBuffer;
-  /** Names the map in a BPF file system; EEXIST where the name is taken. */
+  /** Pins the map at a path in the BPF file system. Throws EEXIST if the path exists. */
   pin(path: string): void;
-  /** Kernel memory in bytes. Kernels before 6.4 estimate it from the capacity, later ones count. */
+  /** Returns the kernel memory that the map uses. Kernels before 6.4 only estimate it from the map's capacity. */
   memoryBytes(): number;
-  /** Closes the descriptor; the map remains while it is pinned or a program uses it. May be called again. */
+  /** Closes the descriptor. The map lives on while it is pinned or a program uses it. Closing twice is harmless. */
   close(): void;
 }
 
-/** An attached program. It detaches when it is closed and unpinned, never by garbage collection. */
+/**
+ * The attachment of a BPF program to a hook. The program stays attached until the link is both closed and unpinned.
+ * Garbage collection never detaches it.
+ */
 export interface NativeLink {
   readonly id: number;
   readonly programId: number;
@@ -65,7 +77,10 @@ export interface NativeLink {
   close(): void;
 }
 
-/** Statistics of a program; run count and time only with kernel.bpf_stats_enabled. 0 where the kernel has none. */
+/**
+ * The statistics of a BPF program. A value that the kernel does not provide is 0. `runCount` and `runTimeNs` need the
+ * sysctl `kernel.bpf_stats_enabled`.
+ */
 export interface ProgramInfo {
   readonly runCount: bigint;
   readonly runTimeNs: bigint;
@@ -76,9 +91,9 @@ export interface ProgramInfo {
 export interface KernelProgram {
   readonly name: string;
   readonly id: number;
-  /** SHA-1 prefix of the program's instructions, 16 hexadecimal digits. */
+  /** The kernel's hash of the program's instructions, as 16 hexadecimal digits. */
   readonly tag: string;
-  /** 0 below kernel 5.16. */
+  /** The number of instructions that the verifier processed. Kernels before 5.16 report 0. */
   readonly verifiedInstructions: number;
   info(): ProgramInfo;
 }
@@ -94,38 +109,44 @@ export interface NativeProgram extends KernelProgram {
 }
 
 export interface LoadOptions {
-  /** Exactly these are loaded, regardless of their section names. */
+  /** The names of the programs to load. No other program of the object file is loaded, whatever its section name. */
   readonly programs: readonly string[];
-  /** Values of `const volatile` variables; an unknown name or a value that does not fit is an error. */
+  /**
+   * The values for the program's `const volatile` variables. An unknown name, or a value that does not fit, is an
+   * error.
+   */
   readonly constants?: Readonly<Record<string, bigint | number | boolean>>;
   readonly maxEntries?: Readonly<Record<string, number>>;
   readonly keySizes?: Readonly<Record<string, number>>;
-  /** Maps to use instead of new ones; type, sizes, capacity and flags must be what the object would make. */
+  /** Existing maps to use instead of new ones. Their type, sizes, capacity and flags must match the object file. */
   readonly reuseMaps?: Readonly<Record<string, NativeMap>>;
 }
 
 export interface NativeObject {
   readonly maps: ReadonlyMap<string, NativeMap>;
   readonly programs: ReadonlyMap<string, NativeProgram>;
-  /** Closes the programs and maps; attached links stay. May be called again. */
+  /** Closes the programs and maps. Programs that are attached stay attached. Closing twice is harmless. */
   close(): void;
 }
 
-/** Records of one ring buffer, end to end: record i is data.subarray(offsets[i], offsets[i + 1]). */
+/** Records from one ring buffer, stored back to back. Record `i` is `data.subarray(offsets[i], offsets[i + 1])`. */
 export interface RecordBatch {
   readonly data: Uint8Array;
-  /** Length: record count + 1. */
+  /** The start of each record in `data`, followed by the end of the last record. */
   readonly offsets: Uint32Array;
 }
 
 export interface RecordReader {
-  /** Ends the thread; what it had taken is delivered before the promise resolves. May be called again. */
+  /**
+   * Stops the reading thread, and resolves after the records that it has already read are delivered. Stopping twice is
+   * harmless.
+   */
   stop(): Promise<void>;
 }
 
 export interface NewMap {
   readonly name: string;
-  /** The kernel's enum bpf_map_type. */
+  /** A value of the kernel's `enum bpf_map_type`. */
   readonly type: number;
   readonly keySize: number;
   readonly valueSize: number;
@@ -137,48 +158,60 @@ export interface NativeLock {
   release(): void;
 }
 
-/** The addon. Everything throws a NativeError on failure, a TypeError on an argument of the wrong type. */
+/**
+ * The functions of the C++ addon, which wraps libbpf and some system calls. They throw a NativeError on failure, and a
+ * TypeError for an argument of the wrong type.
+ */
 export interface Native {
-  /** Opens and loads a BPF object file. Synchronous: meant for start-up. */
+  /** Loads a BPF object file into the kernel. The call blocks, so use it only while the agent starts. */
   load(objectPath: string, options: LoadOptions): NativeObject;
-  /** The same on a worker thread. */
+  /** Loads a BPF object file into the kernel on a worker thread. */
   loadAsync(objectPath: string, options: LoadOptions): Promise<NativeObject>;
   createMap(map: NewMap): NativeMap;
   openPinnedMap(path: string): NativeMap;
   openPinnedLink(path: string): NativeLink;
-  /** Keeps no descriptor: `info()` opens the path at each call, and throws ENOENT if it is missing. */
+  /**
+   * Returns the program that is pinned at `path`, without keeping it open. Each call of `info()` opens the path again,
+   * and throws ENOENT if the pin has been removed.
+   */
   pinnedProgram(path: string): KernelProgram;
   /**
-   * Reads the ring buffers in turn on a thread of its own and calls `onBatch` with the ring buffer's index and at most
-   * `maxBatch` records (1 to 65,536). At most one batch comes in a turn of the loop; until it was taken, records
-   * wait in the ring buffer. Keeps the process alive until `stop()`. A ring buffer must have one reader only.
-   * If `onBatch` returns a promise, which must not reject, the next batch and `stop()` wait for it.
+   * Starts a thread that reads the ring buffers, and calls `onBatch` with a buffer's index and at most `maxBatch`
+   * records (1 to 65,536). At most one batch is delivered in each iteration of the event loop, while further records
+   * wait in the ring buffer. If `onBatch` returns a promise, the next batch and `stop()` wait for it; it must not
+   * reject.
+   * A ring buffer must have only one reader. The reader keeps the process alive until `stop()`.
    */
   startReader(
     buffers: readonly NativeMap[],
     onBatch: (buffer: number, batch: RecordBatch) => unknown,
     options: { readonly maxBatch: number },
   ): RecordReader;
-  /** The id by which the kernel program knows the cgroup. Blocks for one system call. */
+  /** Returns the ID by which the BPF program knows the cgroup at `path`. Blocks for one system call. */
   cgroupId(path: string): bigint;
-  /** Resolves when every BPF program that ran at the call has ended. */
+  /** Resolves when every BPF program that is running now has finished. */
   waitForReaders(): Promise<void>;
   isMountPoint(path: string): boolean;
-  /** Mounts a new BPF file system, which hides one that is there. EPERM without CAP_SYS_ADMIN. */
+  /** Mounts a new BPF file system at `path`, hiding any that is already there. Throws EPERM without CAP_SYS_ADMIN. */
   mountBpfFs(path: string): void;
-  /** The file system's magic number (statfs): 0xcafe4a11 BPF, 0x63677270 cgroup2, 0x27e0eb cgroup. */
+  /** Returns the `statfs` magic number of the file system at `path`, such as 0xcafe4a11 for the BPF file system. */
   filesystemType(path: string): { readonly magic: number };
   /** Whether the kernel's BTF describes a function of that name. Parses the BTF at each call (some 10 ms). */
   kernelHasFunction(name: string): boolean;
   hasKernelBtf(): boolean;
   possibleCpus(): number;
-  /** Executes this process's binary from a task with that name (up to 15 bytes), then kills the child. */
+  /**
+   * Makes a test exec: starts a child process named `commandName` (up to 15 bytes) that executes this process's binary,
+   * and then kills the child.
+   */
   executeItself(commandName: string): Promise<void>;
-  /** Lifts RLIMIT_MEMLOCK, against which kernels before 5.11 count maps; EPERM without CAP_SYS_RESOURCE. */
+  /** Removes RLIMIT_MEMLOCK, which limits BPF maps before Linux 5.11. Throws EPERM without CAP_SYS_RESOURCE. */
   raiseMemlockLimit(): void;
   /** Returns the free pages of the C heap to the kernel. */
   trimHeap(): void;
-  /** Creates and locks a file until `release()` or process exit. Undefined if it is already locked. */
+  /**
+   * Creates a file and locks it until `release()` or the end of the process. Returns undefined if it is already locked.
+   */
   tryLock(path: string): NativeLock | undefined;
 }
 

@@ -5,7 +5,7 @@ import type { NativeMap } from './native.ts';
 /** A node-wide override of all policy modes: `monitor` denies nothing, `off` checks nothing. */
 export type Override = 'none' | 'monitor' | 'off';
 
-/** Must match bpf/cgroup.h. */
+/** The number of cgroup levels that the BPF program searches for a container. The value must match bpf/cgroup.h. */
 export const CGROUP_LEVELS_MAX = 32;
 
 const OFFSETS = SETTINGS_LAYOUT.offsets;
@@ -18,17 +18,25 @@ const CODES: Readonly<Record<Override, number>> = {
   off: AbiOverride.OVERRIDE_OFF,
 };
 
-/** Node-wide settings. Every write reads the map first, because the command line writes it too. */
+/**
+ * Reads and writes the `settings` map, which applies to the whole node. The settings are never cached, because the
+ * agent's command line also writes to the map.
+ */
 export interface NodeSettings {
-  /** For new maps: no container is bound at any level. */
+  /** Initializes the settings of new maps, with no override and no cgroup levels to search. */
   reset(): void;
   override(): Override;
   setOverride(override: Override): void;
-  /** Adds cgroup levels for the program to search (the root is 0). Throws a RangeError beyond the limit. */
+  /**
+   * Extends the range of cgroup depths at which the BPF program looks for containers. The root cgroup has depth 0.
+   * Throws a RangeError if the range would include the root, or span more than {@link CGROUP_LEVELS_MAX} levels.
+   */
   coverLevels(from: number, to: number): void;
-  /** Sets the word that identifies the self-test's exec, see bpf/self_test.h; 0 disables it. */
+  /**
+   * Sets the number by which the BPF program recognizes the agent's test exec (bpf/self_test.h). 0 disables the test.
+   */
   setSelfTest(word: number): void;
-  /** The same word, or its complement once the program has recognised it. */
+  /** Returns the number from `setSelfTest`, or its bitwise complement once the BPF program has seen the test exec. */
   selfTest(): number;
   levels(): { readonly shallowest: number; readonly deepest: number } | undefined;
 }
@@ -36,7 +44,7 @@ export interface NodeSettings {
 export function createNodeSettings(map: NativeMap): NodeSettings {
   const read = (): DataView => viewOf(map.lookup(KEY) ?? new Uint8Array(SETTINGS_LAYOUT.size));
   const write = (view: DataView): void => map.update(KEY, new Uint8Array(view.buffer, view.byteOffset));
-  /** All zeros means that no level is bound. */
+  /** Returns the range of cgroup depths in the settings, or undefined if no container has been bound yet. */
   const levelsIn = (view: DataView): { shallowest: number; deepest: number } | undefined => {
     const shallowest = view.getUint32(OFFSETS.shallowest_level, true);
     const deepest = view.getUint32(OFFSETS.deepest_level, true);

@@ -6,10 +6,10 @@ import type { NativeMap } from './native.ts';
 const FIRST_NAMES = namesByIndex(Outcome).slice(0, Outcome.OUTCOME_COUNT);
 const FURTHER_NAMES = namesByIndex(FurtherOutcome);
 
-/** Names of all outcomes: `untracked`, `denied`, … */
+/** The names of all outcomes that the BPF program counts, such as `untracked` and `denied`. */
 export const OUTCOME_NAMES: readonly string[] = [...FIRST_NAMES, ...FURTHER_NAMES];
 
-/** Adds up every CPU's counts. Rejects with a NativeError. */
+/** Returns how often each outcome has occurred, summed over all CPUs. Rejects with a NativeError. */
 export async function readOutcomes(
   maps: Pick<KernelMaps, 'outcomes' | 'furtherOutcomes'>,
 ): Promise<Record<string, bigint>> {

@@ -4,17 +4,19 @@ import { setTimeout as delay } from 'node:timers/promises';
 import type { Native } from './native.ts';
 
 export const DEFAULT_LOCK_PATH = '/run/runtime-enforcer/owner.lock';
-/** Short, because new containers wait during a handover. */
+/**
+ * How often a waiting agent tries to take the lock. It is short, because new containers wait while agents change over.
+ */
 const POLL_MS = 50;
 
 /** The exclusive right to write the node's maps and read its ring buffers. */
 export interface Ownership {
-  /** Rises by one with each owner. */
+  /** A number that increases by one each time an agent takes the lock. */
   readonly epoch: number;
   release(): void;
 }
 
-/** Another agent owns this node's enforcement. */
+/** Thrown when another agent already holds the lock for this node. */
 export class OwnerBusyError extends Error {
   override readonly name = 'OwnerBusyError';
 }
@@ -25,8 +27,10 @@ interface OwnerRecord {
 }
 
 /**
- * Takes the node's owner lock, which the kernel releases at process exit.
- * @param wait without it, a held lock is an {@link OwnerBusyError}. `onWait` is called at most once.
+ * Takes the lock that makes this process the only agent that enforces on this node. The kernel releases the lock when
+ * the process exits.
+ * @param wait makes the call wait for a held lock, and call `onWait` once; without it, a held lock is an
+ * {@link OwnerBusyError}
  */
 export async function acquireOwnership(
   native: Pick<Native, 'tryLock'>,
@@ -64,7 +68,7 @@ async function readOwner(path: string): Promise<OwnerRecord | undefined> {
       ? ({ pid, epoch } as OwnerRecord)
       : undefined;
   } catch {
-    // The record is informational, and may be empty or partly written.
+    // The lock file may be empty or partly written. Its content is only informational, so that is not an error.
     return undefined;
   }
 }

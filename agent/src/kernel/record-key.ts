@@ -1,7 +1,7 @@
 import type { RecordKey } from './enforcer.ts';
 import { SEEN_KEY_LAYOUT } from './gen/abi.ts';
 
-/** The text of a key of the `seen` map. Violation logs store it. */
+/** Builds the string form of a key of the `seen` map. The violation log stores these strings on disk. */
 export function recordKey(
   slot: number,
   generation: number,
@@ -12,12 +12,15 @@ export function recordKey(
   return `${slot}.${generation}.${list}.${modeAndReason}.${hash.toString(16)}` as RecordKey;
 }
 
-/** The key without slot and allow-list: equal for the counters of one exec after a container was rebound or its rules changed. */
+/**
+ * Returns the part of a key that identifies the exec: its mode, reason and hash. This part stays the same when the
+ * container is bound again or its allow-list changes.
+ */
 export function execOfKey(key: RecordKey): string {
   return key.split('.').slice(-2).join('.');
 }
 
-/** The rest of the key: it changes when the container is rebound or its rules change. */
+/** Returns the part of a key that identifies the container's binding and allow-list. It changes when either does. */
 export function rulesOfKey(key: RecordKey): string {
   return key.split('.').slice(0, -2).join('.');
 }

@@ -6,12 +6,15 @@ import { seenEntryAt } from './exec-record.ts';
 import { Mode, SEEN_KEY_LAYOUT, SEEN_VALUE_LAYOUT } from './gen/abi.ts';
 import type { NativeMap } from './native.ts';
 
-/** Entries this close to the newest are returned again: a preempted program stores its timestamp late. */
+/**
+ * Counters that were updated up to this long before the newest one are returned again by the next read. A BPF program
+ * that was preempted stores its timestamp late, and its update would otherwise be missed.
+ */
 const OVERLAP_NS = 1_000_000_000;
 const HIGH_WORD = 2 ** 32;
 const LAST_NS = SEEN_VALUE_LAYOUT.offsets.last_ns;
 
-/** Implements `KernelEnforcer.seen`. Rejects with a NativeError. */
+/** Returns a function that reads the changed counters of the `seen` map; see `KernelEnforcer.seen`. */
 export function createSeenReading(
   map: Pick<NativeMap, 'entries'>,
   clock: BootClock,
@@ -26,13 +29,14 @@ export function createSeenReading(
     const changed: number[] = [];
     for (let index = 0; index < count; index++) {
       const at = index * SEEN_VALUE_LAYOUT.size + LAST_NS;
-      // A number loses a few microseconds of precision after 104 days of uptime, but is many times faster than a bigint.
+      // Read the timestamp as a number, which is many times faster than a bigint. After 104 days of uptime the number
+      // is no longer exact, but it is off by microseconds at most.
       const lastNs = valueView.getUint32(at + 4, true) * HIGH_WORD + valueView.getUint32(at, true);
       if (lastNs >= sinceNs) changed.push(index);
       if (lastNs > newestNs) newestNs = lastNs;
     }
     const entries: SeenEntry[] = [];
-    // All 65,536 entries may have changed.
+    // Decode in slices, because up to 65,536 counters may have changed, which would block the event loop.
     await forEachPaced(changed, (index) => {
       const [key, value] = [index * SEEN_KEY_LAYOUT.size, index * SEEN_VALUE_LAYOUT.size];
       entries.push(seenEntryAt(keyView, key, valueView, value, clock, lookup));
@@ -41,7 +45,7 @@ export function createSeenReading(
   };
 }
 
-/** Makes the kernel report all learned execs again. Rejects with a NativeError. */
+/** Deletes the counters of learned execs, so that the kernel reports those execs again. Rejects with a NativeError. */
 export async function forgetLearned(map: Pick<NativeMap, 'entries' | 'deleteMany'>): Promise<void> {
   const { keys, count } = await map.entries();
   const size = SEEN_KEY_LAYOUT.size;
@@ -49,7 +53,7 @@ export async function forgetLearned(map: Pick<NativeMap, 'entries' | 'deleteMany
   let found = 0;
   for (let index = 0; index < count; index++) {
     const key = keys.subarray(index * size, (index + 1) * size);
-    // The low byte is the mode. Learned execs have none.
+    // The low byte of `mode_and_reason` is the policy's mode. Only learned execs have no mode.
     if (key[SEEN_KEY_LAYOUT.offsets.mode_and_reason] !== Mode.MODE_NONE) continue;
     learned.set(key, found++ * size);
   }

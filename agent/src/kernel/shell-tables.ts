@@ -1,4 +1,5 @@
-// The tables of `allowedShellCommands` as entries of the map `shell_tables`: one entry for each block of a table.
+// Stores the compiled `allowedShellCommands` of policies in the BPF map `shell_tables`. The commands of one allow-list
+// form one state machine, called a table, which is split into blocks of one map entry each.
 import { fromPairTransitions, type PairTransition } from '@runtime-enforcer/api/shell/released-table';
 import { countBlocks, type ShellTable } from '@runtime-enforcer/api/shell/shell-table';
 import { pairsOf, readU32, viewOf } from './bytes.ts';
@@ -14,7 +15,7 @@ import type { MapEntries } from './native.ts';
 
 export const BLOCK_BYTES = TRANSITIONS_PER_BLOCK * TRANSITION_LAYOUT.size;
 
-/** The entries of some tables, by the ID of their allow-list. */
+/** Encodes compiled shell commands as entries of the `shell_tables` map. `tables` is keyed by allow-list ID. */
 export function toBlockEntries(tables: ReadonlyMap<number, ShellTable>): MapEntries {
   const count = tables.values().reduce((sum, table) => sum + countBlocks(table), 0);
   const keys = new Uint8Array(count * BLOCK_KEY_LAYOUT.size);
@@ -31,7 +32,7 @@ export function toBlockEntries(tables: ReadonlyMap<number, ShellTable>): MapEntr
   return { keys, values: new Uint8Array(values.buffer), count };
 }
 
-/** The reverse of {@link toBlockEntries}. A table ends before its first missing block. */
+/** Decodes entries of the `shell_tables` map, by allow-list ID. If a block is missing, the later blocks are ignored. */
 export function fromBlockEntries(entries: MapEntries): Map<number, ShellTable> {
   const tables = new Map<number, ShellTable>();
   for (const [list, own] of Map.groupBy(pairsOf(entries), ([key]) => listOf(key))) {
@@ -43,14 +44,15 @@ export function fromBlockEntries(entries: MapEntries): Map<number, ShellTable> {
   return tables;
 }
 
-/** Whether a key of `allowed_32` is a transition that an agent of 0.4.0 wrote. */
+/** Returns whether a key of `allowed_32` holds a part of the shell commands in the format of release 0.4.0. */
 export function isPairKey(key: Uint8Array): boolean {
   return key[PAIR_KEY_LAYOUT.offsets.mark] === PAIR_MARK_BYTE;
 }
 
 /**
- * Writes the tables that an agent of 0.4.0 left among the paths to `shell_tables`. Call before attaching the program.
- * The entries of that agent stay, because its program still reads them. Rejects with a NativeError.
+ * Copies the shell commands that an agent of release 0.4.0 stored in `allowed_32` to the `shell_tables` map. Call this
+ * before attaching the new program. The old entries stay, because the old program still reads them. Rejects with a
+ * NativeError.
  */
 export async function convertReleasedTables({
   allowed,
@@ -65,7 +67,7 @@ export async function convertReleasedTables({
     if (table !== undefined) tables.set(list, table);
   }
   if (tables.size === 0) return;
-  // After a rollback, the map can still hold a longer table under the same ID.
+  // After a rollback to 0.4.0, the map can still hold a longer table under the same ID. Delete its surplus blocks.
   for (const [key] of pairsOf(await shellTables.entries())) {
     const table = tables.get(listOf(key));
     if (table !== undefined && blockOf(key) >= countBlocks(table)) shellTables.delete(key);

@@ -9,14 +9,15 @@ const VALUE_BYTES = 4;
 const DATED = Buffer.from('/..');
 const SHORTENED = u32(AllowedFlag.ALLOWED_IF_SHORTENED);
 
-/** Whether an entry matches only where the program left out kubelet's dated directory. */
+/** Returns whether an allow-list entry is a path from which kubelet's dated volume directory was removed. */
 export function isShortenedEntry({ values }: MapEntries, index: number): boolean {
   return readU32(values, index * VALUE_BYTES) === AllowedFlag.ALLOWED_IF_SHORTENED;
 }
 
 /**
- * Adds an entry without kubelet's dated directory for each inherited path that has one. Call before attaching
- * the program. If a table is full, adds all other entries and rejects with a NativeError.
+ * For each path in the allow-list maps that contains kubelet's dated volume directory (`..2026_03_01_08_00_00.1`), adds
+ * an entry without that directory. Call this before attaching the program. If a map is full, the function still adds
+ * the other entries, and then rejects with a NativeError.
  */
 export async function addShortenedEntries(tables: readonly AllowedTable[]): Promise<void> {
   const failures: unknown[] = [];

@@ -1,5 +1,5 @@
-// Finds the read-only volumes of a container that it can write all the same, through another mount of the same files.
-// Such a volume must not count as read-only.
+// Finds the read-only volumes that a container can still change, because it has a writable mount of the same files. A
+// policy that allows the files of read-only volumes must not trust those volumes.
 
 import { readFileSync, readlinkSync } from 'node:fs';
 import { posix } from 'node:path';
@@ -8,33 +8,39 @@ import { setNewest } from '@runtime-enforcer/api/base/bounded-map';
 import { WRITABLE_MOUNTS_MAX } from './gen/abi.ts';
 import { HOST_PID, readMounts, readOption, type Mount } from './mount-info.ts';
 
-/** About 30,000 mounts. */
+/** The most that is read of the host's mountinfo, enough for about 30,000 mounts. */
 const HOST_BYTES_MAX = 8 * 1024 * 1024;
-/** Components of one path, including those of its links. */
+/** The maximum number of path components that are followed to resolve one path, including those of symbolic links. */
 const STEPS_MAX = 128;
 const STORES_MAX = 16;
-/** A lookup in one of these can block, and none can hold an upper layer. */
+/** Matches the types of remote file systems. A lookup in one can block, and none can hold an overlay's upper layer. */
 const REMOTE_TYPES = /^(?:nfs|fuse|cifs|smb|ceph|lustre|autofs)/;
 
-/** What the mounts of a container show. */
+/** What the agent has derived from a container's mounts about the files that the container can change. */
 export interface MountFacts {
-  /** See {@link findWritableMounts}. Absent: no volume counts as read-only. */
+  /**
+   * The IDs of the read-only mounts whose files the container can write through another mount; see
+   * {@link findWritableMounts}. If the field is absent, no volume of the container counts as read-only.
+   */
   readonly writableMounts?: readonly number[];
-  /** The overlay of its root refuses to rename a directory of the image. */
+  /** Set if the container's root overlay refuses to rename the directories of the image. */
   readonly hasFixedDirectories?: true;
 }
 
-/** A file or directory, whichever mount shows it. */
+/** The location of a file or directory within its file system, independent of where that is mounted. */
 export interface Place {
-  /** The names of its file system: the device, and for NFS the server. */
+  /** The identifiers of the file system: its device number and, for NFS, the server's name and address. */
   readonly systems: readonly string[];
   readonly path: string;
 }
 
-/** Creates a function that reads the facts for the first process of a container. It never throws. */
+/** Returns a function that reads the {@link MountFacts} of a container, given its first process. It never throws. */
 export function createMountReader(): (pid: number, rootDevice: number) => MountFacts {
   const stores = new Map<string, Place | undefined>();
-  /** Runtimes keep upper layers at `STORE/ID/NAME`, so the mounts of the host are read once. */
+  /**
+   * Finds a container's writable overlay layer on the host. Runtimes keep these layers at `STORE/ID/NAME`, so the
+   * location of `STORE` is cached, and the host's mounts are read only once for it.
+   */
   const locate = (upper: string): Place | undefined => {
     const store = posix.dirname(posix.dirname(upper));
     if (!stores.has(store)) {
@@ -58,11 +64,10 @@ export function createMountReader(): (pid: number, rootDevice: number) => MountF
 }
 
 /**
- * The ids of a container's read-only mounts that share files with one of its writable mounts, or with its upper layer.
- *
- * @param locate finds a path of the host
- * @returns undefined if no volume may count as read-only: there are more such mounts than the kernel holds, or the
- * process has changed its root, which hides mounts
+ * Returns the IDs of a container's read-only mounts that share files with one of its writable mounts, or with the
+ * writable layer of its root. Returns undefined if no volume may count as read-only. That happens if there are more
+ * such mounts than the kernel can store, or if the process has changed its root, which hides mounts.
+ * @param locate resolves a path on the host
  */
 export function findWritableMounts(
   mounts: readonly Mount[],
@@ -90,11 +95,11 @@ export function findWritableMounts(
   return ids.length > WRITABLE_MOUNTS_MAX || ids.includes(0) ? undefined : ids;
 }
 
-/** The mount points of the read-only volumes that move when the container renames a directory above them. */
+/** Returns the mount points of the read-only volumes that the container can move by renaming a parent directory. */
 export function findMovableVolumes(mounts: readonly Mount[]): readonly string[] {
   const byMountPoint = new Map(mounts.map((mount) => [mount.mountPoint, mount]));
   const isMovable = ({ mountPoint }: Mount): boolean => {
-    // A mount point itself cannot be renamed. Another directory can, if the nearest mount above it is writable.
+    // A mount point cannot be renamed. An ordinary parent directory can be, if the mount that contains it is writable.
     let hasDirectory = false;
     for (let path = mountPoint; path.length > 1;) {
       path = posix.dirname(path);
@@ -110,15 +115,16 @@ export function findMovableVolumes(mounts: readonly Mount[]): readonly string[] 
 }
 
 /**
- * Follows an absolute path through the links and mounts of the host. Undefined if it leads nowhere.
- * @param readLink returns undefined for another kind of file, and throws for a missing one
+ * Resolves an absolute path through the host's symbolic links and mounts. Returns undefined if the path does not exist,
+ * is too deep, or crosses a remote file system.
+ * @param readLink returns a link's target, returns undefined for any other file, and throws for a missing file
  */
 export function findOnHost(
   path: string,
   mounts: readonly Mount[],
   readLink: (path: string) => string | undefined,
 ): Place | undefined {
-  // The deepest mount point, and of equal ones the last.
+  // A file belongs to the deepest mount point above it. If several mounts have that mount point, the last one wins.
   const sorted = mounts.toSorted((one, other) => one.mountPoint.length - other.mountPoint.length);
   const mountOf = (file: string): Mount | undefined =>
     sorted.findLast(({ mountPoint }) => isWithin(file, mountPoint));
@@ -154,7 +160,10 @@ function readHostLink(path: string): string | undefined {
   }
 }
 
-/** NFS shows every mount as its root, and makes another device for other options. Only the source names the directory. */
+/**
+ * Returns which directory of which file system a mount shows. For NFS, only the mount's source names it: the root is
+ * always `/`, and the same server gets another device number for other mount options.
+ */
 function toPlace(mount: Mount): Place {
   const [, server, path] = (mount.type.startsWith('nfs') ? /^(.+?):(\/.*)$/s.exec(mount.source) : null) ?? [];
   if (server === undefined || path === undefined) return { systems: [mount.device], path: mount.root };
@@ -173,19 +182,25 @@ function isWithin(path: string, directory: string): boolean {
   return `${path}/`.startsWith(directory.endsWith('/') ? directory : `${directory}/`);
 }
 
-/** Compares names only, for a runtime that has a mount namespace of its own or passes relative paths. */
+/**
+ * Guesses from the path names whether a mount shows the container's writable layer. This is the fallback when that
+ * layer cannot be found on the host, because the runtime has its own mount namespace or passes relative paths.
+ */
 function mayShow({ root }: Mount, upper: string): boolean {
   const layer = `/${upper.split('/').slice(-2).join('/')}/`;
   return root !== '/' && (`/${upper}/`.includes(`${root}/`) || `${root}/`.includes(layer));
 }
 
-/** Leaves out what holds no programs, such as the parts of /proc that the runtime masks. */
+/** Returns whether a mount is read-only and can hold programs. The runtime's masks over /proc and /sys do not count. */
 function isReadOnlyVolume({ options, type, root, mountPoint }: Mount): boolean {
   const isMask = type === 'proc' || (root === '/null' && /^\/(proc|sys)\//.test(mountPoint));
   return options.includes('ro') && !options.includes('noexec') && !isMask;
 }
 
-/** The kernel shows an option of an overlay only if it differs from the module's parameter. */
+/**
+ * Returns whether an option of an overlay mount is off. The kernel lists the option only if it differs from the overlay
+ * module's parameter, so that parameter is the fallback.
+ */
 function isOff(overlay: Mount, name: string): boolean {
   try {
     const value = readOption(overlay, name) ?? readFileSync(`/sys/module/overlay/parameters/${name}`, 'utf8');

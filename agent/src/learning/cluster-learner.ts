@@ -1,6 +1,6 @@
-// Learns into proposals on the API server. A learned path stays pending in its container's track until the namespace is
-// known to be selected, the pod's workload is verified, and the proposal lists the path. Its execs then become
-// observations, which the controller reads.
+// Implements learning in a cluster, where proposals are objects on the API server. A learned path is buffered until its
+// namespace is known to be selected for learning, the pod's workload is verified, and the path is written to the
+// proposal. The details of the path's execs then go to the controller, as an observation for the proposal's status.
 
 import type { ExecutablePath } from '@runtime-enforcer/api/paths/executable-path';
 import { learnedOrigin } from '@runtime-enforcer/api/learning/hook-command';
@@ -28,12 +28,15 @@ import { createObservationRecorder } from './observation-recorder.ts';
 import { ProposalWriter, type WriterTimings } from './proposal-writer.ts';
 import { createRejectionLog } from './rejection-log.ts';
 
-/** How long reconciling may block the event loop. */
+/** The longest time for which processing buffered paths may block the event loop. */
 const SLICE_MS = 4;
-/** Observations of each kind of unlisted path, for one container. */
+/**
+ * How many paths of one container are reported to the controller although the allow-list does not store them. The limit
+ * applies separately to host files, to paths that match a pattern, and to paths that did not fit.
+ */
 const MAX_SAMPLES = 5;
 
-/** Sizes of the learner's buffers. */
+/** The number of items in each of the learner's buffers. */
 export type LearningState = Readonly<Record<'containers' | 'pending' | 'followed' | 'observations', number>>;
 
 export interface ClusterLearner extends Learner {
@@ -44,9 +47,9 @@ interface ClusterLearnerOptions extends LearnerOptions {
   readonly client: ApiClient;
   readonly nodeName: string;
   readonly selector: LabelSelector;
-  /** The caller stops it. */
+  /** The cache of pods and their owners. The learner does not stop it; the caller does. */
   readonly pods: PodCache;
-  /** Whether a policy has the proposal's name or was promoted from it. */
+  /** Returns whether a policy exists that has the proposal's name, or that was promoted from the proposal. */
   readonly isPromoted: (namespace: string, proposalName: string) => boolean;
   readonly observations: CumulativeLog<NodeObservation>;
   readonly containers: () => Iterable<BoundContainer>;
@@ -59,8 +62,8 @@ interface ClusterLearnerOptions extends LearnerOptions {
 type Target = Extract<PodIdentity, { kind: 'workload' }> & { readonly name: string };
 
 /**
- * Creates the learner with the API server as its output. Start it after the policy cache has synced, because `isPromoted`
- * depends on it. `start` does not wait for the API server.
+ * Creates a learner that writes proposals to the API server. Start it only after the policy cache has synced, because
+ * `isPromoted` depends on that cache. `start` does not wait for the API server.
  */
 export function createClusterLearner(options: ClusterLearnerOptions): ClusterLearner {
   const output = new ClusterOutput(options, (container, programs) => learner.running(container, programs));
@@ -78,25 +81,28 @@ class ClusterOutput implements LearningOutput {
   readonly #writer: ProposalWriter;
   readonly #queue: WorkQueue;
 
-  /** Whether each namespace is selected. Nothing can be created in a terminating one. */
+  /** For each namespace, whether it is selected for learning. A terminating namespace never is. */
   readonly #selectedNamespaces: ObjectStore<boolean>;
   readonly #namespaceWatch: Reflector;
-  /** Whether each proposal with the promote label is marked for promotion. */
+  /** For each proposal that has the promote label, whether the label's value asks for promotion. */
   readonly #markedProposals: ObjectStore<boolean>;
   readonly #promotionWatch: Reflector;
 
-  /** Paths to reconcile. A new path does not cause a pass over all pending paths of its container. */
+  /**
+   * The buffered paths that must be processed, by container. Listing them avoids a pass over all buffered paths of a
+   * container for each new path.
+   */
   readonly #dirty = new Map<Track, Set<ExecutablePath> | 'all'>();
   /** The ids of the containers whose running programs have been read, or are queued for it. */
   readonly #snapshotIds = new Set<string>();
-  /** Reads one container at a time. */
+  /** The last queued read of running programs. The reads are chained so that one container is read at a time. */
   #snapshotReading = Promise.resolve();
-  /** The containers whose probes and hooks have been resolved to paths. */
+  /** The containers for which the commands of probes and lifecycle hooks have already been resolved to paths. */
   readonly #withResolvedCommands = new WeakSet<Track>();
   #isSynced = false;
   #isStopped = false;
 
-  /** @param onRunning receives the programs that a container was running when its learning began */
+  /** Sets up the watches. `onRunning` receives the programs that a container was running when its learning began. */
   constructor(options: ClusterLearnerOptions, onRunning: Learner['running']) {
     const { client, nodeName, selector, isPromoted, log, counters } = options;
     const timings = options.timings?.watches ?? {};
@@ -131,7 +137,7 @@ class ClusterOutput implements LearningOutput {
     this.#promotionWatch = createReflector({
       client,
       resource: WORKLOAD_POLICY_PROPOSALS,
-      // Proposals without the label change far more often and are not watched.
+      // Watch only the proposals that have the promote label. The others change far more often.
       labelSelector: PROMOTE_LABEL,
       store: this.#markedProposals,
       timings,
@@ -179,7 +185,7 @@ class ClusterOutput implements LearningOutput {
     ]);
     if (this.#isSynced) for (const [track, paths] of this.#dirty) this.#reconcile(track, paths);
     await this.#writer.stop();
-    // Records the observations of the paths that the writer has just flushed.
+    // The writer has just written its last paths. Process them once more, so that their observations are recorded.
     for (const track of this.#tracks.all()) this.#reconcile(track, 'all');
     this.#options.counters.add('learned_paths_lost', this.#tracks.pending);
     this.#recorder.stop();
@@ -192,7 +198,8 @@ class ClusterOutput implements LearningOutput {
       this.#options.counters.add('learned_paths_refused');
       return;
     }
-    // The kernel's counters are read late, and must not bring back what a user has deleted.
+    // Repeats are read from the kernel with a delay. Ignore those from before the proposal was deleted, or they would
+    // recreate the proposal that a user has just removed.
     if (kind === 'repeat' && execs.lastMs < track.proposalDeletedMs) return;
     if (!this.#tracks.add(track, path, execs)) return;
     const paths = this.#dirty.get(track) ?? new Set();
@@ -204,7 +211,10 @@ class ClusterOutput implements LearningOutput {
     return this.#tracks.get(containerId)?.rejected === false;
   }
 
-  /** Learns the running programs of a container once, when its namespace is selected or the agent has restarted. */
+  /**
+   * Learns the programs that a container is already running. This is done once for each container, when its namespace
+   * becomes selected or after the agent has restarted.
+   */
   resume(container: BoundContainer): void {
     const { readRunning, log } = this.#options;
     const { containerId, namespace, labels, podName, containerName } = container;
@@ -253,12 +263,14 @@ class ClusterOutput implements LearningOutput {
   #onProposalDeleted(key: string, readAtMs: number): void {
     const { now = Date.now } = this.#options;
     this.#recorder.forget(key);
-    // A container that started after that read has added nothing to the deleted proposal.
+    // Skip the containers that started after the proposal was last read, because they added nothing to the deleted one.
     for (const track of this.#tracks.ofProposal(key))
       if (track.createdMs <= readAtMs) track.proposalDeletedMs = now();
   }
 
-  /** Returns 0 if paths are left, so that the queue continues in its next turn. */
+  /**
+   * Processes buffered paths for up to `SLICE_MS`. If the time runs out, returns 0, so that the queue calls it again.
+   */
   async #reconcileSlice(): Promise<number | undefined> {
     await nextTurn();
     const endMs = performance.now() + SLICE_MS;
@@ -301,7 +313,7 @@ class ClusterOutput implements LearningOutput {
       }
       return undefined;
     }
-    // Any other container is an ephemeral debug container.
+    // A container that is not in the pod's spec is an ephemeral debug container, and is not learned.
     if (!identity.commands.has(track.containerName)) return undefined;
     const name = identity.workload.proposalName;
     if (objectNameError(name, []) !== undefined) return undefined;
@@ -314,7 +326,8 @@ class ClusterOutput implements LearningOutput {
       this.#options.counters.add('learned_paths_lost', track.pending.size);
       this.#tracks.clear(track);
     } else if (track.pending.size > 0) {
-      // The pod may be deleted soon.
+      // The container has ended, so its pod may be deleted soon. Look up the pod's workload while that is still
+      // possible.
       this.#pods.lookUp(track, 'urgent');
     }
   }
@@ -322,7 +335,8 @@ class ClusterOutput implements LearningOutput {
   #reconcilePath(track: Track, target: Target, path: ExecutablePath, execs: PendingExecs): void {
     const { containerName, namespace } = track;
     const isHostFile = execs.foreignRoot === true;
-    // A host file is never added to an allow-list, and execs without a count only add facts to an observation.
+    // Two cases add no path to the proposal: a file of the host, which is never put on an allow-list, and an update
+    // with a count of 0, which only adds details to an existing observation.
     const addsNoPath = isHostFile || execs.count === 0;
     const offer = addsNoPath
       ? this.#writer.stateOf(namespace, target.name)
@@ -337,7 +351,8 @@ class ClusterOutput implements LearningOutput {
     if (offer === 'refused') this.#options.counters.add('learned_paths_refused');
     if (offer === 'stopped') return;
 
-    // Paths that no allow-list stores are observed as samples. A refused one shows the controller that the proposal is full.
+    // A container can run any number of paths that the allow-list does not store, so report only a few of them. A
+    // reported path that did not fit shows the controller that the proposal is full.
     if (isHostFile || offer !== 'listed') {
       const samples = track.samples[offer === 'listed' ? 'host' : offer];
       if (samples.size < MAX_SAMPLES) samples.add(path);

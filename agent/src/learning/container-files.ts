@@ -1,4 +1,4 @@
-// Remembers the scripts, libraries and interpreters that one learned container has used, within limits.
+// Remembers which scripts, libraries and interpreters one container has used during learning, up to a fixed number.
 
 import { isRestrictable } from '@runtime-enforcer/api/learning/callers';
 import { loadKey } from '@runtime-enforcer/api/learning/learned-files';
@@ -20,9 +20,12 @@ const KINDS = new Map<ExecEvent['reason'], ExecutableKind>([
 ]);
 
 export interface ContainerFiles {
-  /** Adds an exec, and returns the script that its caller ran, if that is known. */
+  /** Records an exec. If the caller was running a script that can be identified, returns the path of that script. */
   addExec(event: ExecEvent, path: string): string | undefined;
-  /** Adds a library or an interpreter. Returns what is new, so that a flood of files costs no merge. */
+  /**
+   * Records the use of a library or an interpreter. Returns undefined if that adds nothing new, so that a container
+   * which loads many files causes no further work.
+   */
   addLoad(event: ExecEvent): ObservedLoads | undefined;
 }
 
@@ -32,7 +35,8 @@ export function createContainerFiles(): ContainerFiles {
   let isIncomplete = false;
   return {
     addExec({ command, pid, parentPid, caller }, path) {
-      // A process has the name of the file that it executed, and a script's process the file of its interpreter.
+      // For a script, the kernel reports the interpreter as the caller, but the process name is that of the script. So
+      // find the script among the earlier execs by that name, preferring an exec of this process or of its parent.
       const named = execs.filter(({ name }) => name === command);
       const own = named.findLast((each) => each.pid === pid || each.pid === parentPid);
       const paths = new Set((own ? [own] : named).map((each) => each.path));

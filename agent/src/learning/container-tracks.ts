@@ -1,5 +1,5 @@
-// Buffers learned paths until a proposal lists them. Each container has one track, and the buffer is bounded for each
-// container and for the node.
+// Buffers learned paths until they are written to a proposal. The buffer of one container is a {@link Track}. There are
+// size limits for each container and for the whole node.
 
 import type { Writable } from '@runtime-enforcer/api/base/writable';
 import type { ExecOrigin } from '@runtime-enforcer/api/resources/exec-origin';
@@ -12,14 +12,16 @@ import type { AgentCounters } from '../base/metrics.ts';
 import { podKey } from '../pods/known-pod.ts';
 import type { Execs } from './learning-output.ts';
 
-/** Containers of a node, including ended ones with pending paths. */
+/** The maximum number of containers with a buffer, including ended containers whose paths are not yet written. */
 const MAX_TRACKS = 8_192;
-/** Pending paths of one container. */
+/** The maximum number of buffered paths for one container. */
 const MAX_PENDING = 4 * MAX_LEARNED_PATHS;
-/** Total length of pending paths and their callers, which accumulate while the API server is unavailable. */
+/**
+ * The maximum total length of the buffered paths and their details. They pile up while the API server is unavailable.
+ */
 const MAX_CHARACTERS = 16 * 1024 * 1024;
 
-/** The pending execs of one path. */
+/** The buffered execs of one path, merged into one summary. */
 export type PendingExecs = Omit<Execs, 'origin'> & { readonly origins: Iterable<ExecOrigin> };
 
 /** The learning state of a container. */
@@ -30,28 +32,37 @@ export interface Track extends Pick<BoundContainer, 'pid' | 'mountNamespace' | '
   readonly podName: string;
   readonly podUid: string;
   readonly podKey: string;
-  /** The labels suggest a Job, whose pod may be deleted soon. Only a hint, because tenants choose labels. */
+  /**
+   * Whether the pod's labels suggest that it belongs to a Job, and so may be deleted soon. This is only a hint, because
+   * a tenant can set any labels.
+   */
   readonly isOfJob: boolean;
-  /** When the container's first exec arrived, by `performance.now()`. */
+  /** The `performance.now()` time at which the container's first exec arrived. */
   readonly createdMs: number;
-  /** Paths that are not in a proposal yet. */
+  /** The learned paths that are not yet known to be in a proposal. */
   readonly pending: Map<ExecutablePath, PendingExecs>;
-  /** Paths that no allow-list stores are unlimited in number. Only these get observations. */
+  /**
+   * The few paths that are reported to the controller although the allow-list does not store them: files of the host,
+   * paths that match a pattern, and paths that did not fit.
+   */
   readonly samples: Readonly<Record<'host' | 'matched' | 'refused', Set<ExecutablePath>>>;
-  /** The pod is permanently excluded from learning. */
+  /** Whether the container is permanently excluded from learning, for example because its workload is unsupported. */
   rejected: boolean;
-  /** `namespace/name` */
+  /** The `namespace/name` of the container's proposal, once its workload is known. */
   proposal: string | undefined;
-  /** When the agent found that a proposal of this container was deleted. Unix epoch, in milliseconds; 0 if none was. */
+  /** When the agent noticed that the container's proposal was deleted, in milliseconds since 1970, or 0 for never. */
   proposalDeletedMs: number;
 }
 
-/** A bounded buffer of pending paths by container. */
+/** The learned paths of all containers that are not yet written to a proposal. */
 export interface ContainerTracks {
-  /** Finds or creates the track; undefined at the limit. */
+  /** Returns a container's buffer, and creates it if necessary. Returns undefined if there are too many containers. */
   of(container: BoundContainer): Track | undefined;
   get(containerId: string): Track | undefined;
-  /** Returns false if the path is dropped. Paths over a limit are counted as lost. */
+  /**
+   * Buffers the execs of a path. Returns false if the container is excluded, or if a limit is reached, in which case
+   * the path is counted as lost.
+   */
   add(track: Track, path: ExecutablePath, execs: Execs): boolean;
   drop(track: Track, path: ExecutablePath): void;
   clear(track: Track): void;
@@ -59,11 +70,11 @@ export interface ContainerTracks {
   assign(track: Track, proposal: string): void;
   ofProposal(proposal: string): Track[];
   all(): Iterable<Track>;
-  /** Deletes the tracks of ended containers without pending paths. */
+  /** Deletes the empty buffers of the containers that are not in `presentIds`. */
   retain(presentIds: ReadonlySet<string>): void;
   keysInUse(): { readonly pods: ReadonlySet<string>; readonly proposals: ReadonlySet<string> };
   readonly size: number;
-  /** Number of pending paths of all containers. */
+  /** The number of buffered paths, summed over all containers. */
   readonly pending: number;
 }
 
@@ -187,7 +198,10 @@ function sizeOf(path: ExecutablePath, { callers, shellStarts, loads }: ExecTrait
   );
 }
 
-/** If an operator controls the Job, the workload is the operator's resource, and only the alias names the Job. */
+/**
+ * Returns whether a pod belongs to a Job or CronJob. If an operator controls the Job, the workload is the operator's
+ * resource, and the Job appears only in `alias`.
+ */
 function isOfJob({ kind, alias }: PodWorkload): boolean {
   return [kind, alias?.kind].some((each) => each === 'Job' || each === 'CronJob');
 }

@@ -1,5 +1,5 @@
-// Learns into a directory, for standalone mode: one proposal file for each workload. Paths are collected for a moment,
-// and then merged into the file.
+// Implements learning for the standalone agent, which writes one proposal file for each workload into a directory.
+// Learned paths are collected for a moment, and then merged into the file.
 
 import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -30,20 +30,20 @@ import {
   ProposalFileError,
 } from './proposal-file.ts';
 
-/** Debounce, so that the start of a container causes one write. */
+/** How long execs are collected before the file is written, so that the start of a container causes only one write. */
 const WRITE_DELAY_MS = { new: 300, repeat: 5_000 };
 const RETRY_MS = 5_000;
-/** Limits disk usage, because a tenant can create any number of workloads. */
+/** The maximum number of proposal files. It limits disk usage, because a tenant can create any number of workloads. */
 const MAX_PROPOSALS = 2_000;
-/** Pending observations of one proposal. */
+/** The maximum number of distinct execs that wait to be written to one proposal. */
 const MAX_PENDING = 4 * MAX_LEARNED_PATHS;
-/** How long a full proposal rejects new paths before its file is read again. */
+/** How long new paths are refused for a full proposal, before its file is read again to see whether there is room. */
 const FULL_CACHE_MS = 30_000;
 
 export interface FileOutputOptions {
   readonly directory: string;
   readonly nodeName: string;
-  /** Whether a policy has the proposal's name or was promoted from it. */
+  /** Returns whether a policy exists that has the proposal's name, or that was promoted from the proposal. */
   readonly isPromoted: (namespace: string, proposalName: string) => boolean;
   readonly log: Logger;
   readonly counters: AgentCounters;
@@ -62,9 +62,9 @@ interface Proposal {
 export function createFileOutput(options: FileOutputOptions): LearningOutput {
   const { directory, nodeName, isPromoted, log, counters } = options;
   const proposals = new Map<string, Proposal>();
-  /** By container id; undefined for a rejected container. */
+  /** The proposal of each container, by container ID. The value is undefined if the container cannot be learned. */
   const containers = new Map<string, Proposal | undefined>();
-  /** `namespace/name` of every proposal in the directory. */
+  /** The `namespace/name` of every proposal in the directory. */
   const stored = new Set<string>();
 
   const reject = (container: BoundContainer, problem: string): void => {
@@ -109,7 +109,7 @@ export function createFileOutput(options: FileOutputOptions): LearningOutput {
     const batch = new Map(pending);
     const { proposal, added, refused } = learn(current, batch.values());
     await file.write(proposal);
-    // Execs that were added during the write stay pending.
+    // Remove only the execs that were written. Those that arrived during the write stay for the next write.
     for (const [id, written] of batch) {
       const latest = pending.get(id) ?? written;
       if (latest === written) pending.delete(id);
@@ -190,7 +190,7 @@ export function createFileOutput(options: FileOutputOptions): LearningOutput {
         firstSeen: known?.firstSeen ?? new Date(firstMs).toISOString(),
         lastSeen: new Date(lastMs).toISOString(),
       });
-      // Only the observations of a full proposal can change.
+      // A full proposal gets no new paths, only new counts, so its write can wait as long as for repeated execs.
       queue.addAfter(proposal.key, WRITE_DELAY_MS[isFull ? 'repeat' : kind]);
     },
     isLearning: (containerId) => containers.get(containerId) !== undefined,

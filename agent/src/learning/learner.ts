@@ -1,5 +1,5 @@
-// Turns the kernel's records and counters of learned containers into execs, and passes them to an output: proposal
-// files, or proposals on the API server.
+// Learns which programs containers start. It combines the kernel's events with the kernel's counters of repeats, and
+// passes the result to an output, which writes proposals either to files or to the API server.
 
 import type { Writable } from '@runtime-enforcer/api/base/writable';
 import { toObservedCaller, type ReportedCall } from '@runtime-enforcer/api/learning/callers';
@@ -27,13 +27,16 @@ import { createFileOutput, type FileOutputOptions } from './file-output.ts';
 import type { LearningOutput, Execs } from './learning-output.ts';
 import { createProcessSampler, readOwnProcesses, type SamplerTimings } from './process-sampler.ts';
 
-/** Kernel counters that are followed over all containers, and the total length of their paths. */
+/** The maximum number of execs whose repeats are counted on this node. The next limit is their total path length. */
 const MAX_FOLLOWED = 50_000;
 const MAX_FOLLOWED_CHARACTERS = 8 * 1024 * 1024;
-/** Each text of a shell has a counter of its own, so an application can make any number of them. */
+/**
+ * The maximum number of shell commands of one container whose repeats are counted. The kernel keeps a separate counter
+ * for each command, and an application can run any number of different commands.
+ */
 const MAX_FOLLOWED_TEXTS = 64;
 
-/** Keeps the observation of a host file apart from that of a container's file with the same path. */
+/** The prefix for the path of a host file. It keeps that file apart from a container's file with the same path. */
 const HOST_ROOT = Buffer.from('/proc/1/root');
 
 /** Turns the execs of containers without a policy into proposals. */
@@ -42,11 +45,11 @@ export interface Learner {
   events(events: readonly ExecEvent[]): void;
   /** Adds the programs that were already running when learning began. */
   running(container: BoundContainer, programs: readonly RunningProgram[]): void;
-  /** Adds the kernel's counters that changed. */
+  /** Adds the repeats of known execs, from the kernel's counters that have changed. */
   counts(seen: readonly SeenEntry[]): void;
-  /** Ends a reading of the counters. Containers that are not in `presentIds` have ended. */
+  /** Finishes one pass over the kernel's counters, and forgets the containers that are not in `presentIds`. */
   counted(presentIds: ReadonlySet<string>): void;
-  /** Writes pending paths. */
+  /** Stops learning, after writing the paths that are still buffered. */
   stop(): Promise<void>;
 }
 
@@ -54,16 +57,16 @@ export interface LearnerOptions {
   readonly counters: AgentCounters;
   readonly log: Logger;
   readonly readRunning: (container: BoundContainer) => Promise<readonly RunningProgram[]>;
-  /** Record the commands with which applications start a shell. */
+  /** Whether to record the commands that applications pass to a shell. */
   readonly learnCommands?: boolean | undefined;
-  /** Whether the kernel reported libraries and interpreters at a time. */
+  /** Returns whether the kernel was reporting libraries and interpreters at `timeMs`. */
   readonly learnsLoads?: ((timeMs: number) => boolean) | undefined;
   readonly samplerTimings?: SamplerTimings;
-  /** Unix epoch, in milliseconds. */
+  /** Returns the current time, in milliseconds since 1970. */
   readonly now?: () => number;
 }
 
-/** The kernel sends a path with its first exec, and only counts the repeats. */
+/** An exec whose repeats are counted. The path is kept here, because the kernel sends it only with the first exec. */
 interface Followed {
   readonly container: BoundContainer;
   readonly path: ExecutablePath;
@@ -71,13 +74,13 @@ interface Followed {
   count: bigint;
 }
 
-/** Who started a program, and how. */
+/** The caller of an exec, and the arguments that it passed. */
 interface Call extends Pick<ReportedCall, 'caller' | 'command'> {
-  /** The script that the caller runs. */
+  /** The path of the script that the caller was running, if the caller is an interpreter. */
   readonly script: string | undefined;
 }
 
-/** Creates the learner with a directory as its output. */
+/** Creates a learner that writes proposals as files into a directory. */
 export function createFileLearner(options: LearnerOptions & FileOutputOptions): Learner {
   return createLearnerWithOutput(createFileOutput(options), options);
 }
@@ -96,9 +99,12 @@ export function createLearnerWithOutput(
 ): Learner & { followedCount(): number } {
   const followed = new Map<RecordKey, Followed>();
   let characters = 0;
-  /** Records with arguments, by container id. */
+  /** The number of events with recorded arguments, by container ID. */
   const texts = new Map<string, number>();
-  /** By container id. Loads have no path of their own in a proposal, so they are added to `anchor`, the first program. */
+  /**
+   * The files that each container has used, by container ID. Libraries and interpreters have no entry of their own in a
+   * proposal, so they are reported with `anchor`, the first program that was learned for the container.
+   */
   const states = new Map<string, { readonly files: ContainerFiles; anchor?: Followed | undefined }>();
   const stateOf = ({ containerId }: BoundContainer) => {
     const state = states.get(containerId) ?? { files: createContainerFiles() };
@@ -142,7 +148,7 @@ export function createLearnerWithOutput(
 
   const follow = (key: RecordKey, entry: Followed): void => {
     const previous = followed.get(key);
-    // A second record of a key means that the kernel has evicted its counter and started again.
+    // A second event for the same key means that the kernel evicted the counter, and has started again from 1.
     if (previous !== undefined) previous.count = entry.count;
     else if (followed.size < MAX_FOLLOWED && characters + entry.path.length <= MAX_FOLLOWED_CHARACTERS) {
       characters += entry.path.length;
@@ -154,15 +160,16 @@ export function createLearnerWithOutput(
     const { containerId, boundAtStart } = container;
     const { key, timeMs, origin, path, pid, caller, foreignRoot = false } = event;
     const firstProcess = boundAtStart === true && pid === container.pid;
-    // A previous agent may have asked the kernel for texts.
+    // Check the option here too, because a previous agent may have made the kernel record commands.
     const command = learnCommands ? toCommand(event) : undefined;
     const textCount = event.arguments === undefined ? 0 : (texts.get(containerId) ?? 0) + 1;
     const kind = textCount > MAX_FOLLOWED_TEXTS ? 'repeat' : 'new';
     const state = stateOf(container);
     const script = state.files.addExec(event, displayExecutable(path, 'file'));
     const { fileState, readOnlyVolume, initFile } = event;
-    // The loads of a container are complete if the kernel has reported them since its first program.
-    // Without a file state, the root is no overlay and nothing shows which loads are from the image.
+    // The list of a container's libraries is complete only if the kernel has reported them since the container's first
+    // program. It also needs `fileState`, which is missing if the root is not an overlay, to know what is from the
+    // image.
     const isWatched = learnsLoads(timeMs) && caller === FIRST_PROGRAM && fileState !== undefined;
     const traits: Writable<ExecTraits> = toFileFacts({ fileState, readOnlyVolume, initFile });
     if (isWatched) traits.loads = { fromStart: true };
@@ -187,7 +194,8 @@ export function createLearnerWithOutput(
     const state = stateOf(container);
     const loads = state.files.addLoad(event);
     if (loads === undefined) return;
-    // After a restart of the agent, the program that loads the file is the first one that it sees.
+    // After a restart of the agent, no program of this container may be known yet. Then report the library with the
+    // program that loaded it.
     const program = parseExecutablePath(event.caller ?? '');
     if (program.ok)
       state.anchor ??= add(container, {

@@ -4,12 +4,12 @@ import type { ExecutablePath } from '@runtime-enforcer/api/paths/executable-path
 import type { LearnedPath, ExecTraits } from '@runtime-enforcer/api/learning/learned-paths';
 import type { BoundContainer } from '../base/bound-container.ts';
 
-/** Execs of one path in one container. */
+/** A summary of one or more execs of the same path in one container. */
 export interface Execs extends ExecTraits {
   readonly origin: ExecOrigin;
-  /** 0: only adds traits to the path's observation, if it has one. */
+  /** The number of execs. With 0, only the other fields are added to the path's observation, if one exists. */
   readonly count: number;
-  /** Unix epoch, in milliseconds. */
+  /** The time of the first exec, in milliseconds since 1970. */
   readonly firstMs: number;
   readonly lastMs: number;
 }
@@ -19,17 +19,17 @@ export interface LearningOutput {
   start(): Promise<void> | void;
   /** Buffers execs and never blocks. Execs over a limit are dropped and counted. */
   add(container: BoundContainer, path: ExecutablePath, execs: Execs, kind: 'new' | 'repeat'): void;
-  /** Whether the output has accepted the container, so that its repeated execs are needed. */
+  /** Returns whether the output has accepted the container for learning, and so needs the repeats of its execs. */
   isLearning(containerId: string): boolean;
-  /** Called if the kernel counts execs whose path is unknown, as after a restart of the agent. */
+  /** Called when the kernel counts execs of a container whose paths this agent never received, as after a restart. */
   resume?(container: BoundContainer): void;
-  /** Releases the state of all other containers, except for pending paths. */
+  /** Forgets the containers that are not in `presentIds`. Their buffered paths are still written. */
   retain(presentIds: ReadonlySet<string>): void;
-  /** Writes pending paths. */
+  /** Stops the output, after writing the paths that are still buffered. */
   stop(): Promise<void>;
 }
 
-/** Whether the value of a proposal's promotion label ends learning. */
+/** Returns whether the value of a proposal's promote label asks for promotion, which ends learning. */
 export function isMarkedForPromotion(label: string | undefined): boolean {
   return POLICY_MODES.some((mode) => mode === label);
 }

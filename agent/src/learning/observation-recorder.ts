@@ -1,4 +1,5 @@
-// Adds up the execs of each learned path, and writes the totals to the log that the controller reads.
+// Keeps one observation for each learned path: how often it was executed, when, and by which callers. The observations
+// go into a log in memory, from which the controller reads them for the status of the proposals.
 
 import { isDeepStrictEqual } from 'node:util';
 import { hasUnknownCaller } from '@runtime-enforcer/api/learning/callers';
@@ -12,16 +13,18 @@ import type { NodeObservation } from '@runtime-enforcer/api/resources/node-obser
 import type { HookCommand } from '@runtime-enforcer/api/resources/workload-policy-proposal';
 import type { CumulativeLog } from '../violations/log/cumulative-log.ts';
 
-/** Different executables of all workloads of a node. */
+/** The maximum number of observations, over all workloads of this node. */
 const MAX_ENTRIES = 20_000;
-/** Interval at which changed counts are reported. New paths, and changes of the urgent traits, are reported immediately. */
+/**
+ * How often changed counts are written to the log. New paths and changes of the `URGENT` fields are written at once.
+ */
 const REPEATS_MS = 30_000;
 const URGENT = ['callers', 'processes', 'fileState', 'loads'] as const;
 
-/** New execs of one path. */
+/** The execs of one path that have occurred since they were last passed to the recorder. */
 export interface ObservedExecs extends ExecTraits {
   readonly count: number;
-  /** Unix epoch, in milliseconds. */
+  /** The time of the first of these execs, in milliseconds since 1970. */
   readonly firstMs: number;
   readonly lastMs: number;
   readonly origins: readonly ExecOrigin[];
@@ -30,13 +33,16 @@ export interface ObservedExecs extends ExecTraits {
 
 export interface ObservationRecorder {
   start(): void;
-  /** Returns false if the limit of entries is reached. */
+  /** Adds execs to the observation of a path. Returns false if the path is new and there are too many observations. */
   add(proposal: ProposalName, path: LearnedPath, execs: ObservedExecs): boolean;
-  /** Reports the commands of a container with the observation of one of its paths. */
+  /** Attaches the commands of a container's probes and lifecycle hooks to the observation of one of its paths. */
   addCommands(proposal: ProposalName, path: LearnedPath, hookCommands: readonly HookCommand[]): void;
-  /** Ends the entries of all other proposals (`namespace/name`). They stay in the log until they are acknowledged. */
+  /**
+   * Forgets the observations of every proposal whose `namespace/name` is not in `inUse`. They stay in the log until the
+   * controller has acknowledged them.
+   */
   retain(inUse: ReadonlySet<string>): void;
-  /** Ends the entries of a deleted proposal (`namespace/name`), so that its successor does not inherit their evidence. */
+  /** Forgets the observations of a deleted proposal, so that a new proposal with that `namespace/name` starts empty. */
   forget(proposalKey: string): void;
   /** Writes changed counts to the log. */
   flush(): void;
@@ -54,14 +60,17 @@ export function createObservationRecorder(options: {
   readonly log: CumulativeLog<NodeObservation>;
   readonly nodeName: string;
   readonly maxEntries?: number;
-  /** Called when the callers of a path become unknown. */
+  /** Called when the list of a path's callers becomes incomplete. */
   readonly onCallersLost?: () => void;
 }): ObservationRecorder {
   const { log, nodeName, onCallersLost, maxEntries = MAX_ENTRIES } = options;
-  /** By proposal, then by path. */
+  /** The observations, by proposal and then by container name and path. */
   const byProposal = new Map<string, Map<string, { readonly key: string; value: NodeObservation }>>();
   const changed = new Set<{ readonly key: string; value: NodeObservation }>();
-  /** Makes keys unique. Readers add up differences, so a count that restarts needs a new key. */
+  /**
+   * A serial number that makes each key in the log unique. The controller adds up the increases of each key's count, so
+   * a count that starts again from zero needs a new key.
+   */
   let lastEntryId = 0;
   let size = 0;
   let timer: NodeJS.Timeout | undefined;

@@ -1,5 +1,5 @@
-// Finds the files that the processes of a container keep running, as opposed to those that only its start-up runs. It
-// samples the processes a few times after each new exec.
+// Finds out which programs keep running in a container, as opposed to those that run only during its start. To do so,
+// it lists the container's processes a few times after each new exec.
 
 import { readlink } from 'node:fs/promises';
 import { isRestrictable, mayBeApplication } from '@runtime-enforcer/api/learning/callers';
@@ -12,13 +12,16 @@ import type { BoundContainer } from '../base/bound-container.ts';
 import { isGone, readProcessStatus, type RunningProgram } from '../containers/running-programs.ts';
 
 export interface SamplerTimings {
-  /** From a container's latest new exec to its first sample, and between the later ones. Then sampling ends. */
+  /** The delay from a container's latest new exec to the first sample, followed by the delays between later samples. */
   readonly delaysMs: readonly number[];
-  /** How long a process must run a file to count. */
+  /** How long a process must keep running the same file before that file is reported. */
   readonly confirmMs: number;
 }
 
-/** The last exec of a start-up can repeat an earlier one, and so has no record. The later samples find it. */
+/**
+ * The default timings. The late samples are needed because the last exec of a container's start may repeat an earlier
+ * exec, and then the kernel sends no event for it.
+ */
 const TIMINGS: SamplerTimings = { delaysMs: [2_000, 10_000, 30_000, 120_000, 600_000], confirmMs: 3_000 };
 
 /** The file that each process runs, by pid. For a script, it is the interpreter. */
@@ -26,9 +29,9 @@ export type Processes = ReadonlyMap<number, string>;
 
 export interface ProcessSampler {
   start(): void;
-  /** Begins with a container that has started. `onChange` receives the files that began or ceased to run. */
+  /** Starts sampling a container's processes. `onChange` receives the programs that started or stopped running. */
   watch(container: BoundContainer, onChange: (processes: readonly ObservedProcess[]) => void): void;
-  /** Restarts the samples of a watched container, because it has started something new. */
+  /** Restarts the schedule of samples for a watched container, because it has started a new program. */
   touch(containerId: string): void;
   retain(presentIds: ReadonlySet<string>): void;
   stop(): Promise<void>;
@@ -38,23 +41,23 @@ interface Watched {
   readonly container: BoundContainer;
   readonly onChange: (processes: readonly ObservedProcess[]) => void;
   readonly reported: Set<string>;
-  /** Index of the current delay. */
+  /** The position in `delaysMs` that the container has reached. */
   step: number;
-  /** A sample with new files, which the next one must confirm. */
+  /** A sample that found new programs. They are reported only if the next sample, at `untilMs`, finds them again. */
   unconfirmed?: { readonly processes: Processes; readonly untilMs: number } | undefined;
 }
 
 export function createProcessSampler(options: {
   readonly read: (container: BoundContainer) => Promise<Processes>;
   readonly onFailure: (error: unknown) => void;
-  /** Unix epoch, in milliseconds. */
+  /** Returns the current time, in milliseconds since 1970. */
   readonly now: () => number;
   readonly timings?: SamplerTimings | undefined;
 }): ProcessSampler {
   const { read, onFailure, now, timings: { delaysMs, confirmMs } = TIMINGS } = options;
   const watched = new Map<string, Watched>();
 
-  /** Resolves with the time until the next sample. */
+  /** Takes one sample of a container's processes. Returns the delay until the next sample, or undefined to stop. */
   const sample = async (entry: Watched): Promise<number | undefined> => {
     const { container, reported, unconfirmed } = entry;
     const leftMs = (unconfirmed?.untilMs ?? 0) - performance.now();
@@ -70,7 +73,8 @@ export function createProcessSampler(options: {
     const staying = [...processes].filter(([pid, file]) => unconfirmed?.processes.get(pid) === file);
     const begun = new Set(staying.map(([, file]) => file)).difference(reported);
     const running = reported.intersection(files).union(begun);
-    // A program counts as exited only if another one may be the application. Otherwise the container may be stopping.
+    // Report a program as exited only if something that may be the application is still running. Otherwise the program
+    // may have exited just because the container is stopping.
     const exited = [...running].some(mayBeApplication) ? [...reported.difference(files)] : [];
     const time = new Date(now()).toISOString();
     for (const file of exited) reported.delete(file);
@@ -95,7 +99,8 @@ export function createProcessSampler(options: {
   const touch = (containerId: string): void => {
     const entry = watched.get(containerId);
     if (entry === undefined) return;
-    // The sample that is due only confirms the previous one, which lacks what has started now.
+    // If a sample is waiting for confirmation, the next sample only confirms it and cannot report the new program.
+    // Start one step earlier in that case, so that another sample follows soon.
     entry.step = entry.unconfirmed === undefined ? 0 : -1;
     queue.addAfter(containerId, delaysMs[0] ?? 0);
   };
@@ -114,7 +119,10 @@ export function createProcessSampler(options: {
   };
 }
 
-/** The first process of a container and its descendants. Probes and `kubectl exec` are not among them. */
+/**
+ * Returns the programs that a container's first process and its descendants are running. Probes and `kubectl exec` do
+ * not descend from that process, and are left out.
+ */
 export async function readOwnProcesses(
   firstPid: number,
   programs: readonly RunningProgram[],
@@ -134,11 +142,14 @@ export async function readOwnProcesses(
   return new Map([...own].flatMap(({ pid, file }) => (file === undefined ? [] : [[pid, file] as const])));
 }
 
-/** The caller's path in the records of this process, if a policy can restrict it. */
+/**
+ * Returns the path under which the kernel would report this process as the caller of an exec. Returns undefined if a
+ * policy could not refer to that path.
+ */
 async function readFileOf(program: RunningProgram): Promise<string | undefined> {
   const { pid, kind, shortened, foreignRoot, otherMountNamespace } = program;
   if (kind !== 'file' || foreignRoot === true || otherMountNamespace) return undefined;
-  // A shortened path can be that of a script.
+  // For a file in a ConfigMap or Secret volume, `program.path` can name a script. Read the process's real executable.
   const path = executablePathFromBytes(
     shortened ? await readlink(`/proc/${pid}/exe`, 'buffer') : program.path,
   );

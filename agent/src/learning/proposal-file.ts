@@ -1,4 +1,4 @@
-// One proposal on disk, which users may read, edit and remove at any time.
+// Reads and writes one proposal file of the standalone agent. Users may edit or remove the file at any time.
 
 import { mkdir, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
@@ -12,7 +12,7 @@ import type { WorkloadPolicyProposal } from '@runtime-enforcer/api/resources/wor
 import { writeFileAtomically } from '../base/atomic-file.ts';
 import { readBoundedFile } from '../base/bounded-file.ts';
 
-/** `NAME_MAX` of Linux file systems. */
+/** The longest file name that Linux file systems accept (`NAME_MAX`). */
 const MAX_FILE_NAME_BYTES = 255;
 export const PROPOSAL_EXTENSION = '.yaml';
 
@@ -23,15 +23,18 @@ export class ProposalFileError extends Error {
 
 export interface ProposalFile {
   readonly path: string;
-  /** Returns undefined for a missing file. Rejects with a {@link ProposalFileError} for unexpected content. */
+  /**
+   * Reads the proposal, or returns undefined if the file is missing. Rejects with a {@link ProposalFileError} if the
+   * file is unreadable or holds anything else.
+   */
   read(): Promise<WorkloadPolicyProposal | undefined>;
   /** Replaces the file. Rejects with a {@link ProposalFileError}. */
   write(proposal: WorkloadPolicyProposal): Promise<void>;
 }
 
 /**
- * Represents `DIRECTORY/NAMESPACE/NAME.yaml`. Returns undefined if a name is too long, or invalid and could escape
- * the directory.
+ * Returns access to the file `DIRECTORY/NAMESPACE/NAME.yaml`. Returns undefined if the namespace or the name is too
+ * long or invalid, because an invalid name could point outside the directory.
  */
 export function createProposalFile(
   directory: string,
@@ -41,7 +44,7 @@ export function createProposalFile(
   if (!isDnsLabel(namespace) || !isDnsSubdomain(name)) return undefined;
   if (name.length + PROPOSAL_EXTENSION.length > MAX_FILE_NAME_BYTES) return undefined;
   const path = join(directory, namespace, `${name}${PROPOSAL_EXTENSION}`);
-  /** The cached content, valid while the file's signature is unchanged. */
+  /** The proposal as last read or written. It is reused while the file's inode, size and timestamps are unchanged. */
   let last: { readonly signature: string; readonly proposal: WorkloadPolicyProposal } | undefined;
 
   return {

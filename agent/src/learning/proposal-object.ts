@@ -19,7 +19,7 @@ import { collectionPath, objectPath } from '@runtime-enforcer/kube/resource-path
 import { isMarkedForPromotion } from './learning-output.ts';
 import type { OwnedWorkload } from '../pods/owner-chain.ts';
 
-/** Validation errors in one message. */
+/** The maximum number of validation errors that one message lists. */
 const MAX_ERRORS = 3;
 
 /** A proposal is invalid or belongs to another workload. A user must correct it. */
@@ -27,21 +27,21 @@ export class UnusableProposalError extends Error {
   override readonly name = 'UnusableProposalError';
 }
 
-/** A proposal is being deleted, or belongs to a previous workload of the same name. */
+/** Thrown when a proposal is being deleted, or still belongs to an earlier workload of the same name. */
 export class TerminatingProposalError extends Error {
   override readonly name = 'TerminatingProposalError';
 }
 
 /** The result of adding paths to a proposal. */
 export interface ProposalUpdate {
-  /** Undefined if the proposal is unchanged. */
+  /** The object to write to the API server, or undefined if the proposal is unchanged. */
   readonly object: KubeObject | undefined;
   readonly added: readonly LearnedPath[];
-  /** Paths that exceed the limits of a proposal. */
+  /** The paths that were not added, because they exceed the limits of a proposal. */
   readonly refused: readonly LearnedPath[];
   /** The allow-lists after the update. */
   readonly rules: RulesByContainer;
-  /** Changes when a proposal is deleted and created again. */
+  /** The proposal's UID, which shows whether the proposal was deleted and created again. */
   readonly uid: string | undefined;
 }
 
@@ -61,7 +61,8 @@ function createProposal(
 }
 
 /**
- * Adds the missing paths and preserves all other fields.
+ * Computes a proposal with the missing paths added and all other fields preserved. Returns `marked` instead if the
+ * proposal is marked for promotion.
  * @throws UnusableProposalError, TerminatingProposalError
  */
 function updateProposal(
@@ -124,12 +125,18 @@ function ownersOf(
   );
 }
 
-/** Omits `blockOwnerDeletion`: some clusters require the permission to update the owner for it. */
+/**
+ * Builds the owner reference from a proposal to its workload. It omits `blockOwnerDeletion`, for which some clusters
+ * require the permission to update the workload.
+ */
 function ownerReference({ apiVersion, kind, name, uid }: OwnedWorkload): OwnerReference {
   return { apiVersion, kind, name, uid, controller: true };
 }
 
-/** On OpenShift, changing the owners of an object requires the permission to delete it, which agents do not have. */
+/**
+ * Returns whether the API server refused to change a proposal's owner. OpenShift allows that only to clients that may
+ * delete the object, which agents may not.
+ */
 function isAdoptionForbidden(error: unknown): boolean {
   return error instanceof ApiError && error.serverMessage.includes('cannot set an ownerRef');
 }
@@ -150,10 +157,10 @@ function withRules(before: unknown, rules: RulesByContainer): Record<string, unk
   return Object.fromEntries(after) as Record<string, unknown>;
 }
 
-/** Shared by all agents, because `managedFields` grows with each manager name. */
+/** The field manager name of all agents. They share one name, because `managedFields` grows with each name. */
 const FIELD_MANAGER = 'runtime-enforcer-agent';
 
-/** A proposal and its pending paths. More can be added during a write. */
+/** A proposal, and the paths that should be added to it. `pending` can grow while the write is in progress. */
 interface WantedProposal {
   readonly name: string;
   readonly workload: OwnedWorkload;
@@ -161,8 +168,9 @@ interface WantedProposal {
 }
 
 /**
- * Adds paths to a proposal, and creates it if needed.
- * @returns `marked` if it is promoted or marked for promotion; `absent` if it is missing and no path is pending
+ * Adds paths to a proposal on the API server, and creates the proposal if necessary.
+ * @returns the update; or `marked` if the proposal is promoted or marked for promotion; or `absent` if the proposal
+ * does not exist and there are no paths to add
  * @throws ApiError, ConnectionError, ContendedError, UnusableProposalError, TerminatingProposalError
  */
 export async function writeProposal(
@@ -191,7 +199,8 @@ export async function writeProposal(
       ignoreNotFound(error);
     }
     if (pending.size === 0) return 'absent';
-    // Promotion creates the policy before it deletes the proposal. The watches may not have seen either yet.
+    // The proposal may be missing because it was just promoted, and the watches have not seen that yet. Promotion
+    // creates the policy first, so look for the policy before creating the proposal again.
     const policyPath = objectPath({ resource: WORKLOAD_POLICIES, namespace, name: shortName(name) });
     if ((await readObject(client, { path: policyPath, signal })) !== undefined) return 'marked';
     try {

@@ -1,8 +1,9 @@
-// Writes learned paths into proposals. The paths of a workload are collected for a moment and written together, and the
-// writes of a node are rate limited. A path stays pending until the proposal lists it, is full, or is promoted.
-// Proposals are not watched. Each new container causes one read, which shows whether a user has deleted the proposal.
-// The container's first execs wait for that read, which is rate limited like a write. If the proposal is missing or has a new
-// uid, the evidence for the previous one is dropped.
+// Writes learned paths into proposals on the API server. The paths of a workload are collected for a moment and written
+// together, and the node's writes are rate limited. A path stays pending until the proposal lists it, is full, or is
+// promoted.
+// The writer does not watch proposals. To notice that a user has deleted one, it reads the proposal once for each new
+// container, and that container's first execs wait for the read. If the proposal is missing or has a new UID, the
+// observations for the old proposal are dropped.
 
 import { describeError } from '@runtime-enforcer/api/base/errors';
 import type { RulesByContainer } from '@runtime-enforcer/api/resources/container-rules';
@@ -30,29 +31,32 @@ const UNPROCESSABLE = 422;
 const OWNER_MISSING = 410;
 const NAMESPACE_TERMINATING = 'NamespaceTerminating';
 const NOT_FOUND = 'NotFound';
-/** Pending paths of one workload. */
+/** The maximum number of paths that wait to be written for one workload. */
 const MAX_PENDING = 4 * MAX_LEARNED_PATHS;
-/** Paths that did not fit into a proposal, cached to avoid further requests. */
+/** How many paths that did not fit into a proposal are remembered, so that they cause no further requests. */
 const MAX_REFUSED = 1_000;
-/** Workloads of a node. A tenant can create any number of them. */
+/** The maximum number of workloads that are learned on one node. A tenant could create any number of them. */
 const MAX_WORKLOADS = 2_000;
-/** Consecutive responses that the owner is missing, after which pending paths are dropped. */
+/** After this many consecutive responses that the workload does not exist, its pending paths are dropped. */
 const MAX_OWNER_MISSING = 5;
 const MAX_CONCURRENT = 2;
 
 export interface WriterTimings {
-  /** Debounce with 50 % jitter, so that the start of a container causes one write. */
+  /** How long paths are collected, give or take 50 %, so that the start of a container causes only one write. */
   readonly debounceMs: number;
   /** Minimum interval between two writes of one proposal. */
   readonly intervalMs: number;
   readonly writesPerSecond: number;
   readonly burst: number;
-  /** Retry delays for an invalid proposal, and for one that is being deleted. */
+  /** The delay before an invalid proposal is tried again. The next field is for a proposal that is being deleted. */
   readonly invalidRetryMs: number;
   readonly terminatingRetryMs: number;
-  /** How long a promotion is cached that the watches have not seen. */
+  /** How long a proposal is treated as promoted after a write found it so, even if the watches do not show that yet. */
   readonly promotedMs: number;
-  /** After this time a repeated exec reads the proposal again, because a user may have removed paths. */
+  /**
+   * How long the last read of a proposal is trusted. After that, the next exec causes another read, because a user may
+   * have removed paths.
+   */
   readonly freshMs: number;
   readonly backOff: BackOffSettings;
   /** Time limit for writing pending paths at shutdown. */
@@ -72,36 +76,48 @@ const WRITER_TIMINGS: WriterTimings = {
   flushMs: 5_000,
 };
 
-/** `matched`: by a pattern. `stopped`: the proposal is promoted or marked for promotion. `refused`: a limit is reached. */
+/**
+ * What has become of a learned path.
+ * - `listed`: the proposal lists the path.
+ * - `matched`: a pattern in the proposal covers the path.
+ * - `pending`: the path waits for a read or write of the proposal.
+ * - `refused`: the path was not added, because a limit is reached.
+ * - `stopped`: the proposal is promoted or marked for promotion.
+ */
 export type Offer = 'listed' | 'matched' | 'pending' | 'refused' | 'stopped';
 
 interface Proposal {
   readonly name: string;
   workload: OwnedWorkload;
   pending: Map<string, LearnedPath>;
-  /** The paths at the last read or write. */
+  /** The proposal's allow-lists as of the last read or write. */
   listed: RulesByContainer | undefined;
   readonly refused: Set<string>;
-  /** The uid at the last read or write. */
+  /** The proposal's UID as of the last read or write. */
   uid: string | undefined;
   readAtMs: number;
-  /** A container that is younger than the last read waits for the next read. */
+  /** Whether a container that started after the last read is waiting for the proposal to be read again. */
   isReadAwaited: boolean;
   nextWriteMs: number;
   stoppedUntilMs: number;
   ownerMissingCount: number;
   hasLoggedFull: boolean;
-  /** The last logged error, to suppress repeats. */
+  /** The last error that was logged for this proposal. It is kept so that the same error is not logged again. */
   lastError: string;
 }
 
 interface ProposalWriterOptions {
   readonly client: ApiClient;
-  /** Whether the proposal is promoted or marked for promotion. */
+  /** Returns whether the proposal is promoted or marked for promotion. */
   readonly isStopped: (namespace: string, name: string) => boolean;
-  /** Called with a proposal for which `offer` may return a new result. */
+  /**
+   * Called with a proposal's `namespace/name` when {@link ProposalWriter.offer} may give a new result for its paths.
+   */
   readonly onChange: (key: string) => void;
-  /** Called before `onChange` if a proposal was deleted. It was last read at `readAtMs`, by `performance.now()`. */
+  /**
+   * Called before `onChange` when a proposal turns out to be deleted. `readAtMs` is the `performance.now()` time at
+   * which the proposal was last seen.
+   */
   readonly onDeleted: (key: string, readAtMs: number) => void;
   readonly log: Logger;
   readonly counters: AgentCounters;
@@ -115,10 +131,10 @@ export class ProposalWriter {
   readonly #timings: WriterTimings;
   readonly #limiter: ReturnType<typeof createRateLimiter>;
   readonly #queue: WorkQueue;
-  /** By `namespace/name`. */
+  /** The state of each proposal, by `namespace/name`. */
   readonly #proposals = new Map<string, Proposal>();
   #isStopping = false;
-  /** `Retry-After` of the API server applies to all proposals. */
+  /** No proposal is written before this time, because the API server has answered with `Retry-After`. */
   #heldUntilMs = 0;
 
   constructor(options: ProposalWriterOptions) {
@@ -142,9 +158,10 @@ export class ProposalWriter {
   }
 
   /**
-   * Queues a path if needed and returns its state. `onChange` is called when `pending` may have changed.
-   *
-   * @param containerCreatedMs by `performance.now()`. An earlier read of the proposal does not count for this container.
+   * Queues a path for writing, unless the proposal already covers it, and returns what has become of the path. After
+   * the result `pending`, call this method again when `onChange` is called.
+   * @param containerCreatedMs the `performance.now()` time of the container's first exec; the proposal is read again if
+   * it was last read before that
    */
   offer(name: string, workload: OwnedWorkload, path: LearnedPath, containerCreatedMs: number): Offer {
     if (this.#options.isStopped(workload.namespace, name)) return 'stopped';
@@ -160,7 +177,8 @@ export class ProposalWriter {
     const cached = findCachedOffer(proposal, path);
     if (cached !== undefined) {
       if (proposal.readAtMs >= containerCreatedMs || this.#isStopping) return cached;
-      // The programs of a start run only once, so a deleted proposal would never get them.
+      // A user may have deleted the proposal since it was last read. Read it again before trusting the cache, because
+      // the programs of a container's start run only once, and a new proposal would never get them.
       proposal.isReadAwaited = true;
       this.#schedule(key, proposal);
       return 'pending';
@@ -172,7 +190,10 @@ export class ProposalWriter {
     return 'pending';
   }
 
-  /** Like `offer`, for an observation that adds no path: `pending` while the proposal may be about to be created. */
+  /**
+   * Returns the state of a proposal for an observation that adds no path to it. The result is `pending` while the
+   * proposal is about to be created or read again.
+   */
   stateOf(namespace: string, name: string): 'listed' | 'pending' | 'stopped' {
     if (this.#options.isStopped(namespace, name)) return 'stopped';
     const proposal = this.#proposals.get(`${namespace}/${name}`);
@@ -180,13 +201,13 @@ export class ProposalWriter {
     return proposal?.listed === undefined && (proposal?.pending.size ?? 0) > 0 ? 'pending' : 'listed';
   }
 
-  /** The UID of the proposal that lists the paths. Undefined before the first read, and after a promotion or a deletion. */
+  /** Returns a proposal's UID. It is undefined before the first read, and after a promotion or a deletion. */
   uidOf(namespace: string, name: string): string | undefined {
     const proposal = this.#proposals.get(`${namespace}/${name}`);
     return proposal?.listed === undefined ? undefined : proposal.uid;
   }
 
-  /** Deletes the state of all other proposals (`namespace/name`) without pending paths. */
+  /** Forgets every proposal whose `namespace/name` is not in `inUse`, unless it still has paths to write. */
   retain(inUse: ReadonlySet<string>): void {
     for (const [key, { pending }] of this.#proposals) {
       if (pending.size === 0 && !inUse.has(key)) this.#proposals.delete(key);
@@ -203,7 +224,7 @@ export class ProposalWriter {
     else this.#options.onChange(key);
   }
 
-  /** Writes pending paths for at most `flushMs`. */
+  /** Stops the writer, after trying for at most `flushMs` to write the pending paths. */
   async stop(): Promise<void> {
     this.#isStopping = true;
     await this.#queue.stop();
@@ -220,7 +241,7 @@ export class ProposalWriter {
     await Promise.all(Array.from({ length: MAX_CONCURRENT }, flushNext));
   }
 
-  /** Returns the delay until the next attempt, if one is needed. */
+  /** Writes a proposal as soon as the rate limits allow. Returns the delay until the next attempt, if one is needed. */
   async #writeWhenDue(key: string, signal: AbortSignal): Promise<number | undefined> {
     const proposal = this.#proposals.get(key);
     if (proposal === undefined) return undefined;
@@ -237,9 +258,10 @@ export class ProposalWriter {
     const hasRetryAfter = error instanceof ApiError && error.retryAfterMs !== undefined;
     if (hasRetryAfter) this.#heldUntilMs = Math.max(this.#heldUntilMs, performance.now() + retryMs);
     if (proposal === undefined) return;
-    // New paths must not shorten the backoff.
+    // Record the time of the retry, or a new path would trigger a write before the backoff has passed.
     proposal.nextWriteMs = performance.now() + retryMs;
-    // The namespace is terminating or deleted. The 404 for a missing CRD has no reason.
+    // Give up if the namespace is terminating or deleted. A missing CRD also causes a 404, but one without a reason, so
+    // that case is retried.
     const isNamespaceEnding =
       error instanceof ApiError &&
       (error.causes.includes(NAMESPACE_TERMINATING) || error.reason === NOT_FOUND);
@@ -313,7 +335,10 @@ export class ProposalWriter {
     this.#options.onChange(key);
   }
 
-  /** Returns the retry delay for an unusable proposal. Throws other errors, which the queue retries with backoff. */
+  /**
+   * Makes one attempt to write a proposal. Returns a retry delay if the proposal is invalid or is being deleted. Throws
+   * any other error, which the queue retries with backoff.
+   */
   async #attempt(key: string, signal: AbortSignal): Promise<number | undefined> {
     const proposal = this.#proposals.get(key);
     if (proposal === undefined) return undefined;
@@ -384,7 +409,7 @@ export class ProposalWriter {
   }
 }
 
-/** The state of a path at the last read or write. Undefined if the path must be written. */
+/** Returns what became of a path at the last read or write of the proposal, or undefined if it must be written. */
 function findCachedOffer({ listed, refused }: Proposal, path: LearnedPath): Offer | undefined {
   const rules = listed?.get(path.containerName)?.executables;
   if (rules?.allowed.includes(path.executablePath) === true) return 'listed';

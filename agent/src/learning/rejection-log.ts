@@ -6,17 +6,17 @@ import type { Logger } from '@runtime-enforcer/telemetry/logger';
 import type { PodIdentity } from '../pods/workload-lookup.ts';
 import type { Track } from './container-tracks.ts';
 
-/** Unsupported controller kinds that are logged. Tenants can invent any number. */
+/** The maximum number of unsupported workload kinds that are logged. A tenant could invent any number of kinds. */
 const MAX_KINDS = 100;
-/** Log interval for an unchanged API error. */
+/** The minimum time before the same error of the API server is logged again. */
 const REPEAT_MS = 10 * 60_000;
-/** Log interval for pods that were deleted before their lookup. */
+/** The minimum time between two warnings about pods that were deleted before their workload was found. */
 const DELETED_REPEAT_MS = 60_000;
 
 export interface RejectionLog {
   rejected(track: Track, identity: Extract<PodIdentity, { kind: 'rejected' }>): void;
   failed(what: string, error: unknown): void;
-  /** Deletes the state of all other pods. */
+  /** Forgets which warnings were logged for the pods that are not in `pods`. */
   retain(pods: ReadonlySet<string>): void;
 }
 

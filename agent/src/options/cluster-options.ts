@@ -74,14 +74,14 @@ export const CLUSTER_FLAGS = {
 } satisfies FlagSpecs;
 
 export interface ClusterOptions {
-  /** Absent: the service account of the pod. */
+  /** The path of a kubeconfig file. Without it, the agent connects with its pod's service account. */
   readonly kubeconfig?: string;
-  /** Absent: learning is disabled. */
+  /** Selects the namespaces whose workloads are learned. Without it, learning is disabled. */
   readonly learningSelector?: LabelSelector;
   readonly customWorkloads?: readonly WorkloadType[];
   readonly healthAddress?: Address;
   readonly grpcPort: number;
-  /** Absent: the gRPC API is disabled. */
+  /** The directory with the TLS certificates for the gRPC API. Without it, the gRPC API is disabled. */
   readonly grpcCertificateDirectory?: string;
   readonly grpcControllerName: string;
   readonly grpcDebuggerName: string;
@@ -97,7 +97,7 @@ export interface OwnPod {
   readonly namespace: string;
 }
 
-/** @throws UsageError */
+/** Reads the options that apply only in a cluster. Throws a UsageError if one is invalid or missing. */
 export function readClusterOptions(
   flags: Flags<keyof typeof CLUSTER_FLAGS>,
   environment: NodeJS.ProcessEnv,

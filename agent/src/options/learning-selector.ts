@@ -1,7 +1,7 @@
 import { describeError } from '@runtime-enforcer/api/base/errors';
 import { type LabelSelector, toLabelSelector } from '@runtime-enforcer/kube/label-selector';
 
-/** An invalid `--learning-namespace-selector`. */
+/** Thrown when the value of `--learning-namespace-selector` is invalid. */
 export class LearningSelectorError extends Error {
   override readonly name = 'LearningSelectorError';
 }

@@ -16,11 +16,11 @@ const ATTACHMENTS = ['auto', 'lsm', 'fmod_ret'] as const;
 const DENIAL_ERRORS = ['EPERM', 'EACCES'] as const;
 const EXIT_ACTIONS = ['keep', 'release'] as const;
 
-/** Bounds of --capacity, in paths per table. */
+/** The lowest value that `--capacity` accepts, in paths. */
 const MIN_CAPACITY = 1_024;
 const MAX_CAPACITY = 16_777_216;
 
-/** Unlike the default state directory, it survives a reboot. */
+/** The default of `--data-dir`. Unlike the default state directory in /run, it survives a reboot. */
 const DATA_DIRECTORY = '/var/lib/runtime-enforcer';
 
 export const STANDALONE_FLAGS = {
@@ -89,7 +89,7 @@ export const NODE_FLAGS = {
 const RUN_FLAGS = { ...STANDALONE_FLAGS, ...CLUSTER_FLAGS, ...NODE_FLAGS };
 
 export interface RunOptions {
-  /** Present in cluster mode, which excludes the next three options. */
+  /** The options for running in a cluster. If they are set, the three directories below are not. */
   readonly cluster?: ClusterOptions;
   readonly policyDirectory?: string;
   readonly dataDirectory?: string;
@@ -99,22 +99,22 @@ export interface RunOptions {
   readonly nriSocketPath: string;
   readonly nriPluginIndex: string;
   readonly onExit: (typeof EXIT_ACTIONS)[number];
-  /** Paths per common table; absent: the default of the kernel side. */
+  /** The value of `--capacity`, which sizes the BPF maps. Without it, `DEFAULT_CAPACITY` in load-plan.ts applies. */
   readonly capacity?: number;
-  /** Absent: `EPERM`. */
+  /** The error that a denied exec returns. The default is `EPERM`. */
   readonly denialError?: (typeof DENIAL_ERRORS)[number];
   readonly attachment: (typeof ATTACHMENTS)[number];
   readonly metricsAddress?: Address;
   readonly stateDirectory: string;
   readonly logLevel: LogLevel;
-  /** Whether a container that cannot be bound starts unenforced. */
+  /** Whether a container may start unchecked if the agent cannot apply its policy (`NRI_FAILOPEN`). */
   readonly failOpen: boolean;
-  /** Overrides `failOpen` for a container whose policy does not exist. */
+  /** Whether a container may start if its policy does not exist (`POLICY_FAILOPEN`). It defaults to `failOpen`. */
   readonly policyFailOpen?: boolean;
   readonly nodeName: string;
 }
 
-/** Reads the options of `agent` without a command. Throws a {@link UsageError}. */
+/** Reads the options with which the agent runs when no command is given. Throws a {@link UsageError}. */
 export function readRunOptions(args: readonly string[], environment: NodeJS.ProcessEnv): RunOptions {
   const flags = parseFlags(args, RUN_FLAGS, { strict: true });
   const policyDirectory = flags.given('policy-dir');
@@ -134,7 +134,7 @@ export function readRunOptions(args: readonly string[], environment: NodeJS.Proc
     attachment: flags.choice('attachment', ATTACHMENTS),
     stateDirectory: flags.text('state-dir'),
     logLevel: flags.choice('log-level', LOG_LEVELS),
-    // Any other value fails closed.
+    // Only the exact value `true` lets containers start unchecked, so that a typo fails closed.
     failOpen: environment['NRI_FAILOPEN'] === 'true',
     nodeName: [flags.given('node-name'), environment['NODE_NAME']].find(Boolean) ?? hostname(),
   };

@@ -16,12 +16,12 @@ import {
 } from '../kernel/gen/abi.ts';
 
 // Encodes path patterns as entries of the BPF maps, in the format that bpf/pattern.h describes. The "shape" of a
-// pattern tells the BPF program where the wildcards stand after the pattern's fixed directory. In the strings of this
-// file, each character stands for one byte.
+// pattern is the position of its wildcards after its fixed directory, which the BPF program needs for the lookup. In
+// the strings of this file, each character stands for one byte.
 
 const STORED_STAR = '\0/';
 const DIRECTORY_HASH_MULTIPLIER = 0x9e3779b97f4a7c15n;
-/** The value in `pattern_hints` which tells the BPF program to look up the wildcard positions in the allow-list. */
+/** The value in `pattern_hints` that makes the BPF program look up the wildcard positions in the allow-list. */
 export const SEVERAL_SHAPES = BigInt(ShapeFlag.SHAPE_MORE);
 
 export interface TableEntry {

@@ -1,4 +1,4 @@
-// Maintains the BPF map `pattern_hints`, which tells the BPF program after which directories a pattern may have a
+// Maintains the BPF map `pattern_hints`, from which the BPF program learns after which directories a pattern may have a
 // wildcard. All allow-lists share the map, so this module tracks which values they need at each index.
 
 import type { PathPattern } from '@runtime-enforcer/api/paths/path-pattern';

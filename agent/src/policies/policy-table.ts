@@ -411,7 +411,7 @@ export class PolicyTable {
 
   /**
    * Returns a further reference to an inherited policy ID that another container has already claimed. Returns undefined
-   * if the ID is gone, or if its rule does not cover this container.
+   * if the ID has been freed, or if its rule does not cover this container.
    */
   #joinInherited(claimed: ReferenceTarget): RuleReference | undefined {
     const { entry, rule, subject, policyId } = claimed;
@@ -462,7 +462,7 @@ export class PolicyTable {
       await this.#fileChecks?.reconcile();
       // This is a loop because a failure or eviction of another policy can unload a shared allow-list during the wait.
       while (version.list.id === 0) await this.#loader.loadNeeded(entry, version.list);
-      // The rule is gone if its last container ended during the wait.
+      // The rule has been deleted if its last container ended during the wait.
       if (entry.rules.has(rule)) this.#entries.enforceRule(rule, version);
       this.#entries.updateShared(entry, this.#forUnclaimed);
     } finally {
@@ -573,7 +573,7 @@ export class PolicyTable {
       return;
     }
     void this.#entries.serialized(entry, () => this.#dropIfUnused(entry, rule));
-    // The policy may have failed only because this rule's exceptions did not fit. With the rule gone, try again.
+    // The policy may have failed only because this rule's exceptions did not fit. Try again without the rule.
     if (rule.wanted.resolution !== undefined && this.#entries.failed.has(entry)) void this.#retry([entry]);
   }
 

@@ -61,7 +61,7 @@ export interface PolicyWords {
   readonly capacity: number;
 }
 
-/** Creates the writer of the `policies` map. It tells `fileChecks` which BPF programs each written value needs. */
+/** Creates the writer of the `policies` map. It reports to `fileChecks` which BPF programs each written value needs. */
 export function createPolicyWords(
   maps: Pick<KernelMaps, 'policies' | 'monitorWindows'>,
   fileChecks?: FileChecks,

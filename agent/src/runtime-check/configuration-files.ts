@@ -20,10 +20,9 @@ export const DEFAULT_PATHS = {
 } as const satisfies Record<string, ConfigurationPaths>;
 
 /**
- * Reads a runtime's configuration with its imports and drop-ins. Missing files are ignored.
- *
- * @returns undefined if the directory does not exist or is not mounted
- * @throws Error that names the unreadable file
+ * Reads a container runtime's configuration, merged with its imports and drop-in files. Missing files are ignored.
+ * @returns undefined if the configuration directory does not exist or is not mounted
+ * @throws Error if a file cannot be read; the message names the file
  */
 export async function readConfiguration(
   { file, dropIns }: ConfigurationPaths,
@@ -61,7 +60,7 @@ async function readTable(path: string): Promise<TomlTable | undefined> {
     return toTable(parse(await readFile(path, 'utf8'), { integersAsBigInt: 'asNeeded' }));
   } catch (error) {
     if (isMissing(error)) return undefined;
-    // The parser quotes the surrounding lines, which can contain registry credentials.
+    // Keep only the first line of the error. The rest quotes the file, which can contain registry credentials.
     if (error instanceof TomlError)
       error.message = `line ${error.line}: ${error.message.split('\n', 1).join('')}`;
     throw new Error(`${path} cannot be read: ${describeError(error)}`, { cause: error });
@@ -77,7 +76,10 @@ function toTable(table: object): TomlTable {
   );
 }
 
-/** A relative path is relative to the file that imports it; only the last part may have wildcards. */
+/**
+ * Returns the files that a containerd configuration file imports. A relative path is resolved from the importing file,
+ * and wildcards are expanded only in the last component.
+ */
 async function importsOf(from: string, table: TomlTable): Promise<readonly string[]> {
   const imports = table.get('imports');
   const paths: string[] = [];
@@ -99,7 +101,7 @@ async function importsOf(from: string, table: TomlTable): Promise<readonly strin
   return paths;
 }
 
-/** In the order in which CRI-O reads them. */
+/** Lists the files below a drop-in directory, in the order in which CRI-O reads them. */
 async function filesBelow(directory: string): Promise<readonly string[]> {
   const entries = await readdir(directory, { recursive: true, withFileTypes: true }).catch(() => []);
   return entries

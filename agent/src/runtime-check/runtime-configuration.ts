@@ -8,26 +8,29 @@ import {
 export type TomlTable = ReadonlyMap<string, unknown>;
 export type CgroupDriver = 'systemd' | 'cgroupfs';
 
-/** The effective settings of a container runtime. Undefined means not known. */
+/** The effective settings of a container runtime. A field is undefined if its value is not known. */
 export interface RuntimeConfiguration {
-  /** For pods without a RuntimeClass, such as `runc`. */
+  /** The OCI runtime for pods without a RuntimeClass, such as `runc`. */
   readonly ociRuntime: string | undefined;
   readonly cgroupDriver: CgroupDriver | undefined;
-  /** Whether plugins can connect. */
+  /** Whether NRI is enabled, so that plugins such as the agent can connect. */
   readonly nri: boolean | undefined;
-  /** The remedy, if a setting other than the NRI switch blocks plugins. */
+  /** What the user must change, if a setting other than the main NRI switch keeps plugins from connecting. */
   readonly nriRemedy: string | undefined;
-  /** Undefined for the default socket. */
+  /** The path of the NRI socket, or undefined if the runtime uses the default path. */
   readonly nriSocket: string | undefined;
   readonly validator: boolean | undefined;
 }
 
 const CONTAINERD_NRI = 'io.containerd.nri.v1.nri';
-/** The name of the CRI plugin in configuration versions 3, 2 and 1. */
+/** The names of containerd's CRI plugin in versions 3, 2 and 1 of the configuration format. */
 const CONTAINERD_CRI = ['io.containerd.cri.v1.runtime', 'io.containerd.grpc.v1.cri', 'cri'] as const;
 const RUNC_TYPE = /^io\.containerd\.runc\.v\d$/;
 
-/** Applies the defaults of the runtime's version. Throws for an invalid boolean. */
+/**
+ * Extracts the settings that matter to the agent from containerd's configuration, with the defaults of that containerd
+ * version. Throws if a boolean setting has another type.
+ */
 export function parseContainerdConfiguration(
   file: TomlTable,
   runtime: ContainerRuntime,
@@ -46,7 +49,7 @@ export function parseContainerdConfiguration(
   };
 }
 
-/** What to change if something other than `disable` keeps plugins from connecting. */
+/** Returns what the user must change if a setting other than `disable` keeps NRI plugins from connecting. */
 function findContainerdNriRemedy(file: TomlTable, nri: TomlTable): string | undefined {
   const disabled = file.get('disabled_plugins');
   if (Array.isArray(disabled) && disabled.includes(CONTAINERD_NRI))
@@ -63,7 +66,7 @@ function readContainerdDefaultRuntime(
   const name = textAt(cri, 'default_runtime_name') ?? 'runc';
   const handler = tableAt(cri, 'runtimes', name);
   const type = textAt(handler, 'runtime_type') ?? 'io.containerd.runc.v2';
-  // Only the runc shim has the options below.
+  // Only the runc shim has the options `BinaryName` and `SystemdCgroup`. For another shim, use the shim's name.
   if (!RUNC_TYPE.test(type))
     return {
       ociRuntime: /^io\.containerd\.([\w-]+)\.v\d+$/.exec(type)?.[1] ?? name,
@@ -76,7 +79,10 @@ function readContainerdDefaultRuntime(
   };
 }
 
-/** Applies the defaults of the runtime's version. Throws for an invalid boolean. */
+/**
+ * Extracts the settings that matter to the agent from CRI-O's configuration, with the defaults of that CRI-O version.
+ * Throws if a boolean setting has another type.
+ */
 export function parseCrioConfiguration(file: TomlTable, runtime: ContainerRuntime): RuntimeConfiguration {
   const settings = tableAt(file, 'crio', 'runtime');
   const nri = tableAt(file, 'crio', 'nri');
@@ -97,7 +103,7 @@ export function parseCrioConfiguration(file: TomlTable, runtime: ContainerRuntim
   };
 }
 
-/** A runtime without a validator ignores the setting. */
+/** Returns whether NRI's default validator is on. A runtime version that has no validator ignores the setting. */
 function validatorOf(flag: boolean | undefined, runtime: ContainerRuntime): boolean | undefined {
   return flag === true ? hasValidator(runtime) : false;
 }
@@ -111,7 +117,7 @@ function tableAt(table: TomlTable | undefined, ...names: readonly string[]): Tom
   }, table ?? EMPTY);
 }
 
-/** Both runtimes treat an empty string as unset. */
+/** Returns a string setting, or undefined if it is empty, because containerd and CRI-O treat that as unset. */
 function textAt(table: TomlTable | undefined, name: string): string | undefined {
   const value = table?.get(name);
   return typeof value === 'string' && value !== '' ? value : undefined;
@@ -129,7 +135,10 @@ function isTable(value: unknown): value is TomlTable {
   return value instanceof Map;
 }
 
-/** Merges recursively; `above` wins. `isReplaced` selects tables that are replaced instead of merged. */
+/**
+ * Merges two TOML tables recursively, with the values of `above` taking precedence. A nested table for which
+ * `isReplaced` returns true is replaced as a whole.
+ */
 export function mergeTables(
   below: TomlTable,
   above: TomlTable,

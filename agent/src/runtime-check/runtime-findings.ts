@@ -13,15 +13,15 @@ export interface RuntimeFacts {
   readonly runtime: ContainerRuntime;
   readonly processes: RuntimeProcesses;
   readonly paths: ConfigurationPaths | undefined;
-  /** Undefined if unreadable; `problem` has the reason. */
+  /** The runtime's settings. If they could not be read, this is undefined and `problem` has the reason. */
   readonly configuration: RuntimeConfiguration | undefined;
   readonly problem: string | undefined;
   readonly nriSocketPath: string;
-  /** Set if the NRI socket is unreachable. */
+  /** Why the NRI socket could not be reached, or undefined if it could. */
   readonly unreachable:
     | {
         readonly message: string;
-        /** The socket is missing or has no listener. */
+        /** Whether the cause is that the socket does not exist, or that no process listens on it. */
         readonly hasNoListener: boolean;
       }
     | undefined;
@@ -45,7 +45,8 @@ function evaluateIdentity({ runtime, processes, configuration }: RuntimeFacts): 
       state: 'unknown',
       sentence: 'Not known: no containerd or CRI-O process was found on the node.',
     };
-  // Processes take precedence: the runtime may not have been restarted since its configuration changed.
+  // Prefer what the running processes show, because the runtime may not have been restarted since its configuration
+  // changed.
   const ociRuntime = processes.ociRuntime ?? configuration?.ociRuntime ?? 'not known';
   const driver = processes.cgroupDriver ?? configuration?.cgroupDriver ?? 'not known';
   const sentence = `${name} ${version ?? '(version not known)'}, OCI runtime ${ociRuntime}, cgroup driver ${driver}.`;
@@ -105,7 +106,7 @@ function evaluateValidator(facts: RuntimeFacts): RuntimeFinding {
   };
 }
 
-/** The end of a remedy: the file to edit and the service to restart. */
+/** Returns the end of a sentence of advice, such as " of /etc/containerd/config.toml, and restart containerd." */
 function remedySuffix({ runtime, paths }: RuntimeFacts): string {
   const defaults: ConfigurationPaths =
     runtime.name === 'cri-o' ? DEFAULT_PATHS['cri-o'] : DEFAULT_PATHS.containerd;
@@ -117,7 +118,7 @@ function serviceOf({ name }: ContainerRuntime): string {
   return name === 'cri-o' ? 'crio' : name;
 }
 
-/** `/var/run` is a link to `/run`. */
+/** Compares two paths, and treats `/var/run` as `/run`, to which it is a link. */
 function isSamePath(one: string, other: string): boolean {
   const plain = (path: string): string => path.replace(/^\/var\/run\//, '/run/');
   return plain(one) === plain(other);

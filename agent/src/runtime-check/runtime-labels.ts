@@ -1,10 +1,11 @@
-// Keeps the metric labels that describe the container runtime. They are read from /proc again after each connection.
+// Provides the metric labels that describe the container runtime. They are read from /proc again each time the agent
+// connects to the runtime.
 
 import type { RuntimeLabels } from '../base/metrics.ts';
 import { findRuntimeProcesses, type RuntimeProcesses } from './runtime-processes.ts';
 
 export function createRuntimeLabels(find: () => Promise<RuntimeProcesses> = findRuntimeProcesses): {
-  /** Records the identity and rescans /proc in the background. */
+  /** Records the name and version that the runtime reported, and scans /proc again in the background. */
   connected(runtime: { readonly name: string; readonly version: string }): void;
   readonly labels: RuntimeLabels;
   settled(): Promise<void>;
@@ -14,7 +15,8 @@ export function createRuntimeLabels(find: () => Promise<RuntimeProcesses> = find
   const scan = async (): Promise<void> => {
     processes = await find();
   };
-  // A scan reads files of every process. At startup the runtime usually connects before the labels are read.
+  // Start the first scan only when it is needed, because it reads files of every process. At startup the runtime
+  // usually connects before the labels are read, so a single scan serves both.
   let scanning: Promise<void> | undefined;
   return {
     connected({ name, version }) {

@@ -6,7 +6,7 @@ import type { CgroupDriver } from './runtime-configuration.ts';
 
 export interface RuntimeProcesses {
   readonly name: keyof typeof DEFAULT_PATHS | undefined;
-  /** From the runtime's command line. */
+  /** The paths of the runtime's configuration, as given on its command line or else the defaults. */
   readonly configuration: ConfigurationPaths | undefined;
   readonly ociRuntime: string | undefined;
   readonly cgroupDriver: CgroupDriver | undefined;
@@ -15,7 +15,7 @@ export interface RuntimeProcesses {
 const RUNTIMES = { containerd: 'containerd', crio: 'cri-o' } as const;
 /** CRI-O's container monitors. Their arguments name the OCI runtime. */
 const MONITORS = new Set(['conmon', 'conmonrs']);
-/** Docker's containerd runs no pods. */
+/** A containerd with this word in its command line belongs to Docker. It runs no pods, and is skipped. */
 const DOCKER = 'docker';
 
 /** Finds the container runtime among the processes in the host's mount namespace. */
@@ -33,7 +33,7 @@ export async function findRuntimeProcesses(proc = '/proc'): Promise<RuntimeProce
     const read = async (name: string): Promise<string> => await readText(join(proc, id, name));
     const cgroup = await read('cgroup');
     cgroupDriver ??= driverOf(cgroup);
-    // The child cgroup that crun makes with the systemd driver.
+    // With the systemd driver, crun creates a child cgroup named `container`, by which it can be recognized.
     if (/\/(?:cri-containerd|crio)-[0-9a-f]{64}\.scope\/container$/m.test(cgroup)) ociRuntime ??= 'crun';
     const command = (await read('comm')).trim();
     const isMonitor = MONITORS.has(command);
@@ -50,14 +50,20 @@ export async function findRuntimeProcesses(proc = '/proc'): Promise<RuntimeProce
   return { name: found?.name, configuration: found?.configuration, ociRuntime, cgroupDriver };
 }
 
-/** Empty if the process has ended. The promise API creates a file handle, which doubles the cost of a small file. */
+/**
+ * Reads a file in /proc, or returns an empty string if the process has ended. It uses the callback API, because the
+ * file handle of the promise API doubles the cost of reading a small file.
+ */
 async function readText(path: string): Promise<string> {
   return await new Promise((resolve) => {
     readFile(path, 'utf8', (error, text) => resolve(error ? '' : text));
   });
 }
 
-/** The kubelet and the runtime use the same driver. In a cgroup namespace the path is relative to its root. */
+/**
+ * Infers the cgroup driver from the cgroup path of a pod's process; kubelet and the runtime use the same driver. The
+ * patterns are not anchored, because inside a cgroup namespace the path is relative to that namespace's root.
+ */
 function driverOf(cgroup: string): CgroupDriver | undefined {
   if (/[/-]kubepods[\w-]*\.slice\//.test(cgroup)) return 'systemd';
   return /\/pod[0-9a-f-]{32,36}\//.test(cgroup) ? 'cgroupfs' : undefined;

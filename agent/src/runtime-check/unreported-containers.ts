@@ -29,7 +29,10 @@ export async function describeUnreportedContainers(proc = '/proc'): Promise<stri
   return `The agent sees only containers created through CRI. These other containers on the node are neither checked nor learned: ${found}.${docker}`;
 }
 
-/** Returns undefined unless the process monitors a container outside CRI. */
+/**
+ * Returns which tool created a container, such as Docker or Podman, given the /proc directory of the container's
+ * monitor process. Returns undefined for any other process, and for a container that was created through CRI.
+ */
 async function readCreator(directory: string): Promise<string | undefined> {
   const read = async (name: string) => await readFile(join(directory, name), 'utf8').catch(() => '');
   const command = (await read('comm')).trim();
@@ -40,7 +43,8 @@ async function readCreator(directory: string): Promise<string | undefined> {
   if (namespace === undefined) return undefined;
   if (namespace.includes('moby')) return DOCKER;
   if (namespace === CRI_NAMESPACE) {
-    // ctr can use this namespace too. A shim runs in the directory of its bundle.
+    // `ctr` can create containers in Kubernetes' namespace too, so look for the CRI annotations in the container's
+    // configuration. The shim's working directory is the bundle that holds this configuration.
     const bundle = await read('cwd/config.json');
     if (bundle === '' || bundle.includes(CRI_ANNOTATION)) return undefined;
   }

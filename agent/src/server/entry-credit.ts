@@ -1,22 +1,26 @@
-// Decides whether a watch may send entries. The controller grants a number of reports, and entries beyond that stay in
-// the log, where the repeats of a violation replace each other. The first new violations of a quiet workload need no
-// credit, so that they do not wait behind a storm on their node.
+// Implements flow control for the violations and observations that the agent streams to the controller. The controller
+// gives the agent "credit": the number of reports that it may send. Without credit, entries wait in the log, where
+// repeats of a violation are merged. The first new violations of a quiet workload are "urgent" and need no credit, so
+// that they do not wait behind another workload's burst of violations.
 
 import { deleteExpired, setNewest } from '@runtime-enforcer/api/base/bounded-map';
 import type { ReportedViolation } from '@runtime-enforcer/rpc/reported';
 import type { CumulativeLog } from '../violations/log/cumulative-log.ts';
 
-/** New violations of one workload that are sent without credit. */
+/** How many new violations of one workload are sent at once, even if the controller has asked the agent to wait. */
 const MAX_URGENT = 3;
-/** A workload is quiet again after this long without a new violation, and so never during a storm of new ones. */
+/** After this long without a new violation, a workload may again send `MAX_URGENT` violations without waiting. */
 const QUIET_MS = 30_000;
-/** A forgotten workload is quiet. */
+/** The maximum number of workloads that are remembered. A forgotten workload counts as having no recent violations. */
 const MAX_WORKLOADS = 10_000;
 
 interface Workload {
-  /** The log's keys of its urgent violations. An entry that repeats before it is read gets a later sequence. */
+  /**
+   * The workload's violations that are sent without waiting. They are stored by their key in the log, because a
+   * violation that repeats before it is sent gets a new sequence number.
+   */
   readonly urgent: Set<string>;
-  /** The time of its latest new violation, on the monotonic clock. */
+  /** The `performance.now()` time of the workload's latest new violation. */
   lastNewMs: number;
 }
 
@@ -26,29 +30,34 @@ export class EntryCredit {
   readonly #log: ViolationLog;
   readonly #workloads = new Map<string, Workload>();
   #reports: number;
-  /** How far the log has been searched for urgent entries, and the last one that was found. */
+  /**
+   * The sequence number up to which the log was searched for urgent violations. The next field is the last one found.
+   */
   #searchedSequence = 0;
   #urgentSequence = 0;
 
-  /** @param reports with entries that may be sent until the next grant */
+  /** Starts with permission to send `reports` reports that contain violations or observations. */
   constructor(log: ViolationLog, reports: number) {
     this.#log = log;
     this.#reports = reports;
   }
 
-  /** Replaces what is left. */
+  /**
+   * Sets the number of reports that may still be sent. The number replaces the remaining one, and is not added to it.
+   */
   grant(reports: number): void {
     this.#reports = reports;
   }
 
-  /** Call it for each report with entries. */
+  /** Uses up the permission for one report. Call this for each report that contains violations or observations. */
   spend(): void {
     this.#reports = Math.max(0, this.#reports - 1);
   }
 
   /**
-   * Which logs the next report may read. A log is read in order, so an urgent violation takes all earlier entries along.
-   * @param sentSequence of the last violation that was sent
+   * Returns which logs the next report may include. When the controller allows no more reports, violations are sent
+   * only if an urgent one is waiting. The log is read in order, so all earlier violations are then sent too.
+   * @param sentSequence the sequence number of the last violation that was sent
    */
   allows(sentSequence: number): 'all' | 'violations' | 'none' {
     this.#findUrgent();

@@ -16,8 +16,8 @@ import { toReportedPolicy } from './policy-report.ts';
 const INVALID_TOKEN = 'page_token is invalid: send next_page_token of the previous page, or no token';
 
 /**
- * Returns the sort keys in a token; undefined for the first page.
- * @throws InvalidRequestError for an invalid token
+ * Decodes a page token into the sort key of the previous page's last item. Returns undefined for the first page.
+ * @throws InvalidRequestError if the token is invalid
  */
 function tokenParts(token: string, length: number): readonly string[] | undefined {
   if (token === '') return undefined;
@@ -52,7 +52,9 @@ export function policyPage(
 
 const NUMBER = /^[0-9]{1,20}$/;
 
-/** Returns the requested page of sorted bindings. */
+/**
+ * Returns the requested page of the kernel's container bindings. `bindings` must be sorted by `cgroupId` and `slot`.
+ */
 export function bindingPage(
   bindings: readonly ReportedBinding[],
   { pageToken }: BindingListRequest,
@@ -70,7 +72,7 @@ export function bindingPage(
   };
 }
 
-/** @throws InvalidRequestError */
+/** Decodes the page token of a list of bindings. Throws an InvalidRequestError if the token is invalid. */
 function parseBindingToken(token: string): { readonly cgroupId: bigint; readonly slot: number } | undefined {
   const parts = tokenParts(token, 2);
   if (parts === undefined) return undefined;
@@ -79,7 +81,7 @@ function parseBindingToken(token: string): { readonly cgroupId: bigint; readonly
   throw new InvalidRequestError(INVALID_TOKEN);
 }
 
-/** Size limit for the labels of a pod, and for its containers. Others are omitted. */
+/** The maximum size of the labels that are reported for one pod. Further labels are left out. */
 const MAX_LABEL_BYTES = 64 * 1024;
 const MAX_CONTAINERS = 1_000;
 
@@ -153,7 +155,8 @@ function boundedLabels(labels: ReadonlyMap<string, string>): ReadonlyMap<string,
 function toReportedContainer(container: BoundContainer, presentCgroupId: bigint): ReportedContainer {
   const { containerId, containerName, cgroupId, state, image, pid } = container;
   const { generation, mountNamespace, policyId } = container;
-  // A container that is bound by its mount namespace only has no binding to compare.
+  // A container that is bound only by its mount namespace has no entry in the `cgroups` map that a client could compare
+  // with, so report 0.
   const slot = cgroupId === 0n ? 0 : container.slot;
   return {
     id: containerId,
@@ -178,7 +181,9 @@ function toReportedContainer(container: BoundContainer, presentCgroupId: bigint)
   };
 }
 
-/** Compares by code units, independent of the locale. */
+/**
+ * Compares two sort keys part by part. Strings are compared by code units, so the order does not depend on the locale.
+ */
 function compare(one: readonly string[], other: readonly string[]): number {
   for (const [index, text] of one.entries()) {
     const against = other[index] ?? '';

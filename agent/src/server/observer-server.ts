@@ -1,5 +1,5 @@
-// Serves the state, violations and observations of this node to controllers and debuggers. Only `Acknowledge` changes
-// anything.
+// Implements the agent's gRPC API, which serves this node's state, violations and observations to the controller and
+// the debugger. `Acknowledge` is the only call that changes anything.
 
 import { digestWithRoles } from '@runtime-enforcer/api/policy/policy-digest';
 import type { NodeObservation } from '@runtime-enforcer/api/resources/node-observation';
@@ -20,13 +20,13 @@ import { bindingPage, policyPage, podPage } from './list-pages.ts';
 import { createPolicyRevisions, type PolicyRevisions } from './policy-revisions.ts';
 import { acknowledge, type ReadableLog, streamReports, type WatchTimings } from './watch-stream.ts';
 
-/** The data of the server. It is read only on request. */
+/** The data that the gRPC API serves. It is read only when a client needs it. */
 export interface ObserverSources {
   readonly node: () => NodeState;
-  /** As read back from the kernel, by `namespace/name`. */
+  /** Returns the state of each policy on this node, by `namespace/name`. */
   readonly policies: () => PolicyStates;
   readonly containers: () => Iterable<BoundContainer>;
-  /** Undefined if the agent has no kernel side. */
+  /** Reads the bindings back from the kernel. It is undefined if the agent has no access to the BPF maps. */
   readonly kernel?: KernelReadings;
   readonly violations: ReadableLog<ReportedViolation>;
   readonly observations: ReadableLog<NodeObservation>;
@@ -35,23 +35,26 @@ export interface ObserverSources {
 export interface ObserverServerOptions {
   readonly sources: ObserverSources;
   readonly host: string;
-  /** 0: any free port. */
+  /** The port to listen on. With 0, any free port is used. */
   readonly port: number;
   readonly certificates: Pick<CertificateStore, 'current' | 'onChange'>;
-  /** The default DNS names are `controller` and `debugger`. */
+  /** The DNS names that client certificates must have. The defaults are `controller` and `debugger`. */
   readonly clients?: ClientNames;
   readonly log: RpcLog;
-  /** For tests. */
+  /** Overrides the default limits and timings, for tests. */
   readonly limits?: Partial<RpcLimits & WatchTimings>;
 }
 
-/** See {@link RpcServer}. */
+/** The agent's gRPC server. {@link RpcServer} has the methods to start and stop it. */
 export interface ObserverServer extends RpcServer {
-  /** Call when the state of the node may have changed. Otherwise clients get it with the next report or heartbeat. */
+  /**
+   * Notifies the watching clients that the node's state may have changed. Without this call, they get the change only
+   * with the next report or heartbeat.
+   */
   nodeChanged(): void;
 }
 
-/** The answers of the server, without the transport. */
+/** The handlers of the agent's gRPC API, without the network transport. */
 export interface ObserverService extends Pick<ObserverServer, 'nodeChanged'> {
   readonly handlers: ObserverHandlers;
   stop(): void;
@@ -103,7 +106,7 @@ export function createObserverService(
     return revisions;
   };
   const withRoles = record(coverRoles);
-  /** For older controllers, which compare the digest of the rules alone. */
+  /** The policy states for older controllers, which expect a digest of the rules alone. They are created on demand. */
   let withoutRoles: PolicyRevisions | undefined;
 
   return {

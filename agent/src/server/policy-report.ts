@@ -1,15 +1,11 @@
-// The states of the node's policies, as the agent reports them.
-//
-// Whether a policy is the namespace's default, or applies to all pods, is not stored in the kernel's
-// allow-lists. For a client that sets `with_roles`, the digest of such a policy also covers these roles
-// (`digestWithRoles`). Other clients, and `ListPoliciesStatus`, get the digest of the rules alone. An agent
-// that honours the field reports the feature `roles`. It reports a change only after it has rebound the
-// running containers (`agent/src/cluster/confirmed-policies.ts`).
-//
-// An agent with the feature `owners` names a pod's workload by its owners. The controller does not count an
-// agent without it as ready for a policy with an exception for a custom kind. While an agent cannot read a
-// pod, it reports a digest of zeros for the policies of that namespace that have exceptions for workloads or
-// images.
+// Converts the states of this node's policies into the form that the agent reports to the controller.
+// The allow-lists in the kernel do not show a policy's roles: whether it is the namespace's default, or applies to all
+// pods. For a client that sets `with_roles`, the digest therefore also covers the roles (`digestWithRoles`). Other
+// clients, and `ListPoliciesStatus`, get the digest of the rules alone. An agent that supports this reports the feature
+// `roles`, and reports a change only after rebinding the running containers (cluster/confirmed-policies.ts).
+// An agent with the feature `owners` finds a pod's workload through owner references. If a policy has an exception for
+// a custom workload kind, the controller counts only such agents as ready. While an agent cannot read a pod, it reports
+// a digest of zeros for those policies of the namespace that have exceptions for workloads or images.
 
 import type { Writable } from '@runtime-enforcer/api/base/writable';
 import type { ReportedPolicy } from '@runtime-enforcer/rpc/reported';

@@ -1,4 +1,5 @@
-// Numbers the changes of policy states, so that each client gets only new ones. No call visits unchanged policies.
+// Gives each change of a policy's state a sequence number, so that a client can ask for only the changes that it has
+// not seen. The cost of a request does not depend on the number of unchanged policies.
 
 import { randomUUID } from 'node:crypto';
 import { fillPage } from '@runtime-enforcer/rpc/page-size';
@@ -7,24 +8,29 @@ import type { Cursor, ReportedPolicies, ReportedPolicy } from '@runtime-enforcer
 import type { PolicyState } from '../policies/policy-state.ts';
 import { isSameState, toReportedPolicy } from './policy-report.ts';
 
-/** Removed policies that are kept for clients that do not know it yet. */
+/** How many removed policies are remembered, for clients that have not yet been sent the removal. */
 const MAX_REMOVED = 10_000;
-/** A client that has been absent for longer reads the whole list again. */
+/**
+ * How long the removal of a policy is remembered. A client that missed a forgotten removal gets the whole list again.
+ */
 const REMOVED_MS = 3_600_000;
-/** Policies per page. All nodes report a change at the same time, and a controller buffers a page of each. */
+/**
+ * The maximum size of one page of policy states. It is small, because all nodes report a change at the same time, and
+ * the controller buffers one page for each node.
+ */
 export const PAGE_BYTES = 16 * 1024;
 
 interface Revision {
   readonly key: string;
   readonly sequence: number;
-  /** Undefined for a removed policy. */
+  /** The policy's new state, or undefined if the policy was removed. */
   readonly state: PolicyState | undefined;
 }
 
 export interface PolicyRevisions {
   /** Records the state of a policy, or its removal. Returns whether it changed. */
   record(key: string, state: PolicyState | undefined): boolean;
-  /** Returns one page of changes after a cursor; undefined if there are none. */
+  /** Returns one page of the changes after `cursor`, or undefined if there are none. */
   changedSince(cursor: Cursor): ReportedPolicies | undefined;
 }
 
@@ -33,13 +39,15 @@ export function createPolicyRevisions({
   incarnation = randomUUID(),
 }: { maxRemoved?: number; incarnation?: string } = {}): PolicyRevisions {
   const latest = new Map<string, Revision>();
-  /** Ordered by sequence. At most half of them are superseded. */
+  /**
+   * The changes, in the order of their sequence numbers. Outdated changes are dropped when they exceed half the array.
+   */
   let log: Revision[] = [];
-  /** The latest revisions without a state, oldest first. */
+  /** The removals that are still remembered, oldest first, each with the `performance.now()` time of the removal. */
   const removals = new Map<Revision, number>();
-  // Starts at 1: cursor 0 stands for a client that has read nothing.
+  // The sequence starts at 1, because a cursor of 0 stands for a client that has read nothing.
   let sequence = 1;
-  /** Sequence of the latest removal that is no longer kept. */
+  /** The sequence number of the latest removal that has been forgotten. */
   let forgotten = 0;
 
   const isLatest = (revision: Revision): boolean => latest.get(revision.key) === revision;
@@ -76,7 +84,8 @@ export function createPolicyRevisions({
       return true;
     },
     changedSince(cursor) {
-      // Within a list, a cursor also holds the sequence at which the list began: earlier removals do not concern it.
+      // While a client pages through the whole list, its cursor has the form `ID@N`, where N is the sequence number at
+      // which the listing began. Removals before N do not matter to that client, even if they have been forgotten.
       const [cursorIncarnation, listedAt = '0'] = cursor.incarnation.split('@');
       const isOurs = cursorIncarnation === incarnation && cursor.sequence <= sequence;
       const hasAllRemovals = Math.max(cursor.sequence, Number(listedAt)) >= forgotten;
@@ -84,7 +93,7 @@ export function createPolicyRevisions({
       const resync = after === 0;
       if (!resync && after === sequence) return undefined;
       const { page, full: more } = fillPage(
-        // During its first list a client needs no removals.
+        // A client that starts from scratch knows no policies yet, so it needs no removals.
         changedAfter(after).filter(({ state }) => !resync || state !== undefined),
         ({ key, state, sequence: at }) => [key, state && toReportedPolicy(state), at] as const,
         { maxBytes: PAGE_BYTES, bytesOf: ([key, policy]) => policyBytesAtMost(key, policy) },

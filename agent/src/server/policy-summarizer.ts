@@ -1,5 +1,5 @@
-// Summarizes the states of all policies in one version number and a list of exceptions, so that a node need not send
-// thousands of states that the controller already expects.
+// Summarizes the states of all policies on this node in one hash, plus a list of the policies that the hash does not
+// cover. A node then need not send thousands of states that the controller already expects.
 
 import { fillPage } from '@runtime-enforcer/rpc/page-size';
 import { policyBytesAtMost } from '@runtime-enforcer/rpc/policy-codec';
@@ -9,15 +9,15 @@ import { nextTurn } from '../base/event-loop.ts';
 import { PAGE_BYTES, type PolicyRevisions } from './policy-revisions.ts';
 
 /**
- * Creates a function that summarizes the current states of all policies, or returns undefined if the exceptions exceed one
- * page, or if the reader would not understand it. It visits only the policies that changed since its previous call.
- * Calls must not overlap.
+ * Returns a function that summarizes the current states of all policies. That function returns undefined if the
+ * policies that must be listed individually exceed one page, or if the client is too old to understand the summary. It
+ * processes only the policies that changed since its previous call, and its calls must not overlap.
  */
 export function createPolicySummarizer(
   revisions: PolicyRevisions,
   { salt, takesRevisions }: { readonly salt: string; readonly takesRevisions: boolean },
 ): () => Promise<PolicySummary | undefined> {
-  /** The ready policies that are loaded, and those that are not. */
+  /** The hash of the policies that are loaded and ready. `unloaded` is the hash of those that no pod here needs. */
   const loaded = createVersion();
   const unloaded = createVersion();
   const withoutRevision = new Map<string, ReportedPolicy>();
@@ -62,13 +62,13 @@ export function createPolicySummarizer(
   };
 }
 
-/** The XOR of one term for each policy. */
+/** Creates a hash over a set of policies. It is the XOR of one value for each policy, so it can be updated cheaply. */
 function createVersion() {
   const terms = new Map<string, bigint>();
   return {
     terms,
     version: 0n,
-    /** The policy must have no term. */
+    /** Adds a policy's value to the hash. If the policy already has a value, call `delete` first. */
     set(key: string, term: bigint): void {
       terms.set(key, term);
       this.version ^= term;

@@ -1,5 +1,5 @@
-// The agent's side of a watch. It sends a client what has changed after its cursors, one report at a time, and an empty
-// report as a heartbeat.
+// Implements the agent's side of the `Watch` call. The agent sends the client everything that has changed since the
+// client's cursors, one report at a time, and sends an empty report as a heartbeat.
 
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Writable } from '@runtime-enforcer/api/base/writable';
@@ -21,28 +21,36 @@ import { EntryCredit } from './entry-credit.ts';
 import type { PolicyRevisions } from './policy-revisions.ts';
 import { createPolicySummarizer } from './policy-summarizer.ts';
 
-/** Interval of empty reports. A client disconnects after three times as long. */
+/** How often an empty report is sent when nothing changes. A client disconnects after three times this interval. */
 const HEARTBEAT_MS = 30_000;
 /** Changes within this time are sent in one report. */
 const DEBOUNCE_MS = 250;
 
-/** More changed policies are sent as a summary. A list of few costs no more, and the client need not recognize it. */
+/**
+ * If more policies than this have changed, the client gets a summary instead of a list. A short list costs no more than
+ * a summary, and does not depend on the client recognizing a hash.
+ */
 const MAX_LISTED = 16;
-/** After a summary, more changes tend to follow. The next report waits this many debounce intervals. */
+/**
+ * How many debounce intervals the stream pauses after a summary, because further changes tend to follow a large one.
+ */
 const DEBOUNCES_AFTER_SUMMARY = 4;
 
-/** The longest pause between two reports. */
+/** The upper limit for the pause after each report, which leaves the event loop time for other work. */
 const MAX_PAUSE_MS = 20;
 
-/** The data of a watch. */
+/** The data from which the reports of a `Watch` stream are built. */
 export interface WatchSources {
   readonly node: () => NodeState;
   readonly revisions: PolicyRevisions;
   readonly violations: ReadableLog<ReportedViolation>;
   readonly observations: ReadableLog<NodeObservation>;
-  /** Calls the listener when node or policies may have changed. Returns a function that removes the listener. */
+  /** Calls `listener` when the node or its policies may have changed. Returns a function that unsubscribes. */
   readonly onChange: (listener: () => void) => () => void;
-  /** Calls the listener with the credit of each acknowledgement. Returns a function that removes the listener. */
+  /**
+   * Calls `listener` with the number of further reports that the client allows in an acknowledgement. Returns a
+   * function that unsubscribes.
+   */
   readonly onCredit: (listener: (reports: number) => void) => () => void;
 }
 
@@ -52,10 +60,9 @@ export interface WatchTimings {
 }
 
 /**
- * Sends everything after the cursors, and then all changes, until the signal is aborted. It buffers one report: a slow client
- * gets the latest states later, and not more reports.
- *
- * Rejects with what `send` rejects with.
+ * Sends a client everything after its cursors, and then every further change, until `signal` is aborted. Only one
+ * report is in flight at a time, so a slow client gets the latest state later instead of a backlog of reports. Rejects
+ * if `send` rejects.
  */
 export async function streamReports(
   sources: WatchSources,
@@ -127,7 +134,8 @@ export async function streamReports(
       if (isNodeChanged) sentNode = JSON.stringify(node);
       cursors = advance(cursors, report);
       heartbeatAt = performance.now() + heartbeatMs;
-      // Reports for a client that is far behind take at most half of the event loop's time.
+      // Pause for as long as the report took to build, so that a client which is far behind cannot occupy the event
+      // loop.
       await pause(Math.min(tookMs, MAX_PAUSE_MS));
       if (summary !== undefined && !isFirst) await pause(DEBOUNCES_AFTER_SUMMARY * debounceMs);
     }
@@ -152,19 +160,19 @@ function logPages(sources: WatchSources, cursors: WatchCursors, credit?: EntryCr
   return pages;
 }
 
-/** Entries per page: creating and sending a page blocks the event loop for about a millisecond. */
+/** The maximum number of log entries in one page. Such a page blocks the event loop for about a millisecond. */
 const MAX_ENTRIES = 64;
 
-/** The reading side of a cumulative log. */
+/** The methods of a {@link CumulativeLog} that a reader needs. */
 export type ReadableLog<T> = Pick<
   CumulativeLog<T>,
   'incarnation' | 'changedSince' | 'unreadSince' | 'acknowledge' | 'onChange'
 >;
 
 /**
- * Returns the next page after a cursor; undefined if there is nothing new. A reader with a cursor of another incarnation gets
- * one page marked `resync`, even if it is empty.
- * @param countOf returns the total of a value
+ * Returns the next page of a log after `cursor`, or undefined if nothing is new. If the cursor belongs to another log,
+ * the page starts from the beginning, has `resync` set, and is returned even if it is empty.
+ * @param countOf returns the running total in an entry's value
  */
 function logPage<T>(
   log: ReadableLog<T>,
@@ -185,7 +193,9 @@ function logPage<T>(
   return { cursor: { incarnation, sequence }, resync, entries, more, rejected: 0, rejections: [] };
 }
 
-/** Acknowledges a cursor. Returns false, and does nothing, if it is of another incarnation. */
+/**
+ * Acknowledges the entries of a log up to `cursor`. Returns false, and does nothing, if the cursor is for another log.
+ */
 export function acknowledge<T>(log: ReadableLog<T>, cursor: Cursor | undefined): boolean {
   if (cursor?.incarnation !== log.incarnation) return false;
   log.acknowledge(cursor.sequence);

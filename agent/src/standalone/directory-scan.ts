@@ -8,18 +8,18 @@ import { join } from 'node:path';
 import { problemOf, readBoundedFile } from '../base/bounded-file.ts';
 
 /**
- * A file is read when it has not changed for this long, because editors write in several steps. A file that changes all the
- * time is read after the second time limit.
+ * How long a file must stay unchanged before it is read, because editors write in several steps. A file that keeps
+ * changing is read anyway after `MAX_DEBOUNCE_MS`.
  */
 export const DEBOUNCE_MS = 100;
 const MAX_DEBOUNCE_MS = 400;
-/** Files that are checked concurrently. */
+/** The number of files that are checked at the same time. */
 const PARALLEL = 16;
 const MAX_FILES = 20_000;
-/** Approximate size of the text that is passed on at once. */
+/** The approximate amount of file content after which a scan returns, and leaves the other files to the next scan. */
 const MAX_CHANGED_BYTES = 16 * 1024 * 1024;
 
-/** Editors and Kubernetes volumes use names with a leading dot for temporary files. */
+/** Matches the names of YAML files, except those with a leading dot, which editors and Kubernetes volumes create. */
 const POLICY_FILE = /^[^.].*\.ya?ml$/i;
 
 /** A changed file. */
@@ -31,16 +31,18 @@ export type FileChange = { readonly file: string } & (
 
 export interface ScanResult {
   readonly changes: readonly FileChange[];
-  /** A file is being changed: scan again after {@link DEBOUNCE_MS}. */
+  /** Whether a file is still being changed. If so, the caller should scan again after {@link DEBOUNCE_MS}. */
   readonly changing: boolean;
-  /** There are more changes: scan again immediately. */
+  /** Whether the scan stopped before the last file. If so, the caller should scan again at once. */
   readonly partial: boolean;
-  /** The directory has more files than are read. */
+  /** Whether the directory has more than `MAX_FILES` policy files, so that some were ignored. */
   readonly tooMany: boolean;
 }
 
 interface KnownFile {
-  /** Equal as long as the file does not change. */
+  /**
+   * The file's device, inode, size and timestamps at the last read. While they are equal, the file is not read again.
+   */
   signature: string;
   digest: string;
   problem: string;
@@ -60,7 +62,9 @@ export interface DirectoryScan {
 export function createDirectoryScan(directory: string): DirectoryScan {
   const known = new Map<string, KnownFile>();
 
-  /** Whether the file can be read now. */
+  /**
+   * Returns whether a file has been unchanged for long enough to be read, or has kept changing for too long to wait.
+   */
   const mayRead = (entry: KnownFile, changedMsAgo: number): boolean => {
     const isChanging = changedMsAgo >= 0 && changedMsAgo < DEBOUNCE_MS;
     entry.changingSince ??= performance.now();
@@ -87,7 +91,8 @@ export function createDirectoryScan(directory: string): DirectoryScan {
     if (!mayRead(entry, isNew && mayBeMoved ? 0 : changedMsAgo)) return 'changing';
     const read = await readBoundedFile(path);
     entry.changingSince = undefined;
-    // A file that changes all the time can change within the resolution of its time stamps: it is read at each scan.
+    // If the file changed only just now, it may change again without getting a new timestamp. Store no signature then,
+    // so that the next scan reads the file again.
     entry.signature = changedMsAgo >= 0 && changedMsAgo < DEBOUNCE_MS ? '' : signature;
     if (!read.ok) return unreadable(file, entry, read.problem);
     entry.problem = '';
@@ -113,7 +118,8 @@ export function createDirectoryScan(directory: string): DirectoryScan {
           changes.push({ file, kind: 'removed' });
         }
       }
-      // A new and a missing file can be one renamed file.
+      // While a known file is missing, a new file may be that file under another name. New files then wait as well, so
+      // that the removal and the addition are reported together.
       const mayBeMoved = changing;
       let changedBytes = 0;
       let start = 0;
@@ -130,7 +136,7 @@ export function createDirectoryScan(directory: string): DirectoryScan {
   };
 }
 
-/** Each problem is logged once. */
+/** Returns the change for a file that cannot be read, or `same` if this problem has already been reported. */
 function unreadable(file: string, entry: KnownFile, problem: string): FileChange | 'same' {
   entry.changingSince = undefined;
   if (entry.problem === problem) return 'same';

@@ -3,7 +3,10 @@ import { PROMOTED_FROM_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import type { PolicySource } from '../node/policy-source.ts';
 import type { PolicySet } from './policy-set.ts';
 
-/** The agent loads the whole directory before it connects to the runtime, so no container waits for a policy. */
+/**
+ * Creates the policy source of the standalone agent. Its `prepare` methods do nothing, because the agent loads the
+ * whole directory before it connects to the runtime, so no container has to wait for a policy.
+ */
 export function createDirectorySource(policies: Pick<PolicySet, 'policy' | 'policies'>): PolicySource {
   return {
     prepare: () => Promise.resolve(),

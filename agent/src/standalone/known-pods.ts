@@ -9,9 +9,11 @@ import { readBoundedFile } from '../base/bounded-file.ts';
 import type { PodFacts, PodSource } from '../node/container-watch.ts';
 
 const MAX_FILE_BYTES = 16 * 1024 * 1024;
-/** The JSON of a pod's labels. Of a pod with more, only the policy label is stored. */
+/** The maximum size of one pod's labels as JSON. If the labels are larger, only the policy label is stored. */
 const MAX_LABELS_BYTES = 2_048;
-/** Longer than any policy name, so a truncated value stays invalid. */
+/**
+ * The length at which a stored policy label is cut. No policy name is this long, so a cut value cannot name a policy.
+ */
 const MAX_POLICY_LENGTH = 256;
 
 type Labels = PodFacts['labels'];

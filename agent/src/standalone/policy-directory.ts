@@ -1,4 +1,5 @@
-// Watches the policy files of a directory, by notifications or else by polling, and passes their changes on in order.
+// Watches the policy files in a directory, and reports their changes in order. It uses file system notifications, and
+// also polls, because not every file system sends them.
 
 import { setTimeout as delay } from 'node:timers/promises';
 import { createDirectoryWatch } from '@runtime-enforcer/certs/directory-watch';
@@ -9,9 +10,9 @@ import { problemOf } from '../base/bounded-file.ts';
 import { createPeriodicTask } from '../base/periodic-task.ts';
 import { createDirectoryScan, DEBOUNCE_MS, type FileChange, type ScanResult } from './directory-scan.ts';
 
-/** Polling interval, for file systems without notifications. */
+/** The shortest interval at which the directory is polled. */
 const RESCAN_MS = 500;
-/** Upper limit for the time that polling takes. A large directory is scanned less often. */
+/** The largest fraction of the time that may be spent polling. A large directory is therefore scanned less often. */
 const MAX_SCAN_SHARE = 0.05;
 const RESCAN_MAX_MS = 10_000;
 /** Notifications within this time cause one scan. */
@@ -19,19 +20,23 @@ const COALESCE_MS = 20;
 
 export interface PolicyDirectory {
   /**
-   * Resolves when the existing files have been passed on. Rejects with a {@link CommandError} if the directory cannot be read.
-   * If reading fails later, nothing changes until it works again.
+   * Starts watching, and resolves when `onChanges` has processed the existing files. Rejects with a
+   * {@link CommandError} if the directory cannot be read. If reading fails later, the policies stay as they are.
    */
   start(): Promise<void>;
-  /** Resolves when the last changes have been passed on. */
+  /** Stops watching, and resolves when a running call of `onChanges` has finished. */
   stop(): Promise<void>;
 }
 
-/** @param onChanges called with the changes; further ones follow when it has resolved. Must not reject. */
+/**
+ * Creates the watcher of a policy directory.
+ * @param options.onChanges receives the changed files; it is not called again until it has resolved, and must not
+ * reject
+ */
 export function createPolicyDirectory(options: {
   directory: string;
   onChanges: (changes: readonly FileChange[]) => Promise<void>;
-  /** Called once, after the existing files have been passed on and before any later change. */
+  /** Called once, after `onChanges` has processed the existing files and before it gets any later change. */
   onScanned?: () => Promise<void>;
   log: Logger;
   counters: AgentCounters;

@@ -1,4 +1,4 @@
-// Parses changed policy files, applies their policies to the node, and stores the last good versions.
+// Parses the policy files that have changed, applies their policies to the node, and saves the last valid versions.
 
 import { join } from 'node:path';
 import { setImmediate } from 'node:timers/promises';
@@ -15,14 +15,19 @@ import type { PolicyParser } from './policy-parser.ts';
 import type { FilePolicies, PolicySet, PolicyConflict } from './policy-set.ts';
 import type { PolicyStore } from './policy-store.ts';
 
-/** Longest time for which reading files may block the event loop. */
+/** After parsing files for this long, the loader lets the event loop run. */
 const TURN_MS = 20;
 const MAX_LOGGED_ERRORS = 20;
 
 export interface PolicyLoader {
-  /** Resolves when the changes are in force. Before `start`, only reads them. Errors are logged and counted. */
+  /**
+   * Parses changed files and applies their policies. Before `start`, it only parses them. Errors are logged and
+   * counted.
+   */
   load(changes: readonly FileChange[]): Promise<void>;
-  /** Applies the files that were read so far, together with the stored last good policies. */
+  /**
+   * Applies the files that were parsed so far. Where a file is invalid, the saved last valid policies apply instead.
+   */
   start(): Promise<void>;
   rejectedFiles(): readonly RejectedFile[];
 }

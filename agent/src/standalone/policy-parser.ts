@@ -1,4 +1,5 @@
-// Parses policy files. Large ones are parsed in a thread, so that they do not block the container runtime.
+// Parses policy files. Large files are parsed in a worker thread, because a blocked event loop would delay the
+// container runtime, which waits for the agent.
 
 import { Worker } from 'node:worker_threads';
 import { describeError } from '@runtime-enforcer/api/base/errors';
@@ -11,13 +12,13 @@ import {
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { builtFiles } from '../base/built-files.ts';
 
-/** Larger files are parsed in a thread. Parsing a file of this size takes some tens of milliseconds. */
+/** The largest file that is parsed on the main thread. Parsing a file of this size takes some tens of milliseconds. */
 const INLINE_BYTES = 8 * 1024;
-/** Time limit of the thread for one file. */
+/** How long the worker thread may take to parse one file. */
 const PARSE_TIMEOUT_MS = 60_000;
-/** The thread ends after this idle time, because it takes some MiB. */
+/** How long an idle worker thread is kept. It is then ended, because it uses several MiB of memory. */
 const IDLE_MS = 5_000;
-/** Heap limit of the thread in MiB, many times what the largest file needs. */
+/** The heap limit of the worker thread in MiB, which is many times what the largest accepted file needs. */
 const HEAP_MIB = 1024;
 
 function startThread(): Worker {
@@ -29,7 +30,7 @@ function startThread(): Worker {
 }
 
 export interface PolicyParser {
-  /** Never rejects: all errors are part of the result. */
+  /** Parses the policies in a file. Never rejects, because all errors are part of the result. */
   parse(source: SourceFile): Promise<Documents<WorkloadPolicy>>;
   stop(): Promise<void>;
 }

@@ -1,13 +1,17 @@
-// All policies of a directory. A policy changes only while exactly one valid file defines it. Otherwise its last good
-// version stays in force, or, if there is none, that of the file whose name sorts first.
+// Decides which version of each policy in the policy directory is in force. A policy is updated only while exactly one
+// valid file defines it. Otherwise its last valid version stays in force. If there is no such version, the version in
+// the file whose name sorts first is used.
 
 import { toPolicyKey } from '@runtime-enforcer/api/resources/policy-key';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 
-/** A changed file. */
+/** The policies in a file that has changed. */
 export interface FilePolicies {
   readonly file: string;
-  /** Empty if the file was deleted. Undefined if it is empty, invalid or unreadable. */
+  /**
+   * The file's policies. The array is empty if the file was deleted, and undefined if the file is empty, invalid or
+   * unreadable.
+   */
   readonly policies: readonly WorkloadPolicy[] | undefined;
 }
 
@@ -15,35 +19,40 @@ export interface FilePolicies {
 export interface PolicySetChange {
   /** New or changed policies, each with its file. */
   readonly apply: readonly { readonly policy: WorkloadPolicy; readonly file: string }[];
-  /** `namespace/name` of policies that are in no file any more. */
+  /** The `namespace/name` of each policy that no file defines any more. */
   readonly remove: readonly string[];
 }
 
 export interface PolicyConflict {
   readonly policy: string;
-  /** Sorted. */
+  /** The files that define the policy, sorted by name. */
   readonly files: readonly string[];
 }
 
 export interface PolicySet {
-  /** Declares the last good versions. The next update must name each of these files. */
+  /**
+   * Restores the last valid policies of a file, as the previous agent saved them. The next call of `update` must
+   * include every restored file.
+   */
   restore(file: string, policies: readonly WorkloadPolicy[]): void;
   update(changes: readonly FilePolicies[]): PolicySetChange;
   policy(namespacedName: string): WorkloadPolicy | undefined;
   policies(): Iterable<WorkloadPolicy>;
-  /** The versions in force of the policies that a file defines, or defined when it was last valid. */
+  /** Returns the enforced versions of the policies that a file defines, or that it defined when it was last valid. */
   inForceFor(file: string): readonly WorkloadPolicy[];
   conflicts(): readonly PolicyConflict[];
 }
 
 export function createPolicySet(): PolicySet {
-  /** By policy and then by file; undefined for a file that is no longer valid. */
+  /**
+   * The definitions of each policy, by `namespace/name` and then by file. A file that has become invalid has undefined.
+   */
   const definitions = new Map<string, Map<string, WorkloadPolicy | undefined>>();
   const keysOfFile = new Map<string, readonly string[]>();
   const inForce = new Map<string, WorkloadPolicy>();
   const restored = new Map<string, WorkloadPolicy>();
 
-  /** Returns the keys of the affected policies. */
+  /** Records which policies a file defines now. Returns the `namespace/name` of those it defines or defined before. */
   const define = ({ file, policies }: FilePolicies): readonly string[] => {
     const before = keysOfFile.get(file) ?? [];
     if (policies === undefined) {

@@ -1,5 +1,5 @@
-// Keeps the last good policies on disk for the next agent: one JSON file for each policy file, with the same name.
-// Errors are logged and counted.
+// Saves the last valid policies on disk, so that a restarted agent can enforce them even if a policy file is invalid.
+// Each policy file is saved as a JSON file with the same name. Errors are logged and counted.
 
 import { createHash } from 'node:crypto';
 import { mkdir, readdir, readFile, rm } from 'node:fs/promises';
@@ -30,7 +30,7 @@ export function createPolicyStore(parts: {
   readonly failures: (place: string) => void;
 }): PolicyStore {
   const { policiesOf, log, failures } = parts;
-  // Policies of another policy directory must not be restored.
+  // Use a separate directory for each `--policy-dir`, so that the policies of another directory are never restored.
   const id = createHash('sha256').update(resolve(parts.policyDirectory)).digest('hex').slice(0, 16);
   const directory = join(parts.dataDirectory, `policies-${id}`);
   const pending = new Set<string>();

@@ -9,15 +9,18 @@ import { LineFile } from '../violations/line-file.ts';
 import { readViolationFile } from '../violations/violation-file.ts';
 import { createStandaloneAgent } from './standalone-agent.ts';
 
-/** Time limits for stopping each part, together less than 5 s. */
+/** How long each part of the agent may take to stop. Together these limits are less than 5 seconds. */
 const AGENT_STOP_MS = 2_000;
 const KERNEL_STOP_MS = 1_000;
 const SERVER_STOP_MS = 200;
 const FLUSH_TIMEOUT_MS = 500;
-/** Time limit for the end of the previous agent. */
+/** How long a starting agent waits for the previous agent on this node to exit. */
 const HANDOVER_MS = 15_000;
 
-/** Starts an agent with policies from a directory. If it rejects, the started parts are in `stops`. */
+/**
+ * Starts the standalone agent, which reads policies from a directory. Each started part is added to `context.stops`, so
+ * that the caller can stop it even if this function rejects.
+ */
 export async function startStandalone(
   context: RunContext,
   findFit: typeof probeSupportedNode,
@@ -85,7 +88,7 @@ async function becomeOwner(
     return await fit.own({ signal, onWait: (sentence) => log.warn({}, sentence) });
   } catch (error) {
     if (termination.aborted || !signal.aborted) throw error;
-    // The error names the other agent.
+    // The wait has timed out. Try once more without waiting, because that attempt's error names the other agent.
     return await fit.ownNow().catch((cause: unknown) => {
       throw cause instanceof OwnerBusyError ? new CommandError(cause.message, { cause }) : cause;
     });

@@ -19,11 +19,11 @@ import { createPolicyStore } from './policy-store.ts';
 
 export interface StandaloneAgent {
   /**
-   * Loads the policies and connects to the container runtime. Resolves when its containers are bound. After a rejection, call
-   * `stop`.
+   * Loads the policies, connects to the container runtime, and resolves when the running containers are bound. If this
+   * method rejects, call `stop`.
    */
   start(): Promise<void>;
-  /** Stops everything except the kernel side, and flushes all output. */
+  /** Stops the agent and writes its pending output. The BPF program and its maps are left for the caller to close. */
   stop(): Promise<void>;
   status(): Promise<AgentStatus>;
 }
@@ -32,7 +32,7 @@ export interface StandaloneAgent {
 export function createStandaloneAgent(parts: {
   options: RunOptions;
   kernel: KernelHandles;
-  /** The violations that the previous agent wrote. */
+  /** The violations that the previous agent wrote to the violations file. Their counts are continued. */
   recovered: readonly NodeViolation[];
   file: LineFile | undefined;
   writeOut: (line: string) => boolean;

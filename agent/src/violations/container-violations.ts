@@ -1,7 +1,8 @@
-// Counts the violations of one container exactly. The kernel sends a record for the first occurrence of a violation, and
-// after that only increments a counter, which the agent reads periodically. It also keeps a total for the container. The
-// part of that total which no entry explains is reported as one violation without a path, the overflow. An entry
-// that a new executable displaces is reported a last time, and its occurrences stay explained.
+// Counts the violations of one policy in one container exactly. The kernel sends an event for the first occurrence of a
+// violation. After that it only increments a counter, which the agent reads periodically. Each distinct violation has
+// an entry here, but the number of entries is limited, so a new executable can displace an old entry.
+// The kernel also keeps a total for the container. Whatever part of that total no present or displaced entry accounts
+// for is reported as one violation without a path, called the overflow.
 
 import type { Writable } from '@runtime-enforcer/api/base/writable';
 import { parsePolicyKey } from '@runtime-enforcer/api/resources/policy-key';
@@ -18,26 +19,31 @@ import {
   type ViolationEntry,
 } from './violation-entries.ts';
 
-/** Counters of the kernel that are tracked for one container: a violation has one for each allow-list, caller and command. */
+/**
+ * The maximum number of kernel counters that are tracked for one container. One violation can have several counters,
+ * because the kernel keeps one for each allow-list, caller and command.
+ */
 const MAX_KEYS_PER_CONTAINER = 4 * MAX_VIOLATIONS_PER_CONTAINER;
-/** Violations without a record are reported after this many readings, because their record may still arrive. */
+/** How many times the counters are read before the agent stops waiting for the event that belongs to a new count. */
 const READINGS_WITHOUT_RECORD = 2;
-/** Counters of one violation that are stored for the next agent. */
+/**
+ * The maximum number of kernel counters that are saved with one violation, so that the next agent can continue them.
+ */
 const MAX_STORED_KEYS = 8;
 
-/** A counter of the kernel. */
+/** The agent's view of one counter in the kernel's `seen` map. */
 interface Counter {
-  /** Undefined until the record arrives. */
+  /** The violation that this counter belongs to. It is undefined until the kernel's event for the counter arrives. */
   entry: ViolationEntry | undefined;
-  /** The part of the kernel's counter that the entry includes; undefined: not known, continue with the next reading. */
+  /** The counter's value at the last read. If it is undefined, the next read only sets the starting point. */
   count: bigint | undefined;
 }
 
-/** What the counting of one container needs of the kernel. */
+/** The operations on the kernel and the policies that {@link ContainerViolations} needs. */
 export interface ViolationSource {
-  /** Makes the next occurrence of a counter send its record again. Must not throw. */
+  /** Makes the kernel send an event again the next time this violation occurs. Must not throw. */
   readonly resend: (key: RecordKey) => void;
-  /** What a violation would cause now; undefined if the policy is not known. */
+  /** Returns the mode that a violation of this container would have now, or undefined if the policy is unknown. */
   readonly action: (container: ContainerFields) => ViolationAction | undefined;
 }
 
@@ -62,32 +68,37 @@ export class ContainerViolations {
   readonly #source: ViolationSource | undefined;
   readonly #entries = new ViolationEntries();
   readonly #counters = new Map<RecordKey, Counter>();
-  /** Counters whose record has not arrived, with the number of readings since they were found. */
+  /** The kernel counters whose event has not arrived, each with the number of reads since the counter was found. */
   readonly #orphans = new Map<RecordKey, { latest: SeenEntry; readings: number }>();
-  /** The entries of the previous agent by {@link execOfKey}, with the time up to which it had counted them. */
+  /**
+   * The violations that the previous agent counted, by {@link execOfKey}, with the time up to which it counted them.
+   */
   readonly #inherited = new Map<string, { readonly entry: ViolationEntry; readonly untilMs: number }>();
 
-  /** All violations of the container that the kernel has counted. */
+  /** The number of all violations that the kernel has counted for this container and policy. */
   #total = 0n;
-  /** What the previous agent had counted. The first reading takes it over. */
+  /** The number of violations that the previous agent had counted. It is reset at the first read of the counters. */
   #inheritedTotal = 0n;
-  /** The part of `#total` that the kernel no longer holds, because the container was in another slot then. */
+  /**
+   * The part of `#total` that the kernel's current total lacks, because that total restarted when the container was
+   * bound again.
+   */
   #totalOfEarlierSlots = 0n;
 
-  /** The part of `#total` that displaced entries have counted. */
+  /** The number of occurrences that were counted by entries which have since been displaced. */
   #displacedCount = 0n;
-  /** The last states of displaced entries, until they are reported. */
+  /** The final states of displaced entries. They are kept until {@link changed} has returned them. */
   readonly #displaced: NodeViolation[] = [];
 
-  /** The occurrences without an entry. */
+  /** The number of occurrences that no entry accounts for. */
   #overflow = 0n;
   #reportedOverflow = 0n;
-  /** The action of the latest violation without an entry, until it is reported. */
+  /** The mode of the latest violation that has no entry. It is cleared when the overflow has been reported. */
   #overflowAction: ViolationAction | undefined;
-  /** The latest time of a counter without an entry. */
+  /** The time of the latest occurrence that was counted without an entry, in milliseconds since 1970. */
   #overflowMs = 0;
   #isOverQuota = false;
-  /** Consecutive readings in which the entries have not explained the total. */
+  /** The number of consecutive reads at which the kernel's total was higher than the entries account for. */
   #readingsWithoutRecord = 0;
 
   constructor(container: ContainerFields, source?: ViolationSource) {
@@ -95,7 +106,9 @@ export class ContainerViolations {
     this.#source = source;
   }
 
-  /** Adds a record of the kernel. Returns whether its violation has an entry. */
+  /**
+   * Adds a violation event from the kernel. Returns `over quota` if there is no room for an entry for the violation.
+   */
   event(event: ExecEvent): 'new' | 'repeat' | 'over quota' {
     const { key } = event;
     const occurrence = toOccurrence(event);
@@ -113,12 +126,12 @@ export class ContainerViolations {
       addOccurrences(entry, occurrence, 1n);
       this.#trackCounter(key, { entry, count: 1n });
     } else if (counter.entry === undefined) {
-      // The counter was read before its record arrived.
+      // The counter was read before its event arrived, so add everything that it has counted so far.
       counter.entry = entry;
       counter.count ??= 1n;
       addOccurrences(entry, occurrence, counter.count);
     } else {
-      // A second record of a known key: the kernel has evicted its counter and started again.
+      // A second event for the same key means that the kernel evicted the counter, and has started again from 1.
       addOccurrences(entry, occurrence, 1n);
       counter.count = 1n;
     }
@@ -126,14 +139,16 @@ export class ContainerViolations {
     return isNew ? 'new' : 'repeat';
   }
 
-  /** Adds an occurrence that the kernel did not count. */
+  /** Adds a violation by a program that was found already running, and that the kernel therefore did not count. */
   found(occurrence: Occurrence): void {
     const entry = this.#entryFor(occurrence, { inTotal: false });
     if (entry === undefined) this.#isOverQuota = true;
     else if (entry.count === 0n) addOccurrences(entry, occurrence, 1n);
   }
 
-  /** Adds a reading. `total`, the number of all violations, was read before the counters. */
+  /**
+   * Applies one read of the kernel's counters. `total` counts all violations, and must have been read before `seen`.
+   */
   counts(seen: readonly SeenEntry[], total: bigint): void {
     this.#updateTotal(total);
     for (const reading of seen) this.#updateCounter(reading);
@@ -141,7 +156,7 @@ export class ContainerViolations {
     this.#updateOverflow();
   }
 
-  /** Continues a violation of the previous agent. */
+  /** Restores a violation that the previous agent saved, so that its count continues instead of starting again. */
   recover(violation: NodeViolation): void {
     const { recordKey, recordCount, otherRecords = [] } = violation;
     const occurrences = BigInt(violation.occurrences);
@@ -174,7 +189,7 @@ export class ContainerViolations {
     }
   }
 
-  /** The violations that changed since the last call. `time` is that of the overflow. */
+  /** Returns the violations that have changed since the last call. `time` is used as the timestamp of the overflow. */
   changed(time: string): NodeViolation[] {
     const changed = this.#displaced.splice(0);
     for (const entry of this.#entries.values()) {
@@ -211,7 +226,10 @@ export class ContainerViolations {
     return this.#entries.entryFor(occurrence, options);
   }
 
-  /** The next occurrence of a displaced entry sends a record, and competes like any new executable. */
+  /**
+   * Reports a displaced entry for the last time, and forgets its counters. If the violation occurs again, the kernel
+   * sends a new event, which competes for an entry like any new executable.
+   */
   #retire(entry: ViolationEntry): void {
     this.#displaced.push({ ...this.#toViolation(entry), displaced: true });
     if (entry.inTotal) this.#displacedCount += entry.count;
@@ -238,7 +256,7 @@ export class ContainerViolations {
     counter.count = count;
     if (previous === undefined || count === previous) return;
     if (counter.entry !== undefined) {
-      // A counter that has become smaller was evicted, and has started again.
+      // If the count has decreased, the kernel evicted the counter and started again, so the whole count is new.
       addRepeats(counter.entry, reading, count > previous ? count - previous : count);
       return;
     }
@@ -252,9 +270,10 @@ export class ContainerViolations {
   }
 
   /**
-   * The kernel sends one record for each counter. It is lost if the previous agent read it and ended before storing it. Such
-   * a counter joins the inherited entry of the same exec. Without one, the kernel is asked to send the record again.
-   * So an executable that has found no room competes again when it repeats.
+   * Handles the counters whose event never arrived, for example because the previous agent read it and exited before
+   * saving it. If the previous agent saved the same violation under another counter, the count is added there.
+   * Otherwise the kernel is made to send the event again at the next occurrence, which also gives an executable that
+   * found no room another chance.
    */
   #resolveOrphans(): void {
     for (const [key, orphan] of this.#orphans) {
@@ -263,7 +282,7 @@ export class ContainerViolations {
       this.#orphans.delete(key);
       const { latest } = orphan;
       const inherited = this.#inherited.get(execOfKey(key));
-      // An older counter is already part of the entry.
+      // Add only a counter that began after the previous agent's last count. An older one is already part of the entry.
       if (inherited !== undefined && latest.firstMs > inherited.untilMs) {
         this.#counters.set(key, { entry: inherited.entry, count: latest.count });
         addRepeats(inherited.entry, latest, latest.count);
@@ -274,7 +293,10 @@ export class ContainerViolations {
     }
   }
 
-  /** The overflow grows only once no record is expected that would explain it. It shrinks at once. */
+  /**
+   * Recomputes the number of occurrences that no entry accounts for. The number decreases at once, but increases only
+   * when no event is expected any more that would account for the difference.
+   */
   #updateOverflow(): void {
     let explained = this.#displacedCount;
     for (const { inTotal, count } of this.#entries.values()) if (inTotal) explained += count;
@@ -284,7 +306,10 @@ export class ContainerViolations {
     if (!expectsRecord || unexplained < this.#overflow) this.#overflow = unexplained;
   }
 
-  /** When the table is full, a key replaces the oldest one that is not the latest of an entry. */
+  /**
+   * Starts tracking a kernel counter. At the limit, it replaces the oldest counter that is not the most recently used
+   * counter of its violation. If there is no such counter, the new one is not tracked.
+   */
   #trackCounter(key: RecordKey, counter: Counter): void {
     if (this.#counters.size >= MAX_KEYS_PER_CONTAINER) {
       const spare = this.#counters.entries().find(([each, { entry }]) => entry?.keys[0] !== each);
@@ -303,7 +328,7 @@ export class ContainerViolations {
       firstObservedTimestamp: new Date(entry.firstMs).toISOString(),
       lastObservedTimestamp: new Date(entry.lastMs).toISOString(),
     };
-    // The next agent continues from these counts.
+    // Save the counts with the violation, so that the next agent can continue from them.
     if (this.#displacedCount > 0n) violation.displacedCount = Number(this.#displacedCount);
     const [recordKey, ...otherKeys] = entry.keys;
     if (recordKey === undefined) return violation;

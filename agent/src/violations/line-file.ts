@@ -1,5 +1,5 @@
-// Appends lines to a file without blocking the caller. The file is rotated by size: `FILE`, then `FILE.1` (newest) and
-// so on.
+// Appends lines to a file without blocking the caller. When the file reaches its size limit, it is renamed to `FILE.1`,
+// the previous `FILE.1` becomes `FILE.2`, and so on.
 
 import { open, rename, stat, type FileHandle } from 'node:fs/promises';
 import { createWorkQueue, type WorkQueue } from '@runtime-enforcer/kube/work-queue';
@@ -8,12 +8,12 @@ import { CommandError } from '../base/command-error.ts';
 import type { AgentCounters } from '../base/metrics.ts';
 import { problemOf } from '../base/bounded-file.ts';
 
-/** Size at which a file is rotated, and the number of files including the current one. */
+/** The size at which the file is rotated. `MAX_FILES` is the number of files kept, including the current one. */
 const MAX_FILE_BYTES = 10 * 1024 * 1024;
 const MAX_FILES = 5;
-/** Size of the write buffer. */
+/** The maximum size of the lines that wait to be written. Further lines are dropped. */
 const MAX_WAITING_BYTES = 4 * 1024 * 1024;
-/** Size of one write. */
+/** The approximate number of bytes that are written in one call. */
 const CHUNK_BYTES = 256 * 1024;
 const RETRY_MS = 1_000;
 
@@ -39,9 +39,9 @@ export class LineFile {
   #waiting: string[] = [];
   #waitingBytes = 0;
   #handle: FileHandle | undefined;
-  /** Of the open file, in bytes. */
+  /** The size of the open file, in bytes. */
   #size = 0;
-  /** Empty unless the latest write has failed. */
+  /** The error message of the latest write, or an empty string if that write succeeded. */
   #lastProblem = '';
   #isStopped = false;
 
@@ -59,7 +59,10 @@ export class LineFile {
     });
   }
 
-  /** Rejects with a {@link CommandError} if the file cannot be written. Later writes open it again. */
+  /**
+   * Opens the file, and starts writing. Rejects with a {@link CommandError} if the file cannot be opened; later writes
+   * then try to open it again.
+   */
   async start(): Promise<void> {
     try {
       await this.#openFile();
@@ -72,7 +75,7 @@ export class LineFile {
     }
   }
 
-  /** Writes a line. Returns false if it was dropped. Never blocks. */
+  /** Queues a line for writing, without blocking. Returns false if the line was dropped. */
   write(line: string): boolean {
     const bytes = Buffer.byteLength(line) + 1;
     if (this.#isStopped || this.#waitingBytes + bytes > this.#maxWaitingBytes) {
@@ -81,7 +84,7 @@ export class LineFile {
     }
     this.#waiting.push(`${line}\n`);
     this.#waitingBytes += bytes;
-    // After an error the next attempt follows the retry interval, not the next line.
+    // After a failed write, wait for the scheduled retry, instead of trying again for each new line.
     if (this.#lastProblem === '') this.#queue.add(this.#path);
     return true;
   }
@@ -135,7 +138,9 @@ export class LineFile {
     }
   }
 
-  /** False if another program has moved or deleted the file. */
+  /**
+   * Returns whether the path still names the open file. It does not if another program has moved or deleted the file.
+   */
   async #isInPlace(opened: FileHandle): Promise<boolean> {
     const [named, own] = await Promise.all([
       stat(this.#path, { bigint: true }),
@@ -157,7 +162,7 @@ export class LineFile {
     this.#size += bytes;
   }
 
-  /** Writes the buffer. Returns the retry delay after an error. */
+  /** Writes all waiting lines. After an error, returns the delay until the next attempt. */
   async #drain(): Promise<number | undefined> {
     while (this.#waiting.length > 0) {
       let count = 0;
@@ -174,7 +179,8 @@ export class LineFile {
         this.#lastProblem = '';
       } catch (error) {
         this.#counters.add('violation_write_errors');
-        // `openFile` starts a new line after an incomplete one.
+        // The failed write may have left half a line. Close the file, so that `#openFile` ends that line when it
+        // reopens it.
         await this.#close();
         const problem = problemOf(error);
         if (problem !== this.#lastProblem)

@@ -8,30 +8,41 @@ import {
 import type { RecordKey } from '../kernel/enforcer.ts';
 
 /**
- * A violation in one container of this node, with the number of its occurrences. It has this shape from the kernel's
- * record to the readers of the agent. Its texts come from tenants.
- *
- * With `overflow` it counts further violations of the container that have no entry of their own: `executablePath` is
- * empty, and `action` is that of the latest of them.
+ * A violation in one container of this node, with the number of its occurrences. The agent uses this type from the
+ * kernel's event to the report for the controller. Its strings are chosen by tenants, and must not be trusted.
+ * If `overflow` is set, the object instead counts all violations of the container that have no entry of their own.
+ * `executablePath` is then empty, and `action` is that of the latest such violation.
  */
 export interface NodeViolation extends Violation {
   readonly containerId: string;
-  /** Undefined in entries of version 0.1.0. */
+  /** The UID of the pod. It is missing in violations that release 0.1.0 saved. */
   readonly podUid?: string;
   readonly overflow?: true;
-  /** The kernel's counter that continues this violation; undefined for a program that was found running. */
+  /**
+   * The key of the kernel counter for this violation's repeats. Undefined for a program that was found already running.
+   */
   readonly recordKey?: RecordKey;
-  /** The part of that counter that `occurrences` includes. The next agent adds what the kernel has counted since. */
+  /**
+   * How much of that kernel counter is included in `occurrences`. The next agent adds whatever was counted beyond it.
+   */
   readonly recordCount?: number;
-  /** The same for further counters: the kernel has one for each caller, and for each version of the allow-list. */
+  /**
+   * The keys and included counts of this violation's other kernel counters. The kernel keeps a separate counter for
+   * each caller, and for each version of the allow-list.
+   */
   readonly otherRecords?: readonly (readonly [key: RecordKey, count: number])[];
-  /** The occurrences that the displaced entries of this container and policy had counted when this one was written. */
+  /**
+   * How many occurrences belonged to violations of this container and policy that were dropped to make room for others.
+   * The next agent needs the number to account for the kernel's total.
+   */
   readonly displacedCount?: number;
-  /** This is the last state of its entry. If the violation occurs again, its count starts again. */
+  /**
+   * Set if the agent has stopped tracking this violation to make room for another. If it recurs, its count restarts.
+   */
   readonly displaced?: true;
 }
 
-/** Equal for occurrences of one violation of one policy in one container. */
+/** Returns a key that is equal for all occurrences of the same violation of one policy in one container. */
 export function nodeViolationKey({
   containerId,
   policyName,

@@ -11,13 +11,13 @@ import {
 import type { ExecEvent } from '../kernel/enforcer.ts';
 import type { NodeViolation } from './node-violation.ts';
 
-/** A single occurrence, seen by the kernel or found in `/proc`. */
+/** A single occurrence of a violation. It was either reported by the kernel, or found as a running process in /proc. */
 export type Occurrence = Pick<
   NodeViolation,
   'executablePath' | 'action' | keyof ExecFacts | 'pid' | 'uid' | 'parentName'
 > & { readonly origin: NonNullable<NodeViolation['origin']>; readonly timeMs: number };
 
-/** The latest occurrence of a violation that the previous agent has stored. */
+/** Reconstructs the latest occurrence of a violation from the record that the previous agent saved. */
 export function latestOccurrence(violation: NodeViolation): Occurrence {
   const { executablePath, action, pid, uid, parentName } = violation;
   const occurrence: Writable<Occurrence> = {
@@ -56,7 +56,10 @@ const REDUCTIONS = [
   withoutCaller,
 ];
 
-/** For a command that found no room, and that no kept one covers. */
+/**
+ * Returns the occurrence without its arguments, and with `argumentsTruncated` set. This is used for a shell command
+ * that there is no room to keep, so that readers know that the recorded commands are incomplete.
+ */
 export function withArgumentsCut(occurrence: Occurrence): Occurrence {
   return { ...withoutArguments(occurrence), argumentsTruncated: true };
 }
@@ -74,7 +77,10 @@ export function withoutCaller(occurrence: Occurrence): Occurrence {
   return others;
 }
 
-/** The occurrence without the facts that its entry has left out of `latest`, so that the identity of the entry stays. */
+/**
+ * Removes from `occurrence` the details that `latest` lacks, such as the arguments or the caller. A violation that is
+ * counted without those details then keeps its identity when `occurrence` replaces `latest`.
+ */
 export function reduceTo(latest: Occurrence, occurrence: Occurrence): Occurrence {
   const wanted = JSON.stringify(violationVariant(latest));
   const fitting = REDUCTIONS.values()

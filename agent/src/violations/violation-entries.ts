@@ -1,5 +1,6 @@
-// The distinct violations of one container, within limits that a tenant cannot exceed. When an executable has too many
-// variants, a further occurrence joins an entry without its arguments, and then one without its caller.
+// Holds the distinct violations of one container, with limits so that a tenant cannot exhaust the agent's memory.
+// Violations of one executable that differ in caller or arguments are called variants. When there are too many
+// variants, further occurrences are counted without their arguments, and finally without their caller.
 
 import { CommandSample, SAMPLE_OF_SHAPE } from '@runtime-enforcer/api/policy/shell-offer/command-sample';
 import { toShellCommand } from '@runtime-enforcer/api/policy/shell-offer/text-structure';
@@ -10,20 +11,28 @@ import { selectKept } from '@runtime-enforcer/api/status/violations/violation-re
 import type { RecordKey } from '../kernel/enforcer.ts';
 import { type Occurrence, withArgumentsCut, withoutArguments, withoutCaller } from './occurrence.ts';
 
-/** Limit of the executables of a container. A further one displaces another, or is counted without a path. */
+/**
+ * The maximum number of executables whose violations are tracked for one container. A further executable either
+ * displaces a less important one, or is counted without its path.
+ */
 export const MAX_VIOLATIONS_PER_CONTAINER = 100;
-/** For this long, no executable of the same rank displaces a new one. That bounds how fast a container adds entries. */
+/**
+ * How long a newly tracked executable cannot be displaced by an equally important one. This limits how fast a container
+ * can produce new violation records.
+ */
 export const HOLD_MS = 60_000;
-/** Ranking takes time, so a refusal holds this long for all executables with the same cause and action. */
+/**
+ * After an executable found no room, others with the same cause and mode are refused for this long without being
+ * ranked, because ranking takes time.
+ */
 const REFUSAL_MS = 1_000;
 /**
- * Limits of the entries that differ from another one only in caller or arguments: of one executable, and of the container.
- * They have their own quota, so that changing arguments cannot displace other executables. Further occurrences are counted
- * without their arguments, and then without their caller.
- *
- * The commands with which an application starts a shell are the evidence for its exception, so they are counted apart, in
- * one sample for each caller and version of the rules. A command that a kept one covers is counted without its arguments.
- * One that finds no room is counted with `argumentsTruncated`, so that the sample is not taken for the whole.
+ * The limits on entries that differ only in caller or arguments. `perContainer` applies to the whole container, and the
+ * others to one executable. These entries have their own quota, so that changing arguments cannot displace other
+ * executables. Beyond a limit, occurrences are counted without their arguments, and then without their caller.
+ * Shell commands have separate limits, because users write exceptions from them. A sample of the commands is kept for
+ * each caller and version of the rules. A command that a kept command already covers is counted without arguments. A
+ * command that finds no room is counted with `argumentsTruncated`, which shows that the sample is incomplete.
  */
 export const MAX_VARIANTS = {
   withArguments: 8,
@@ -34,7 +43,7 @@ export const MAX_VARIANTS = {
   additions: 16,
   perContainer: 100,
 } as const;
-/** The previous agent has applied the limits to what it left. */
+/** The limits for restoring the violations of the previous agent. There are none, because that agent applied them. */
 export const NO_LIMITS = {
   withArguments: Infinity,
   withCaller: Infinity,
@@ -53,27 +62,27 @@ export interface ViolationEntry {
   firstMs: number;
   lastMs: number;
   latest: Occurrence;
-  /** Its counters, the most recently used one first. */
+  /** The keys of the kernel counters that count this violation, the most recently used first. */
   keys: readonly RecordKey[];
-  /** Whether the kernel's total includes its occurrences. */
+  /** Whether the kernel counted these occurrences. It did not for a program that was found already running. */
   inTotal: boolean;
   changed: boolean;
 }
 
-/** The number of entries of one executable. */
+/** How many entries one executable has: those with a shell command, and all others. */
 interface Variants {
   withShellText: number;
   others: number;
-  /** By version of the rules and caller. */
+  /** The shell commands that were kept, for each combination of rules version and caller. */
   readonly samples: Map<string, CommandSample>;
 }
 
 export class ViolationEntries {
-  /** By executable and variant. */
+  /** The entries, keyed by the executable followed by the details that set the entry apart, such as the caller. */
   readonly #entries = new Map<string, ViolationEntry>();
-  /** By executable. */
+  /** The number of entries of each executable. */
   readonly #variants = new Map<string, Variants>();
-  /** By cause and action, when an executable last found no room. */
+  /** The time at which an executable last found no room, for each combination of cause and mode. */
   readonly #refusedMs = new Map<string, number>();
 
   values(): IteratorObject<ViolationEntry, undefined> {
@@ -81,8 +90,8 @@ export class ViolationEntries {
   }
 
   /**
-   * Removes the least important executable in favour of a new one, and returns its entries. Returns none if the new
-   * one is the least important.
+   * Makes room for a new executable by removing the least important one, and returns the removed entries. Returns an
+   * empty array if the new executable is itself the least important.
    */
   displaceFor(
     occurrence: Occurrence,
@@ -124,7 +133,10 @@ export class ViolationEntries {
     return removed;
   }
 
-  /** The entry that counts an occurrence. A new one has the count 0. Undefined if the container has too many executables. */
+  /**
+   * Returns the entry that should count an occurrence, and creates it with a count of 0 if necessary. Returns undefined
+   * if the executable is new and the container already has too many executables.
+   */
   entryFor(
     occurrence: Occurrence,
     {
@@ -142,7 +154,7 @@ export class ViolationEntries {
       others: 0,
       samples: new Map<string, CommandSample>(),
     };
-    // The first entry of each executable is no variant.
+    // The first entry of each executable does not count towards the container's limit of additional entries.
     const isContainerFull =
       isKnownExecutable && this.#entries.size - this.#variants.size >= limits.perContainer;
 

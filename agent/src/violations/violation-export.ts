@@ -1,4 +1,4 @@
-// Exports violations to a collector, each with the outcome of its exec.
+// Exports violations as events to an OpenTelemetry collector. Each event says whether the exec was denied.
 
 import type { Writable } from '@runtime-enforcer/api/base/writable';
 import { TRIAL_POLICY_NAME } from '@runtime-enforcer/api/policy/cluster-policy';
@@ -8,15 +8,18 @@ import type { ExportedEvent } from '@runtime-enforcer/telemetry/log-export';
 import { toImageAttributes, toViolationAttributes } from '@runtime-enforcer/telemetry/violation-attributes';
 import type { NodeViolation } from './node-violation.ts';
 
-/** Name of the instrumentation scope, and of the event. */
+/** The name of the OpenTelemetry instrumentation scope under which violations are exported. */
 export const VIOLATION_SCOPE = 'violation-reporter';
 const VIOLATION_EVENT = 'policy_violation';
-/** The agent reads the records and counters that several policies have of one exec within this time. */
+/**
+ * How long a violation in monitor mode waits for another policy's denial of the same exec. The agent reads what all
+ * policies report about one exec within this time.
+ */
 const PAIRING_MS = 250;
 
 /**
- * Converts a violation to an event for a collector. Unknown attributes are omitted.
- * @param occurrences number of occurrences since the previous event of this violation
+ * Converts a violation to an event for the collector. Attributes whose value is unknown are left out.
+ * @param occurrences the number of occurrences since the previous event for this violation
  */
 export function toViolationEvent(violation: NodeViolation, occurrences: number): ExportedEvent {
   const { podUid, pid, uid, parentName, image, overflow } = violation;
@@ -45,7 +48,10 @@ export function toViolationEvent(violation: NodeViolation, occurrences: number):
   };
 }
 
-/** Gives two attributes the meaning that they had up to 0.3.0: a numeric user, and the whole reference of the image. */
+/**
+ * Returns the event in the format of releases up to 0.3.0, in which `user.id` is a number and `container.image.name` is
+ * the whole image reference.
+ */
 export function withLegacyAttributes(event: ExportedEvent): ExportedEvent {
   const attributes: Writable<ExportedEvent['attributes']> = { ...event.attributes };
   const { 'process.user.id': uid, image } = attributes;
@@ -55,13 +61,13 @@ export function withLegacyAttributes(event: ExportedEvent): ExportedEvent {
 }
 
 /**
- * Every policy that objects to an exec reports it in its own
- * mode, so a policy in monitor mode also reports what another one denied. Its record waits for that of the other policy.
+ * Exports violations, each with the real outcome of its exec. A policy in monitor mode also reports an exec that
+ * another policy denied. Violations in monitor mode are therefore held back briefly, to see whether a denial arrives.
  */
 export class ViolationExporter {
   readonly #emit: (event: ExportedEvent) => void;
   #waiting: { readonly violation: NodeViolation; readonly occurrences: number }[] = [];
-  /** By exec, the occurrences that were denied since the last flush. */
+  /** The denials since the last flush, keyed by container, path and how the file was used. */
   readonly #denied = new Map<string, { readonly policyName: string; readonly occurrences: number }>();
   #timer: NodeJS.Timeout | undefined;
 
@@ -79,12 +85,12 @@ export class ViolationExporter {
     if (outcomeOf(violation) !== 'denied') return;
     const key = execKey(violation);
     const { policyName = violation.policyName, occurrences: previous = 0 } = this.#denied.get(key) ?? {};
-    // Two policies that deny one exec must not count it twice.
+    // Count only the first policy that denied this exec. If two policies deny it, it must not be counted twice.
     if (policyName === violation.policyName)
       this.#denied.set(key, { policyName, occurrences: previous + occurrences });
   }
 
-  /** Exports the waiting records. A trial does not report what is denied already. */
+  /** Exports the violations that were held back. Those of a trial are dropped if another policy denied the exec. */
   flush(): void {
     clearTimeout(this.#timer);
     this.#timer = undefined;

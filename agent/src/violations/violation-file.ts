@@ -2,15 +2,15 @@ import { createReadStream } from 'node:fs';
 import { createInterface } from 'node:readline';
 import { hasValidRecords, isCount, isTime, nodeViolationKey, type NodeViolation } from './node-violation.ts';
 
-/** Longer lines are ignored; the agent writes shorter ones. */
+/** The longest line that is read from the file. The agent only writes shorter lines. */
 const MAX_LINE_CHARACTERS = 64 * 1024;
 const VIOLATION = 'policy_violation';
 const OVERFLOW = 'policy_violation_overflow';
 
 /**
- * The JSON line of a violation in the violations file. `occurrences` is a total: of two lines of one
- * violation, the later one counts.
- * @param time RFC 3339
+ * Returns the line of JSON for a violation in the violations file. `occurrences` is a running total, so a later line
+ * for the same violation replaces the earlier one.
+ * @param time the line's timestamp, in RFC 3339 format
  */
 export function toViolationLine(violation: NodeViolation, time: string): string {
   if (violation.overflow !== true) return JSON.stringify({ event: VIOLATION, time, ...violation });
@@ -20,9 +20,9 @@ export function toViolationLine(violation: NodeViolation, time: string): string 
 }
 
 /**
- * Reads the latest line of each violation from a violations file and the previous rotated one. Other lines are ignored,
- * and so are displaced violations.
- * Rejects with the file system's error, except for a missing file.
+ * Reads the violations file and its newest rotated copy, and returns the latest state of each violation. Invalid lines,
+ * and violations whose last line has `displaced`, are left out. A missing file counts as empty, and other errors of the
+ * file system are thrown.
  */
 export async function readViolationFile(file: string): Promise<NodeViolation[]> {
   const latest = new Map<string, NodeViolation>();
@@ -62,7 +62,7 @@ function parseLine(text: string): NodeViolation | undefined {
     };
     return violation as NodeViolation;
   }
-  // Only the fields that the agent continues to count with.
+  // Validate only the fields that the agent needs in order to continue counting.
   const isValid =
     event === VIOLATION &&
     typeof line['executablePath'] === 'string' &&

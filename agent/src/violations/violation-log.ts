@@ -1,5 +1,5 @@
-// Writes the violations of the node into the log that controllers read, and ends the entries that were displaced
-// or whose containers have ended.
+// Writes this node's violations into the log that the controller reads. A violation is removed from the log when its
+// container has ended, or when the agent has stopped tracking it to make room for another.
 
 import type { CumulativeLog, KeptLog } from './log/cumulative-log.ts';
 import { nodeViolationKey, type NodeViolation } from './node-violation.ts';
@@ -7,22 +7,28 @@ import { nodeViolationKey, type NodeViolation } from './node-violation.ts';
 export interface ViolationLog {
   readonly log: CumulativeLog<NodeViolation>;
   write(violation: NodeViolation): void;
-  /** No more violations of this container will follow. */
+  /** Declares that a container will have no more violations. Its entries are deleted once they are acknowledged. */
   ended(containerId: string): void;
-  /** The violations of containers that have not ended. */
+  /**
+   * Returns the logged violations of the containers that have not ended, so that a restarted agent can continue them.
+   */
   recovered(): NodeViolation[];
 }
 
 /**
- * @param options.onChange called with each violation that is new or has occurred again, and the number of occurrences
- * since the previous call. Occurrences that the previous agent counted are not repeated.
+ * Creates the writer of the violation log.
+ * @param options.onChange called with each violation that is new or has occurred again, and with the number of new
+ * occurrences. Occurrences that the previous agent counted are not reported again.
  */
 export function createViolationLog(options: {
   log: KeptLog<NodeViolation>;
   onChange?: (violation: NodeViolation, occurrences: number) => void;
 }): ViolationLog {
   const { log, onChange } = options;
-  /** By container, the log's key of each violation. Earlier versions stored keys without the policy. */
+  /**
+   * The key under which each violation is stored in the log, by container ID and {@link nodeViolationKey}. The two keys
+   * can differ, for example because earlier releases stored keys without the policy's name.
+   */
   const keysByContainer = new Map<string, Map<string, string>>();
 
   const remember = (violation: NodeViolation, key: string): void => {
@@ -33,7 +39,8 @@ export function createViolationLog(options: {
 
   const put = (key: string, violation: NodeViolation): void => {
     const previous = log.get(key);
-    // The number of further violations falls when one of them gets its own entry. What was reported stays counted.
+    // The count of violations without an entry (`overflow`) decreases when one of them gets its own entry. Ignore the
+    // decrease, because the higher count has already been reported.
     const added = violation.occurrences - (previous?.occurrences ?? 0);
     if (added < 0) return;
     const value =
@@ -49,7 +56,8 @@ export function createViolationLog(options: {
     log,
     write({ displaced, ...violation }) {
       const identity = nodeViolationKey(violation);
-      // A displaced entry stays in the log until it is acknowledged, so its successor needs another key.
+      // A displaced violation stays in the log until it is acknowledged. If it recurs, its count starts again, so
+      // `displacedCount` is appended to give it a different key.
       const key =
         keysByContainer.get(violation.containerId)?.get(identity) ??
         `${identity}${violation.displacedCount ?? ''}`;

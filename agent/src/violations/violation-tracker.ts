@@ -1,5 +1,5 @@
-// Counts the violations of each container and policy: new ones at once, and repeated ones when the kernel's counters
-// are read.
+// Counts the violations of all containers, separately for each policy. A new violation is reported at once, and its
+// repeats are reported when the kernel's counters are read.
 
 import { toPolicyKey } from '@runtime-enforcer/api/resources/policy-key';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
@@ -12,7 +12,7 @@ import { ContainerViolations, toContainerFields, type ViolationSource } from './
 import type { NodeViolation } from './node-violation.ts';
 import type { Occurrence } from './occurrence.ts';
 
-/** Records of an ended container can arrive this long after its end. */
+/** How long a container is still tracked after its end, because its last events can arrive late. */
 const ENDED_GRACE_MS = 15_000;
 
 /** The violations of one policy in one container. */
@@ -20,37 +20,44 @@ interface Tracked {
   readonly violations: ContainerViolations;
   slot: number;
   generation: number;
-  /** The kernel's totals of the container's previous slots, and of its current one. */
+  /**
+   * The kernel's total restarts when the container is bound again. This is the sum of the totals before the current
+   * one.
+   */
   previousTotal: bigint;
   slotTotal: bigint;
 }
 
 export interface ViolationTracker {
   events(events: readonly ExecEvent[]): void;
-  /** Adds programs that were running when their container was bound, and that the policy of `slot` does not allow. */
+  /**
+   * Adds violations by programs that were already running when their container was bound. `slot` is the index in the
+   * `containers` map that identifies the violated policy.
+   */
   addRunning(container: BoundContainer, slot: number, occurrences: readonly Occurrence[]): void;
   /**
-   * Adds a reading of the kernel's counters of one policy of a container.
-   * @param total violations of the container in that slot, read before `seen`
-   * @param seen the counters that changed
+   * Applies one read of the kernel's counters for one policy of a container.
+   * @param slot the index in the `containers` map that identifies the policy
+   * @param total the number of all violations at that index, which must have been read before `seen`
+   * @param seen the counters that have changed
    */
   addCounters(container: BoundContainer, slot: number, total: bigint, seen: readonly SeenEntry[]): void;
-  /** Ends a reading. Containers that are not in `presentIds` have ended. */
+  /** Finishes one pass over the kernel's counters. Containers that are not in `presentIds` are treated as ended. */
   endScan(presentIds: ReadonlySet<string>): void;
-  /** Continues violations of the previous agent. To be called before the first event. */
+  /** Restores the violations that the previous agent saved, so that their counts continue. Call it before `events`. */
   recover(violations: Iterable<NodeViolation>): void;
 }
 
 export function createViolationTracker(options: {
   nodeName: string;
-  /** Called with each violation that is new or has another count. */
+  /** Called with each violation that is new, or whose count has changed. */
   write: (violation: NodeViolation) => void;
   source?: ViolationSource;
   log: Logger;
   counters: AgentCounters;
-  /** Milliseconds since 1970. */
+  /** Returns the current time, in milliseconds since 1970. */
   now?: () => number;
-  /** Milliseconds of a monotonic clock. */
+  /** Returns the time of a monotonic clock, in milliseconds. */
   monotonicMs?: () => number;
   /** Called when no more violations of a container can follow. */
   onEnded?: (containerId: string) => void;
@@ -116,7 +123,8 @@ export function createViolationTracker(options: {
     addCounters(container, slot, total, seen) {
       const { containerId } = container;
       const { key: policy = '', generation = 0 } = policyAt(container, slot) ?? {};
-      // A recovered container is tracked even with a total of 0. That total shows that the previous agent counted in another slot.
+      // Track a container with saved violations even if the kernel's total is 0. That total shows that the counter
+      // restarted since the previous agent saved them, and later totals must be added to the saved counts.
       const isInherited = container.state === 'enforced' && recovered.has(containerId);
       if (total === 0n && !isInherited && tracked.get(containerId)?.byPolicy.has(policy) !== true) return;
       const known = track(container, slot);
@@ -149,7 +157,7 @@ export function createViolationTracker(options: {
         recovered.delete(containerId);
         onEnded?.(containerId);
       }
-      // A recovered container that is missing from the first reading ended while no agent was running.
+      // A container that has saved violations but is no longer present ended while no agent was running.
       for (const containerId of recovered.keys()) {
         if (presentIds.has(containerId) || tracked.has(containerId)) continue;
         recovered.delete(containerId);
@@ -168,7 +176,7 @@ export function createViolationTracker(options: {
 
 export function createViolationSource(parts: {
   readonly enforcer: Pick<KernelEnforcer, 'forgetSeen' | 'override'>;
-  /** The latest valid version of a policy. */
+  /** Returns the latest valid version of the policy with this `namespace/name`. */
   readonly policy: (key: string) => WorkloadPolicy | undefined;
   readonly counters: AgentCounters;
 }): ViolationSource {

@@ -4,17 +4,17 @@ import { mayPreempt, obeysBootOption, preemptionOf } from './preemption.ts';
 
 export type AttachmentKind = 'lsm' | 'fmod_ret';
 
-/** Which programs of the kernel object to load and attach, in this order. */
+/** The BPF programs that check execs on this node, and the kind of kernel hook to which they are attached. */
 export interface Attachment {
   readonly kind: AttachmentKind;
   readonly programs: readonly string[];
   /** Why this attachment was chosen, for the log. */
   readonly reason: string;
-  /** The limitation of this node and its remedy, if any. */
+  /** Set if the kernel can skip the check on this node. The text explains the risk and how to remove it. */
   readonly degraded?: string;
 }
 
-/** Why no program can be attached, and the remedy. */
+/** The result for a node on which no program can be attached. `problem` gives the reason and the remedy. */
 export interface NoAttachment {
   readonly problem: string;
 }
@@ -51,21 +51,25 @@ type AttachmentFacts = Pick<
   | 'lsmReentry'
 >;
 
-/** Whether the BPF LSM is in the kernel's list, or called the probe. Programs load without it too, but are never called. */
+/**
+ * Returns whether the BPF LSM is active. It uses the kernel's list of security modules or, if that cannot be read,
+ * whether a test program was called. That a program loads proves nothing: it also loads while the LSM is inactive.
+ */
 export function isBpfLsmActive(facts: Pick<NodeFacts, 'lsmList' | 'lsmCalled'>): boolean {
   return facts.lsmList?.split(',').includes('bpf') ?? facts.lsmCalled;
 }
 
-/** Whether the kernel does not run an LSM program while another task is preempted inside it on the same CPU. */
+/** Returns whether this kernel skips an LSM program while another task is preempted inside it on the same CPU. */
 function skipsLsmPrograms({ release, lsmReentry }: AttachmentFacts): boolean {
   const version = parseKernelVersion(release);
   return !lsmReentry && (version === undefined || !isAtLeast(version, 6, 2));
 }
 
 /**
- * Prefers the LSM hook if it is active and never skipped. The kernel skips an fmod_ret program while a task is
- * preempted inside it on the same CPU, so a preemptible node gets two more copies and is degraded. `forced`
- * overrides the preference, but not the requirements.
+ * Chooses the kernel hook for the exec check. The LSM hook is preferred if it is active and the kernel never skips it.
+ * The alternative, `fmod_ret`, is skipped while another task is preempted inside the program on the same CPU. A kernel
+ * with preemption therefore gets two more copies of that program, and the node is reported as degraded.
+ * @param forced the hook to use regardless of the preference; the node must still support it
  */
 export function chooseAttachment(facts: AttachmentFacts, forced?: AttachmentKind): Attachment | NoAttachment {
   const noLsm = whyNotLsm(facts);
@@ -109,7 +113,7 @@ export function chooseAttachment(facts: AttachmentFacts, forced?: AttachmentKind
   };
 }
 
-/** Why the LSM program does not work, and the remedy; undefined if it works. */
+/** Returns why the LSM program does not work on this node, with the remedy, or undefined if it works. */
 function whyNotLsm(facts: AttachmentFacts): string | undefined {
   const version = parseKernelVersion(facts.release);
   if (version === undefined || !isAtLeast(version, 5, 12))
@@ -124,7 +128,7 @@ function whyNotLsm(facts: AttachmentFacts): string | undefined {
   return whyNotLoaded(facts, facts.lsmProgram);
 }
 
-/** Undefined where the program could be loaded and attached. */
+/** Returns why a test program could not be loaded and attached, with the remedy, or undefined if it could. */
 function whyNotLoaded(facts: AttachmentFacts, attempt: Attempt): string | undefined {
   if (attempt.works) return undefined;
   const version = parseKernelVersion(facts.release);
@@ -147,7 +151,7 @@ function describeDegradation(facts: AttachmentFacts): string {
   );
 }
 
-/** How to get an LSM program that is never skipped; undefined if it does not load. */
+/** Returns advice on how to get an LSM program that is never skipped, or undefined if LSM programs do not load. */
 function withLsm(facts: AttachmentFacts): string | undefined {
   const { lsmProgram, lsmList } = facts;
   if (!lsmProgram.works) return undefined;
@@ -158,7 +162,7 @@ function withLsm(facts: AttachmentFacts): string | undefined {
   return `boot with ${bootOption(lsmList)}`;
 }
 
-/** How to get a kernel without preemption; undefined since 7.0, which always preempts. */
+/** Returns advice on how to turn preemption off, or undefined for Linux 7.0 and later, which always preempt. */
 function withoutPreemption(facts: AttachmentFacts): string | undefined {
   const version = parseKernelVersion(facts.release);
   const offers = facts.schedPreempt?.includes('voluntary') ?? obeysBootOption(facts);
@@ -167,8 +171,9 @@ function withoutPreemption(facts: AttachmentFacts): string | undefined {
 }
 
 /**
- * Every module that is active, and the BPF LSM. A list without `integrity` makes kernels 5.12 to 6.3 panic at boot
- * if an IMA policy is loaded; they never show it in their list, and kernels without it ignore the name.
+ * Returns the `lsm=` boot option that keeps all active security modules and adds the BPF LSM. It always includes
+ * `integrity`, which kernels 5.12 to 6.3 never list, but without which they panic at boot if an IMA policy is loaded.
+ * Kernels that lack the module ignore the name.
  */
 function bootOption(lsmList: string | undefined): string {
   if (lsmList === undefined)

@@ -14,7 +14,7 @@ import type { MapEntries, Native, NativeMap } from '../native.ts';
 import { BLOCK_BYTES } from '../shell-tables.ts';
 import { listPins, type PinDirectory } from './pins.ts';
 
-/** The maps that hold bindings and allow-lists. */
+/** The BPF maps that record which policies apply to each container, and what those policies allow. */
 export type BindingMaps = Pick<
   KernelMaps,
   'settings' | 'cgroups' | 'mountNamespaces' | 'containers' | 'containerCounters' | 'policies' | 'allowed'
@@ -22,9 +22,9 @@ export type BindingMaps = Pick<
   Partial<Pick<KernelMaps, 'containerExtensions' | 'monitorWindows' | 'patternHints' | 'shellTables'>>;
 
 export interface CarriedOver {
-  /** Containers that are bound in the new maps as they were in the old ones. */
+  /** The number of containers whose policies were copied into the new maps. */
   readonly carried: number;
-  /** Containers whose allow-list does not fit into the new maps. */
+  /** The number of containers that were not copied, because they or their allow-lists do not fit into the new maps. */
   readonly left: number;
 }
 
@@ -37,7 +37,10 @@ interface CarriedSlot {
 
 const U32_BYTES = 4;
 
-/** Opens pinned maps of another capacity or ABI. Throws if one is missing or has an unknown layout. */
+/**
+ * Opens the maps that the previous agent pinned, even if they have another capacity or ABI version. Throws if a
+ * required map is missing or has an unknown layout.
+ */
 export async function openPinnedBindings(
   native: Pick<Native, 'openPinnedMap'>,
   pins: PinDirectory,
@@ -91,8 +94,8 @@ export async function openPinnedBindings(
 }
 
 /**
- * Copies all bindings and their allow-lists, including those of deleted policies. Nothing may write to the old
- * maps or read the new ones meanwhile. Rejects with a NativeError.
+ * Copies all bound containers and their allow-lists into new maps, including those of deleted policies. During the
+ * copy, nothing may write to the old maps or read the new ones. Rejects with a NativeError.
  */
 export async function carryOverBindings(from: BindingMaps, to: BindingMaps): Promise<CarriedOver> {
   const [cgroups, containers, words, counters, namespaces] = await Promise.all([
@@ -105,7 +108,7 @@ export async function carryOverBindings(from: BindingMaps, to: BindingMaps): Pro
   const contentBySlot = valuesByNumber(containers);
   const wordById = valuesByNumber(words);
   const countersBySlot = valuesByNumber(counters);
-  /** A container's slots, one for each of its policies. */
+  /** Follows the chain of a container's entries in the `containers` map, which has one entry for each policy. */
   const slotsFrom = (slot: number, left = POLICIES_PER_CONTAINER): readonly CarriedSlot[] => {
     const content = contentBySlot.get(slot);
     if (content === undefined || left === 0) return [];
@@ -115,7 +118,7 @@ export async function carryOverBindings(from: BindingMaps, to: BindingMaps): Pro
     const next = hasNext && extension ? slotsFrom(readU32(extension), left - 1) : [];
     return [{ slot, content, extension, policy: readU32(content, CONTAINER_LAYOUT.offsets.policy) }, ...next];
   };
-  // Some containers are known by their mount namespace only.
+  // Read both indexes, because some containers are recorded only by their mount namespace and not by their cgroup.
   const bound = [...new Set([...numbersIn(cgroups), ...numbersIn(namespaces)])]
     .map((slot) => slotsFrom(slot))
     .filter((slots) => slots.length > 0);
@@ -126,7 +129,8 @@ export async function carryOverBindings(from: BindingMaps, to: BindingMaps): Pro
     slots.every(({ policy, slot }) => slot < to.containers.maxEntries && !left.has(listOf(policy))),
   );
 
-  // Renumber, because the `policies` map shrinks with the capacity. An id outside it denies every exec.
+  // Renumber the policy IDs from 1, because the new `policies` map may be smaller than the old one. The kernel denies
+  // every exec of a container whose ID is outside the map.
   const ids = new Map([[0, 0]]);
   for (const { slot, content, extension, policy } of fitting.flat()) {
     const word = wordById.get(policy);
@@ -149,7 +153,7 @@ export async function carryOverBindings(from: BindingMaps, to: BindingMaps): Pro
   ] as const) {
     for (const [key, slot] of pairsOf(entries)) if (slots.has(readU32(slot))) map.update(key, slot);
   }
-  // Allow-lists keep their ids, so their hints stay valid.
+  // The pattern hints depend on the allow-list IDs. Those IDs do not change, so the hints can be copied as they are.
   const hints = from.patternHints?.lookup(u32(0));
   if (hints !== undefined) to.patternHints?.update(u32(0), hints);
   const settings = from.settings.lookup(u32(0));
@@ -163,7 +167,10 @@ interface ListEntry {
   readonly value: Uint8Array;
 }
 
-/** Copies whole lists, small ones first. Returns those that do not fit. */
+/**
+ * Copies the `wanted` allow-lists, the smallest first, and returns the IDs of those that do not fit. An allow-list is
+ * copied completely or not at all.
+ */
 async function carryOverLists(
   from: BindingMaps,
   to: BindingMaps,
@@ -229,7 +236,7 @@ function valuesByNumber(entries: MapEntries): ReadonlyMap<number, Uint8Array> {
   return new Map(Array.from(pairsOf(entries), ([key, value]) => [readU32(key), value]));
 }
 
-/** A copy as long as the map's values: later ABIs add fields at the end, where 0 means not known. */
+/** Pads or cuts a value to the value size of a map. Later ABI versions add fields at the end, where 0 means unknown. */
 function resized(value: Uint8Array | undefined, { valueSize }: NativeMap): Uint8Array {
   const copy = new Uint8Array(valueSize);
   copy.set((value ?? new Uint8Array()).subarray(0, valueSize));

@@ -3,7 +3,10 @@ export interface KernelVersion {
   readonly minor: number;
 }
 
-/** Reads uname -r ('6.1.0-57-cloud-amd64', '7.0-rc3'); undefined when it does not begin with two numbers. */
+/**
+ * Parses the output of `uname -r`, such as `6.1.0-57-cloud-amd64` or `7.0-rc3`. Returns undefined if the text does not
+ * begin with two numbers.
+ */
 export function parseKernelVersion(release: string): KernelVersion | undefined {
   const [, major, minor] = /^(\d{1,4})\.(\d{1,4})(?![\d])/.exec(release) ?? [];
   return major === undefined || minor === undefined

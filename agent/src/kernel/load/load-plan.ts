@@ -1,12 +1,12 @@
 import { randomBytes } from 'node:crypto';
 import { ALLOWED_KEY_BYTES, KEY_BYTES_MAX_BEFORE_5_11, LIST_ID_BYTES, PATH_BYTES_MAX } from '../gen/abi.ts';
 
-/** In paths of up to 28 bytes. */
+/** The default of `--capacity`: the number of entries in the map for the shortest paths, of up to 28 bytes. */
 export const DEFAULT_CAPACITY = 65_536;
 const MAX_CAPACITY = 16_777_216;
-/** Smallest capacity of any table. */
+/** The minimum number of entries of an allow-list map, and the lowest accepted `--capacity`. */
 const TABLE_ENTRIES_MIN = 64;
-/** Divisor of the capacity by key size: long paths are rare. */
+/** For each key size, the number by which `--capacity` is divided to size that map. Long paths are rare. */
 const SHARES: ReadonlyMap<number, number> = new Map([
   [32, 1],
   [48, 2],
@@ -16,41 +16,50 @@ const SHARES: ReadonlyMap<number, number> = new Map([
   [512, 32],
 ]);
 const SHARE_OF_LONGEST = 64;
-/** Each container of a workload takes one id for each of its policies, and shares it with its replicas. */
+/**
+ * The `policies` map gets one policy ID for this many paths of capacity. A container uses one ID for each of its
+ * policies, and shares those IDs with its replicas.
+ */
 const PATHS_PER_POLICY_ID = 4;
-/** For each so many paths, `shell_tables` holds one block of a table. */
+/** The `shell_tables` map gets one block of compiled shell commands for this many paths of capacity. */
 const PATHS_PER_BLOCK = 128;
-/** Containers of one node, those that just ended included. A power of two, which the program relies on. */
+/**
+ * The number of containers that the maps hold, including those that have just ended. The BPF program needs this number
+ * to be a power of two.
+ */
 const CONTAINERS_MAX = 4_096;
 
-/** The errors with which the program can deny. */
+/** The error code that a denied exec returns. */
 export type DenialError = 'EPERM' | 'EACCES';
 
 export interface LoadFacts {
-  /** Inode number of the host's mount namespace. */
+  /** The inode number of the host's mount namespace. */
   readonly hostMountNamespace: number;
-  /** Inode number of the agent's pid namespace, in which processes are numbered in records. */
+  /** The inode number of the agent's PID namespace. Events report process IDs as seen from this namespace. */
   readonly pidNamespace: number;
-  /** With v1 the program reads the hierarchy of the memory controller. */
+  /** The node's cgroup version. With version 1, the BPF program uses the hierarchy of the memory controller. */
   readonly cgroupVersion: 1 | 2;
-  /** Whether keys may have more than 512 bytes (5.11 and later). */
+  /** Whether the keys of a BPF map may be longer than 512 bytes, which needs Linux 5.11. */
   readonly largeKeys: boolean;
-  /** Whether the kernel has bpf_rdonly_cast (6.2 and later). */
+  /** Whether the kernel has the function `bpf_rdonly_cast`, which was added in Linux 6.2. */
   readonly typedCast: boolean;
 }
 
 export interface LoadPlan {
   readonly programs: readonly string[];
-  /** All constants but the seed, which differs at each load. */
+  /** The values of the BPF program's constants, except for the hash seed, which is chosen anew at each load. */
   readonly constants: Readonly<Record<string, number | boolean>>;
   readonly maxEntries: Readonly<Record<string, number>>;
   readonly keySizes: Readonly<Record<string, number>>;
-  /** Key sizes of the tables that can hold a path here. */
+  /** The key sizes of the allow-list maps that this kernel supports. */
   readonly usableKeyBytes: readonly number[];
   readonly pathBytesMax: number;
 }
 
-/** Decides sizes and constants. `capacity`: paths of up to 28 bytes. */
+/**
+ * Computes the map sizes and the constants with which the BPF program is loaded.
+ * @param capacity the number of entries in the map for the shortest paths, from which the other sizes are derived
+ */
 export function planLoad(
   facts: LoadFacts,
   programs: readonly string[],
@@ -84,7 +93,8 @@ export function planLoad(
     const usable = usableKeyBytes.includes(bytes);
     const share = Math.floor(capacity / (SHARES.get(bytes) ?? SHARE_OF_LONGEST));
     maxEntries[allowedTableName(bytes)] = usable ? Math.max(TABLE_ENTRIES_MIN, share) : 1;
-    // The program references every table, so unsupported ones get a key size that loads.
+    // The BPF program refers to every allow-list map, so a map whose keys are too long for this kernel must still
+    // exist. Give it a key size that the kernel accepts.
     if (!usable) keySizes[allowedTableName(bytes)] = KEY_BYTES_MAX_BEFORE_5_11;
   }
   const pathBytesMax = Math.min(PATH_BYTES_MAX, Math.max(...usableKeyBytes) - LIST_ID_BYTES);
@@ -112,7 +122,7 @@ export function allowedTableName(keyBytes: number): string {
   return `${ALLOWED_TABLE_PREFIX}${keyBytes}`;
 }
 
-/** A secret seed prevents tenants from constructing paths that share a counter. */
+/** Returns a secret seed for hashing paths, so that a container cannot construct two paths that share a counter. */
 export function randomHashSeed(): bigint {
   return randomBytes(8).readBigUInt64LE();
 }

@@ -5,11 +5,14 @@ import type { Native } from '../native.ts';
 import { createNodeSettings, type Override } from '../node-settings.ts';
 import { DEFAULT_PIN_ROOT, listPins, pinDirectory, pinnedAbis, removeAllPins } from './pins.ts';
 
-/** Upper bound on a running agent's read-modify-write of the settings. */
+/** The longest time that a running agent is expected to need between reading the settings and writing them back. */
 const AGENT_WRITE_MS = 50;
 const WRITES_MAX = 20;
 
-/** Removes the pins of every ABI, which ends enforcement. Returns the names of the removed directories. */
+/**
+ * Ends enforcement on this node by removing the pinned BPF objects of every ABI version. Returns the names of the
+ * removed directories.
+ */
 export async function releaseNode(pinRoot: string = DEFAULT_PIN_ROOT): Promise<readonly string[]> {
   return removeAllPins(pinRoot);
 }
@@ -17,7 +20,7 @@ export async function releaseNode(pinRoot: string = DEFAULT_PIN_ROOT): Promise<r
 export interface PinnedNode {
   readonly abi: number;
   readonly programs: readonly string[];
-  /** Undefined for another ABI. */
+  /** The node's override of the policy modes. Undefined for another ABI version, whose settings cannot be read. */
   readonly override: Override | undefined;
 }
 
@@ -36,7 +39,10 @@ export async function inspectNode(
   return nodes;
 }
 
-/** Sets the override until the next change, release or reboot. Needs no agent. Rejects if this ABI is not pinned. */
+/**
+ * Overrides the mode of all policies on this node, even if no agent is running. The override lasts until it is changed,
+ * the node is released, or the node reboots. Rejects if no program of this ABI version is pinned.
+ */
 export async function setOverrideOnNode(
   native: Native,
   override: Override,
@@ -51,12 +57,12 @@ export async function setOverrideOnNode(
             'use the command of the agent that runs there, or release the node',
     );
   }
-  // A running agent may overwrite the value with one that it read earlier.
+  // A running agent can overwrite the override with settings that it read earlier. So wait, check, and write again.
   for (let write = 0; write < WRITES_MAX; write++) {
     withSettings(native, pinRoot, (settings) => settings.setOverride(override));
     await delay(AGENT_WRITE_MS);
     if (withSettings(native, pinRoot, (settings) => settings.override()) !== override) continue;
-    // Notifies a running agent. Without this, it finds the change within a minute.
+    // Touch the pin directory to notify a running agent. Otherwise the agent notices the change within a minute.
     await utimes(pinDirectory(pinRoot, ABI_VERSION).path, new Date(), new Date()).catch(() => undefined);
     return;
   }

@@ -14,69 +14,77 @@ const MAP_TYPE_RINGBUF = 27;
 const NO_PREALLOC = 1;
 const LARGE_KEY_BYTES = 4100;
 
-/** Exists only in kernels whose recursion guard exempts LSM programs. */
+/** A kernel function that exists only in kernels which never skip LSM programs because of preemption. */
 const REENTRY_FUNCTION = '__bpf_prog_enter_recur';
 
-/** The result of a feature probe. `code` is the errno name. */
+/** The result of trying a kernel feature. `code` is the name of the errno, such as `EPERM`. */
 export type Attempt =
   | { readonly works: true }
   | { readonly works: false; readonly code: string; readonly message: string };
 
-/** Raw facts about the node. A missing file is undefined. */
+/** What the agent has read and probed about this node. A field is undefined if its file could not be read. */
 export interface NodeFacts {
-  /** uname -m as Node names it: 'x64', 'arm64'. */
+  /** The processor architecture as Node.js names it, such as `x64` or `arm64`. */
   readonly architecture: string;
-  /** uname -r */
+  /** The output of `uname -r`. */
   readonly release: string;
-  /** uname -v */
+  /** The output of `uname -v`. */
   readonly version: string;
   readonly kernelBtf: boolean;
-  /** The CapEff line of /proc/self/status, hexadecimal. */
+  /** The capabilities of this process, as the hexadecimal `CapEff` value of /proc/self/status. */
   readonly effectiveCapabilities: string | undefined;
   /** Whether a seccomp profile decides which system calls this process may make. */
   readonly seccompFiltered: boolean;
   /** Whether the mount namespace of pid 1 is readable. */
   readonly seesProcesses: boolean;
-  /** /sys/kernel/security/lockdown: 'none [integrity] confidentiality'. */
+  /** The content of /sys/kernel/security/lockdown, such as `none [integrity] confidentiality`. */
   readonly lockdown: string | undefined;
-  /** /sys/kernel/security/lsm: 'lockdown,capability,landlock,bpf'. */
+  /** The content of /sys/kernel/security/lsm, such as `lockdown,capability,landlock,bpf`. */
   readonly lsmList: string | undefined;
-  /** Whether the kernel calls an LSM program. Probed only if `lsmList` is missing. */
+  /** Whether the kernel called a test LSM program. The test runs only if `lsmList` could not be read. */
   readonly lsmCalled: boolean;
   readonly ringBuffer: Attempt;
   readonly largeKeys: Attempt;
-  /** Load and attach of the smallest program; it is detached again. */
+  /** The result of loading and attaching a minimal LSM program. The program is detached again at once. */
   readonly lsmProgram: Attempt;
-  /** The same, tried when it is first read: most nodes do not need it, and each attempt parses the kernel's BTF. */
+  /**
+   * The result of attaching a minimal `fmod_ret` program. The attempt is made when this field is first read, because
+   * most nodes do not need it, and each attempt parses the kernel's BTF.
+   */
   readonly fmodRetProgram: Attempt;
-  /** Whether LSM programs run while another task is preempted inside them on the same CPU (6.2, or a backport). */
+  /**
+   * Whether the kernel runs an LSM program even while another task is preempted inside it on the same CPU. That needs
+   * Linux 6.2, or a backport.
+   */
   readonly lsmReentry: boolean;
-  /** statfs magic of /sys/fs/bpf, /sys/fs/cgroup and /sys/fs/cgroup/unified. */
+  /**
+   * The `statfs` magic number of /sys/fs/bpf. The next two fields are for /sys/fs/cgroup and /sys/fs/cgroup/unified.
+   */
   readonly bpfFsMagic: number | undefined;
   readonly cgroupMagic: number | undefined;
   readonly unifiedCgroupMagic: number | undefined;
-  /** /sys/kernel/debug/sched/preempt: 'none (voluntary) full'. */
+  /** The content of /sys/kernel/debug/sched/preempt, such as `none (voluntary) full`. */
   readonly schedPreempt: string | undefined;
-  /** /proc/sys/kernel/ftrace_enabled: '1'; with '0' the kernel calls no program that is attached to a function. */
+  /** The content of /proc/sys/kernel/ftrace_enabled. If it is `0`, the kernel does not call the attached programs. */
   readonly ftraceSwitch: string | undefined;
-  /** /proc/cmdline */
+  /** The kernel's boot options, from /proc/cmdline. */
   readonly commandLine: string | undefined;
   /** The CONFIG_PREEMPT lines of the kernel's configuration. */
   readonly kernelConfig: string | undefined;
 }
 
 export interface FactSources {
-  /** Path of the compiled probe.bpf.c. */
+  /** The path of the object file that was compiled from bpf/probe.bpf.c. */
   readonly objectPath: string;
   readonly bpfFs?: string;
   readonly cgroupFs?: string;
 }
 
-/** Whether a directory holds a BPF or cgroup v2 file system, by its statfs magic. */
+/** Returns whether a `statfs` magic number is that of the BPF file system. */
 export const isBpfFs = (magic: number | undefined): boolean => magic === BPF_FS_MAGIC;
 export const isCgroup2 = (magic: number | undefined): boolean => magic === CGROUP2_MAGIC;
 
-/** Runs all probes and leaves nothing loaded. */
+/** Reads the kernel's configuration and tries out its BPF features. No test program or map stays loaded. */
 export function gatherNodeFacts(native: Native, sources: FactSources): NodeFacts {
   const { objectPath, bpfFs = BPF_FS, cgroupFs = '/sys/fs/cgroup' } = sources;
   const lsmList = readText('/sys/kernel/security/lsm');
@@ -86,7 +94,7 @@ export function gatherNodeFacts(native: Native, sources: FactSources): NodeFacts
     architecture: arch(),
     release: release(),
     version: version(),
-    // Each question about BTF parses all of it. An LSM program loads only with BTF.
+    // Asking for BTF is slow, because it parses all of it. If an LSM program loaded, the kernel must have BTF.
     kernelBtf: lsmProgram.works || native.hasKernelBtf(),
     effectiveCapabilities: /^CapEff:\s*([0-9a-f]+)$/m.exec(readText('/proc/self/status') ?? '')?.[1],
     seccompFiltered: /^Seccomp:\s*2$/m.test(readText('/proc/self/status') ?? ''),
@@ -111,7 +119,10 @@ export function gatherNodeFacts(native: Native, sources: FactSources): NodeFacts
   };
 }
 
-/** BTF made by an old pahole leaves out static functions; the list of symbols has them, and is slow to read. */
+/**
+ * Returns whether the kernel never skips LSM programs. Before Linux 6.2, it looks for the backported function in the
+ * BTF, and then in the slower /proc/kallsyms, because BTF from an old pahole omits static functions.
+ */
 function hasLsmReentry(native: Native): boolean {
   const kernel = parseKernelVersion(release());
   return (
@@ -157,7 +168,7 @@ function isLsmCalled(native: Native, objectPath: string): boolean {
     const object = native.load(objectPath, { programs: ['probe_lsm_call'] });
     try {
       const link = object.programs.get('probe_lsm_call')?.attach();
-      // Any open of a file calls the hook.
+      // Open any file, which triggers the hook that the test program is attached to.
       readText('/proc/cmdline');
       link?.close();
       isCalled = object.maps.get('lsm_called')?.lookup(new Uint8Array(4))?.some(Boolean) ?? false;
@@ -186,7 +197,10 @@ function isReadable(path: string): boolean {
   }
 }
 
-/** Falls back to the root of pid 1: a container lacks the node's securityfs, debugfs and /boot. */
+/**
+ * Reads a file of the node, or returns undefined. If the file is not readable here, it is read through the root of PID
+ * 1, because the agent's container lacks the node's securityfs, debugfs and /boot.
+ */
 function readText(path: string): string | undefined {
   for (const place of [path, `/proc/1/root${path}`]) {
     try {
@@ -198,7 +212,10 @@ function readText(path: string): string | undefined {
   return undefined;
 }
 
-/** Debian has it below /usr/lib/modules from 7.3 on, Fedora always. */
+/**
+ * Returns the `CONFIG_PREEMPT` lines of the kernel's configuration, whose location depends on the distribution. Fedora
+ * keeps it below /usr/lib/modules, and so does Debian from kernel 7.3 on.
+ */
 function readKernelConfig(): string | undefined {
   return (
     readPackedConfig() ??

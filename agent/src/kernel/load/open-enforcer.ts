@@ -51,15 +51,15 @@ export interface OpenOptions {
   readonly native: Native;
   readonly log: Logger;
   readonly countFailure: CountFailure;
-  /** The compiled kernel program. */
+  /** The path of the compiled BPF program. */
   readonly objectPath: string;
   readonly facts: LoadFacts;
   readonly attachment: Attachment;
-  /** uname -r: a program fits the kernel that it was loaded for. */
+  /** The output of `uname -r`. A pinned program is reused only if it was loaded for the same kernel release. */
   readonly kernelRelease: string;
-  /** Paths of up to 28 bytes; longer ones have smaller tables. */
+  /** The number of entries in the map for paths of up to 28 bytes. The maps for longer paths are smaller. */
   readonly capacity?: number | undefined;
-  /** Absent: `EPERM`. After a change, the program is replaced like one of another build. */
+  /** The error that a denied exec returns; the default is `EPERM`. Changing it replaces the pinned program. */
   readonly denialError?: DenialError | undefined;
   readonly pinRoot?: string;
 }
@@ -73,10 +73,11 @@ interface Opened {
 }
 
 /**
- * Adopts the pinned program or attaches a new one. The caller must hold the owner lock.
- * - Maps of the same ABI and capacity are kept. A program of another build is replaced without a gap.
- * - Other maps are copied into new ones. If that is incomplete, the old maps stay in effect until `commit()`.
- * On failure, the previous program continues to enforce. Verifier errors are logged.
+ * Takes over the BPF program that the previous agent pinned, or attaches a new one. The caller must hold the lock from
+ * `acquireOwnership`. If this function fails, the previous program continues to enforce.
+ * - Pinned maps with the same ABI version and capacity are kept. A program from another build is replaced, without a
+ *   moment in which execs go unchecked.
+ * - Other pinned maps are copied into new maps. If not everything fits, the old maps stay in effect until `commit()`.
  */
 export async function openEnforcer(options: OpenOptions): Promise<KernelEnforcer> {
   const { native, log, attachment, pinRoot = DEFAULT_PIN_ROOT } = options;
@@ -122,7 +123,10 @@ export async function openEnforcer(options: OpenOptions): Promise<KernelEnforcer
   });
 }
 
-/** Undefined where there are no maps of this ABI that the program could use. */
+/**
+ * Reuses the pinned maps, and replaces the pinned program if it comes from another build. Returns undefined if there
+ * are no pinned maps that this program can use.
+ */
 async function openOverPinnedMaps(
   options: OpenOptions,
   plan: LoadPlan,
@@ -188,7 +192,7 @@ async function openWithNewMaps(
     const target = createKernelMaps(maps, plan);
     createNodeSettings(target.settings).reset();
     const isWhole = replaced === undefined || (await carryOver(options, replaced, target));
-    // The agent reads its allow-lists from the new maps, also if it cannot commit them yet.
+    // Even if the new maps cannot take effect yet, the agent reads its allow-lists from them, so complete those lists.
     await (isWhole ? commit() : completeLists(options, plan, maps));
     return {
       maps,
@@ -204,8 +208,9 @@ async function openWithNewMaps(
 }
 
 /**
- * Loads the program with new maps, except for the marks of probes and sessions. Those do not depend on the capacity, and
- * a copy would miss the marks that the previous program gives until it is replaced.
+ * Loads the BPF program with new maps, but reuses the pinned `entering_marks` map, which identifies the processes of
+ * probes and `kubectl exec`. That map does not depend on the capacity, and a copy would miss the processes that the
+ * previous program records until it is replaced.
  */
 async function loadWithMarksOf(
   replaced: PinDirectory | undefined,
@@ -232,7 +237,10 @@ async function loadWithMarksOf(
   }
 }
 
-/** The program looks up files of volumes, and shell texts, by entries that earlier agents did not write. */
+/**
+ * Adds the entries that the current BPF program needs and that older agents did not write: those for shell commands,
+ * and those for files in ConfigMap and Secret volumes. Failures are logged and counted.
+ */
 async function completeLists(
   { log, countFailure }: OpenOptions,
   plan: LoadPlan,
@@ -260,7 +268,7 @@ async function completeLists(
   }
 }
 
-/** Returns whether the new maps hold every container that is bound in the pinned ones. */
+/** Copies the bound containers from the pinned maps into the new maps. Returns whether all of them were copied. */
 async function carryOver(
   { native, log, countFailure }: OpenOptions,
   replaced: PinDirectory,
@@ -303,7 +311,10 @@ async function load(
   }
 }
 
-/** The file checks share the pinned maps, and have path buffers of their own. */
+/**
+ * Creates the manager of the programs that check interpreters, libraries and scripts. Those programs share the pinned
+ * maps with the exec check, but have their own path buffers.
+ */
 function openFileChecks(
   options: OpenOptions,
   plan: LoadPlan,
@@ -343,12 +354,15 @@ function logVerifierError(
   );
 }
 
-/** The maps as this object defines them, without a program. */
+/** Creates empty maps with the definitions from the object file, without loading any program. */
 function createMaps({ native, objectPath }: OpenOptions, { maxEntries, keySizes }: LoadPlan): NativeObject {
   return native.load(objectPath, { programs: [], maxEntries, keySizes });
 }
 
-/** The pinned maps, if all exist and match this object's definitions. */
+/**
+ * Opens the pinned maps, and pins any optional map that an older agent lacked. Returns undefined if a required map is
+ * missing, or if a map differs from its definition in the object file.
+ */
 function openMatchingMaps(
   options: OpenOptions,
   plan: LoadPlan,
@@ -381,7 +395,10 @@ function openMatchingMaps(
   return undefined;
 }
 
-/** Finishes a replacement that a killed agent had completely pinned, and discards a partial one. */
+/**
+ * Cleans up after an agent that was killed while it replaced the maps. A complete replacement is activated, and an
+ * incomplete one is removed.
+ */
 async function finishInterrupted(pinRoot: string): Promise<void> {
   const next = pinDirectory(pinRoot, ABI_VERSION, 'next');
   const pins = await listPins(next);
@@ -390,7 +407,7 @@ async function finishInterrupted(pinRoot: string): Promise<void> {
   else await promoteNext(pinRoot, ABI_VERSION);
 }
 
-/** The pins that are in effect, if any. */
+/** Returns the pin directory whose programs are attached now. It may belong to another ABI version. */
 async function activePins(pinRoot: string, live: PinDirectory): Promise<PinDirectory | undefined> {
   if (((await listPins(live))?.links.length ?? 0) > 0) return live;
   const other = (await pinnedAbis(pinRoot)).filter((abi) => abi !== live.abi).at(-1);
@@ -403,7 +420,7 @@ async function removeOthers({ pinRoot = DEFAULT_PIN_ROOT }: OpenOptions, live: P
   }
 }
 
-/** Equal for programs that are the same on this kernel, whatever the seed. */
+/** Returns a hash that shows whether a pinned program equals the one that would be loaded. It ignores the hash seed. */
 function buildDigest(object: Uint8Array, plan: LoadPlan, kernelRelease: string): string {
   const { programs, constants } = plan;
   return createHash('sha256')

@@ -1,7 +1,7 @@
 import { mkdir, readdir, rename, rmdir, unlink } from 'node:fs/promises';
 import { join } from 'node:path';
 
-/** Pins keep enforcement active while no agent runs. */
+/** The directory in which the BPF programs and maps are pinned, so that they keep enforcing while no agent runs. */
 export const DEFAULT_PIN_ROOT = '/sys/fs/bpf/runtime-enforcer';
 
 /*
@@ -20,14 +20,14 @@ const PROGRAM_PREFIX = 'program_';
 const REPLACING_SUFFIX = '_new';
 const BUILD_PREFIX = 'build_';
 
-/** Paths below one directory of pins. */
+/** Builds the paths of the pins in one directory, such as `/sys/fs/bpf/runtime-enforcer/abi-1`. */
 export interface PinDirectory {
   readonly path: string;
   readonly abi: number;
   map(name: string): string;
   link(program: string): string;
   program(name: string): string;
-  /** The temporary pin of a link during a replacement. */
+  /** Returns the temporary path at which a new link is pinned until it replaces the old link. */
   replacingLink(program: string): string;
   replacingProgram(name: string): string;
   build(digest: string): string;
@@ -35,10 +35,10 @@ export interface PinDirectory {
 
 export interface PinListing {
   readonly maps: readonly string[];
-  /** Program names, without temporary pins. */
+  /** The names of the programs that have a pinned link. Temporary pins are left out. */
   readonly links: readonly string[];
   readonly programs: readonly string[];
-  /** Undefined if the links may be incomplete or from different builds. */
+  /** The digest of the build that the links belong to. Undefined if they may be incomplete or from different builds. */
   readonly build: string | undefined;
 }
 
@@ -56,7 +56,7 @@ export function pinDirectory(root: string, abi: number, which: 'live' | 'next' =
   };
 }
 
-/** Undefined if the directory is missing. */
+/** Lists what is pinned in a directory. Returns undefined if the directory does not exist. */
 export async function listPins(directory: PinDirectory): Promise<PinListing | undefined> {
   const names = await namesIn(directory.path);
   if (names === undefined) return undefined;
@@ -84,7 +84,7 @@ export async function markBuild(directory: PinDirectory, digest: string): Promis
   await mkdir(directory.build(digest));
 }
 
-/** Without the mark, the next agent replaces the links. */
+/** Removes the `build_` directory that declares the links complete. An agent that finds none replaces the links. */
 export async function unmarkBuild(directory: PinDirectory): Promise<void> {
   const names = (await namesIn(directory.path)) ?? [];
   for (const name of names.filter((each) => each.startsWith(BUILD_PREFIX))) {
@@ -106,7 +106,9 @@ export async function removePins(path: string): Promise<void> {
   await rmdir(path);
 }
 
-/** Removes every ABI's pins, and the root if nothing else is in it. Returns what was removed. */
+/**
+ * Removes the pins of every ABI version, and `root` itself if it is then empty. Returns the removed directory names.
+ */
 export async function removeAllPins(root: string): Promise<string[]> {
   const names = (await namesIn(root)) ?? [];
   const removed: string[] = [];
@@ -118,7 +120,10 @@ export async function removeAllPins(root: string): Promise<string[]> {
   return removed;
 }
 
-/** Replaces all other pin directories with the completed `next`. Can be repeated after an interruption. */
+/**
+ * Makes the prepared `_next` directory the active one, and removes all other pin directories. It is safe to call this
+ * function again after an interruption.
+ */
 export async function promoteNext(root: string, abi: number): Promise<void> {
   const next = pinDirectory(root, abi, 'next');
   for (const name of (await namesIn(root)) ?? []) {

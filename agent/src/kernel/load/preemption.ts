@@ -1,6 +1,9 @@
 import type { NodeFacts } from './node-facts.ts';
 
-/** How the kernel may interrupt a task inside the kernel. 'unknown': treated like one that preempts. */
+/**
+ * The kernel's preemption model, which says when a task inside the kernel may be interrupted. The agent treats
+ * `unknown` like a kernel that preempts.
+ */
 export type Preemption = 'none' | 'voluntary' | 'full' | 'lazy' | 'unknown';
 
 const MODELS: readonly string[] = ['none', 'voluntary', 'full', 'lazy'] satisfies Preemption[];
@@ -17,8 +20,9 @@ const VERSION_CHARACTERS_MAX = 64;
 type PreemptionFacts = Pick<NodeFacts, 'version' | 'schedPreempt' | 'commandLine' | 'kernelConfig'>;
 
 /**
- * Reads the active model from debugfs, else from the boot option, else from the kernel configuration. A version
- * string without PREEMPT means none or voluntary (scripts/mkcompile_h).
+ * Determines the preemption model from debugfs, the `preempt=` boot option or the kernel's configuration, in that
+ * order. The last resort is `uname -v`, which lacks `PREEMPT` for `none` and `voluntary` (see scripts/mkcompile_h in
+ * Linux).
  */
 export function preemptionOf(facts: PreemptionFacts): Preemption {
   const active = asModel(/\((\w+)\)/.exec(facts.schedPreempt ?? '')?.[1]);
@@ -30,7 +34,10 @@ export function preemptionOf(facts: PreemptionFacts): Preemption {
   return configured(facts.kernelConfig) ?? (hasFlags(facts.version) ? 'voluntary' : 'unknown');
 }
 
-/** preempt= and the debugfs file need PREEMPT_DYNAMIC, which the version string shows since 5.18. */
+/**
+ * Returns whether the kernel honours the `preempt=` boot option, which needs `PREEMPT_DYNAMIC`. That setting also
+ * creates the debugfs file, and appears in `uname -v` since Linux 5.18.
+ */
 export function obeysBootOption({ version, schedPreempt, kernelConfig }: PreemptionFacts): boolean {
   return (
     schedPreempt !== undefined ||
@@ -52,7 +59,10 @@ function lastBootOption(commandLine = ''): Preemption | undefined {
   return asModel(Array.from(commandLine.matchAll(/(?:^|\s)preempt=(\w+)(?=\s|$)/g)).at(-1)?.[1]);
 }
 
-/** '#1 SMP Debian 5.10.262-1': the flags follow the build's number, SMP first. */
+/**
+ * Returns whether the output of `uname -v` still shows the build flags, and was not cut off before them. The flags
+ * follow the build number, as `SMP` does in `#1 SMP Debian 5.10.262-1`.
+ */
 function hasFlags(version: string): boolean {
   return /\bSMP\b/.test(version) || (/^#\d/.test(version) && version.length < VERSION_CHARACTERS_MAX);
 }

@@ -13,12 +13,12 @@ import { preemptionOf, type Preemption } from './preemption.ts';
 
 const OLDEST_KERNEL = { major: 5, minor: 10 } as const;
 const CAP_SYS_ADMIN = 21n;
-/** Required without CAP_SYS_ADMIN. */
+/** The capabilities, with their bit numbers, that a process without CAP_SYS_ADMIN needs in order to use BPF. */
 const BPF_CAPABILITIES = { CAP_BPF: 39n, CAP_PERFMON: 38n } as const;
 
 export type CgroupLayout = 'v2' | 'hybrid' | 'v1';
 
-/** The result of one node check. */
+/** The result of checking one requirement of the node, such as the kernel version. */
 export interface Finding {
   readonly name:
     | 'kernel'
@@ -30,9 +30,9 @@ export interface Finding {
     | 'hook'
     | 'bpffs'
     | 'key-size';
-  /** 'missing': the product cannot run here. 'limited': it runs with the described limitation. */
+  /** `missing` means that the agent cannot run on this node. `limited` means that it runs with a limitation. */
   readonly state: 'ok' | 'limited' | 'missing';
-  /** Includes the remedy unless the state is 'ok'. */
+  /** The result in words. Unless the state is `ok`, it includes the remedy. */
   readonly sentence: string;
 }
 
@@ -40,7 +40,7 @@ export interface Finding {
 export interface NodeReport {
   readonly facts: NodeFacts;
   readonly findings: readonly Finding[];
-  /** Whether nothing is missing. */
+  /** Whether the agent can run on this node, which it can if no finding has the state `missing`. */
   readonly usable: boolean;
   readonly kernel: KernelVersion | undefined;
   readonly preemption: Preemption;
@@ -50,7 +50,7 @@ export interface NodeReport {
   readonly attachment: Attachment | NoAttachment;
 }
 
-/** Checks the node's requirements. Loads probe programs temporarily. */
+/** Checks whether this node meets the agent's requirements. It loads test programs into the kernel for a moment. */
 export function probeNode(native: Native, sources: FactSources, forced?: AttachmentKind): NodeReport {
   return judgeNode(gatherNodeFacts(native, sources), forced);
 }
@@ -80,7 +80,7 @@ export function judgeNode(facts: NodeFacts, forced?: AttachmentKind): NodeReport
   };
 }
 
-/** v2: one tree. hybrid: v1 controllers, with the v2 tree in `unified`. v1: no v2 tree. */
+/** Returns the node's cgroup layout. `hybrid` has the v1 controllers, and a v2 tree in /sys/fs/cgroup/unified. */
 export function cgroupLayoutOf(facts: Pick<NodeFacts, 'cgroupMagic' | 'unifiedCgroupMagic'>): CgroupLayout {
   if (isCgroup2(facts.cgroupMagic)) return 'v2';
   return isCgroup2(facts.unifiedCgroupMagic) ? 'hybrid' : 'v1';

@@ -6,21 +6,29 @@ import type { Native } from '../native.ts';
 import { createMountReader, type MountFacts } from '../writable-mounts.ts';
 
 const PROGRAMS = ['read_serial', 'read_device', 'read_state'] as const;
-/** `O_PATH`: the file itself is not opened, so that nothing behind it can block. */
+/**
+ * The flag of `open` that returns a descriptor without opening the file itself, so that the call cannot block on it.
+ */
 export const O_PATH = 0o10000000;
 
-/** Reads what /proc does not show about a process. No method throws. */
+/** Reads facts about a process that /proc does not show, mostly with small BPF programs. No method throws. */
 export interface ProcessProbe {
-  /** See bpf/mount_namespace.h. 0 if the process has ended or is not in the namespace with that inode number. */
+  /**
+   * Returns the serial number of the process's mount namespace (see bpf/mount_namespace.h). Returns 0 if the process
+   * has ended, or if its namespace does not have this inode number.
+   */
   namespaceSerial(pid: number, inodeNumber: number): number;
-  /** The device of the process's root; 0 if it has ended or its root is no overlay. */
+  /** Returns the device number of the process's root, or 0 if the process has ended or its root is not an overlay. */
   rootDevice(pid: number): number;
   mountFacts(pid: number, rootDevice: number): MountFacts;
-  /** Undefined if the process has ended or `rootDevice` is 0. */
+  /**
+   * Returns whether the process's executable comes from the image, or was created or changed later. Returns undefined
+   * if the process has ended or `rootDevice` is 0.
+   */
   executableState(pid: number, rootDevice: number): FileState | undefined;
 }
 
-/** @param probeObject path of the compiled bpf/probe.bpf.c */
+/** Loads the BPF programs that inspect processes. `probeObject` is the path of the compiled bpf/probe.bpf.c. */
 export function openProcessProbe(
   native: Pick<Native, 'load'>,
   probeObject: string,

@@ -4,8 +4,8 @@ import type { NativeObject } from '../native.ts';
 import { listPins, markBuild, unmarkBuild, type PinDirectory } from './pins.ts';
 
 /**
- * Attaches and pins the programs, then removes the old links, which stay on failure. Only the pins hold the
- * links, so removing them detaches the programs even while the agent runs.
+ * Attaches and pins the new programs, and only then detaches the old ones, which stay attached if that fails. The agent
+ * keeps no descriptor of a link, so removing the pins detaches the programs even while the agent runs.
  */
 export async function replaceLinks(
   directory: PinDirectory,

@@ -2,28 +2,31 @@
 
 import { FILE_HOOKS, type FileHook, isFileHook } from '../file-checks.ts';
 
-/** The open hook only reports, so skipping it allows nothing. */
+/** The hooks of the file checks that can deny. The `open` hook only reports, so skipping it allows nothing. */
 const DENYING_HOOKS = FILE_HOOKS.filter((hook) => hook !== 'open');
 
 export interface ProgramMisses {
-  /** The skips of all programs that can deny. */
+  /** How often the kernel skipped any program that can deny. */
   readonly total: bigint;
   /**
-   * The skips by program, without those of a file check that only learning needed. An exec has passed unchecked only if
-   * every program of the attachment was skipped. A file check has no copy.
+   * How often the kernel skipped each program, except for file checks that only learning needed. An exec ran unchecked
+   * only if all copies of the exec check were skipped. A file check has no copies, so each of its skips counts.
    */
   readonly byProgram: ReadonlyMap<string, bigint>;
 }
 
 export interface MissSources {
   readonly execPrograms: readonly string[];
-  /** The kernel's counter of a program. Undefined while the program is not attached. */
+  /** Reads the kernel's count of skips for a program. Returns undefined while the program is not attached. */
   readonly read: (name: string) => { readonly id: number; readonly misses: bigint } | undefined;
-  /** The file checks that a policy has needed at any time since the previous call. */
+  /** Returns the hooks of the file checks that a policy has needed at any time since the previous call. */
   readonly takeEnforcedHooks: () => ReadonlySet<FileHook>;
 }
 
-/** Returns a function that reads the counters. No count falls when a program is detached or replaced. */
+/**
+ * Returns a function that reads how often the programs were skipped. The counts never decrease, even when a program is
+ * detached or replaced.
+ */
 export function createMissReader(sources: MissSources): () => ProgramMisses {
   const names = [...sources.execPrograms, ...DENYING_HOOKS];
   const previousById = new Map<number, bigint>();

@@ -1,4 +1,5 @@
-// The attached BPF program as the rest of the agent uses it: its records, its counters, and its release.
+// Implements {@link KernelEnforcer}, through which the rest of the agent reads the events and counters of the attached
+// BPF program.
 
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
 import { createBootClock } from '../boot-clock.ts';
@@ -29,7 +30,7 @@ export interface RunningEnforcerParts {
   readonly fileChecks: OwnedFileChecks;
   readonly pins: PinDirectory;
   readonly pinRoot: string;
-  /** Set while new maps are not in effect yet. */
+  /** Activates the new maps. Undefined if the maps are already in effect. */
   readonly commit: (() => Promise<void>) | undefined;
   readonly close: () => void;
 }
@@ -87,7 +88,7 @@ export function createRunningEnforcer(parts: RunningEnforcerParts): KernelEnforc
         },
         { maxBatch: maxEntries },
       );
-      // The previous agent may have received marks that it did not reset.
+      // Re-enable the notification for every container, because the previous agent may have exited before it did so.
       const slots = Uint32Array.from({ length: maxEntries }, (_, slot) => slot);
       await maps.slotMarks.updateMany(
         new Uint8Array(slots.buffer),

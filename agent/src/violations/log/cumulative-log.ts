@@ -1,49 +1,56 @@
-// The log in memory from which the controller reads violations and observations. `CumulativeLog` describes the protocol
-// by which a reader counts each occurrence exactly once.
+// Implements the log in memory from which the controller reads violations and the observations of learning. See
+// {@link CumulativeLog} for the protocol by which the controller counts each occurrence exactly once.
 
-/** Superseded entries that are kept until they are acknowledged, in addition to one per key. */
+/** How many outdated entries may wait for the reader's acknowledgement, in addition to one for each key. */
 const MAX_SUPERSEDED = 10_000;
-/** Ended entries that are kept until they are acknowledged. */
+/** How many removed keys may wait for the reader's acknowledgement. Beyond that, the oldest ones are deleted. */
 const MAX_ENDED = 10_000;
-/** The limit may be exceeded by this factor before the oldest entries are deleted. */
+/** The factor by which `MAX_ENDED` may be exceeded, so that the oldest keys can be deleted in batches. */
 const EVICTION_SLACK = 1.125;
-/** With fewer deleted entries the order is not compacted. */
+/** The minimum number of dropped entries for which the array of entries is compacted. */
 const MIN_STALE = 64;
 
-/** A state of a key. It never changes after it was read. */
+/** The value that one key had at one position in the log. An entry never changes after a reader has received it. */
 export interface LogEntry<T> {
   readonly key: string;
   readonly sequence: number;
   readonly value: T;
-  /** The previous entry of this key that was read. The difference to it is new. */
+  /**
+   * The last entry of this key that a reader received before this one. The reader counts the difference between them.
+   */
   readonly previous: { readonly sequence: number; readonly value: T } | undefined;
 }
 
 /**
- * Cumulative states by key, each with the sequence number of its last change. Reading deletes nothing.
- *
- * An entry that was read does not change. When its key changes again, the new state is another entry with the read one as
- * `previous`. The read one is kept until it is acknowledged. A reader that processes each entry once, in order, and adds up the
- * differences counts exactly, also if it reads entries again after an error. The last entry of each key is its latest state.
+ * A log of running totals by key, such as the number of occurrences of each violation. Every change gets the next
+ * sequence number, and reading deletes nothing.
+ * When a key changes after its entry was read, the log adds a new entry that has the old one as `previous`, and keeps
+ * the old one until it is acknowledged. A reader that processes each entry once, in order, and adds up the differences
+ * therefore counts exactly, even if it has to read entries again after an error.
  */
 export interface CumulativeLog<T> {
-  /** A random id of the sequence. A log on disk keeps it across restarts. */
+  /**
+   * A random ID of this log, which shows a reader whether its cursor is still valid. A log on disk keeps its ID across
+   * restarts.
+   */
   readonly incarnation: string;
-  /** Number of the latest change; 0 before the first one. */
+  /** The sequence number of the latest change, or 0 before the first change. */
   readonly sequence: number;
   /** Sets the new state of a key. `value` is a total, not a difference. */
   put(key: string, value: T): void;
-  /** Ends a key: it is deleted when its last entry is acknowledged, unless `put` follows. */
+  /**
+   * Marks a key as ended. The key is deleted once its last entry is acknowledged, unless `put` is called for it first.
+   */
   remove(key: string): void;
   /**
-   * Returns at most `limit` entries after `cursor`, in order, the cursor to continue from, and whether there are more. A reader
-   * that does not acknowledge for a long time gets no new entries until it does.
+   * Returns up to `limit` entries after `cursor` in order, the cursor for the next call, and whether more are waiting.
+   * If too many outdated entries are unacknowledged, no new entries are returned until the reader acknowledges.
    */
   changedSince(
     cursor: number,
     limit: number,
   ): { readonly entries: readonly LogEntry<T>[]; readonly cursor: number; readonly more: boolean };
-  /** The entries after `cursor` that no reader has read, in order. They stay unread. */
+  /** Yields the entries after `cursor` that no reader has received yet, without marking them as read. */
   unreadSince(cursor: number): Iterable<LogEntry<T>>;
   /** Confirms that the reader has stored everything up to `cursor`. */
   acknowledge(cursor: number): void;
@@ -51,44 +58,46 @@ export interface CumulativeLog<T> {
   onChange(listener: () => void): () => void;
 }
 
-/** An entry and whether its key has ended. */
+/** A log entry, with a flag that says whether its key was ended by {@link CumulativeLog.remove}. */
 export interface KeptEntry<T> extends LogEntry<T> {
   readonly ended: boolean;
 }
 
-/** A log that was read from disk. */
+/** The content of a log, as it was read from disk at the start of the agent. */
 export interface RecoveredLog<T> {
   readonly incarnation: string;
-  /** At least the sequence number of every entry. */
+  /** The position of the log. No entry has a higher sequence number. */
   readonly sequence: number;
   readonly acknowledged: number;
-  /** By sequence. */
+  /** The entries, in the order of their sequence numbers. */
   readonly entries: readonly KeptEntry<T>[];
 }
 
-/** A log with the functions to store it. */
+/** A {@link CumulativeLog} with the additional methods that are needed to store it on disk. */
 export interface KeptLog<T> extends CumulativeLog<T> {
   readonly acknowledged: number;
-  /** Number of keys, and of entries including superseded ones. */
+  /** The number of keys, and the number of entries, which includes outdated entries that wait for acknowledgement. */
   readonly size: { readonly keys: number; readonly entries: number };
-  /** The latest state of a key. */
+  /** Returns the latest value of a key. */
   get(key: string): T | undefined;
-  /** The latest state of each key that has not ended. */
+  /** Yields the latest value of each key that has not ended. */
   values(): IterableIterator<[key: string, value: T]>;
-  /** Every entry, by sequence. */
+  /** Returns all entries, in the order of their sequence numbers. */
   entries(): KeptEntry<T>[];
-  /** Lets readers read entries up to `sequence`, if the log was created with `held`. */
+  /** Makes the entries up to `sequence` visible to readers. Only a log that was created with `held` needs this. */
   release(sequence: number): void;
-  /** Deletes the oldest `count` ended entries, acknowledged or not. Returns their number. */
+  /** Deletes up to `count` of the oldest ended keys, even if they are unacknowledged. Returns how many it deleted. */
   forgetEnded(count: number): number;
 }
 
 export interface LogOptions<T> {
   readonly incarnation: string;
   readonly recovered?: RecoveredLog<T> | undefined;
-  /** Readers get entries only after `release`. */
+  /** If true, readers see an entry only after {@link KeptLog.release}, for example once the entry is safely on disk. */
   readonly held?: boolean;
-  /** Called with each new entry and the unread one that it replaces. Must not call the log. */
+  /**
+   * Called with each new entry, and with the unread entry that it replaces, if any. It must not call the log's methods.
+   */
   readonly onEntry?: (entry: LogEntry<T>, replaced: LogEntry<T> | undefined) => void;
   readonly onEnded?: (key: string) => void;
   readonly onAcknowledged?: (cursor: number) => void;
@@ -102,7 +111,7 @@ export interface LogOptions<T> {
 
 interface Entry<T> extends LogEntry<T> {
   ended: boolean;
-  /** Whether the entry is the latest of its key, or superseded and not acknowledged. */
+  /** False once the entry has been dropped from the log, and only waits to be removed from the array. */
   kept: boolean;
 }
 
@@ -115,17 +124,18 @@ class MemoryLog<T> implements KeptLog<T> {
   readonly incarnation: string;
 
   readonly #options: LogOptions<T>;
-  /** Ordered by sequence. Dropped entries stay in it until it is compacted. */
+  /** All entries, in the order of their sequence numbers. Dropped entries stay here until the array is compacted. */
   #order: Entry<T>[] = [];
   #droppedInOrder = 0;
   /** The latest entry of each key. */
   readonly #newest = new Map<string, Entry<T>>();
-  /** Oldest first. */
+  /** The keys that have ended but are not yet deleted, the oldest first. */
   readonly #endedKeys = new Set<string>();
-  /** The number of entries that are kept only until they are acknowledged. */
+  /** The number of outdated entries, which are kept only until the reader acknowledges them. */
   #superseded = 0;
 
-  // Positions in the sequence: the latest change, and how far readers may read, have read and have acknowledged.
+  // These four fields are sequence numbers: of the latest change, and of the last entry that readers may read, have
+  // read, and have acknowledged.
   #sequence: number;
   #released: number;
   #lastRead: number;
@@ -140,7 +150,7 @@ class MemoryLog<T> implements KeptLog<T> {
     this.incarnation = (recovered ?? options).incarnation;
     this.#sequence = recovered?.sequence ?? 0;
     this.#released = this.#sequence;
-    // The previous agent may have sent any entry to a reader.
+    // Treat all recovered entries as read, because the previous agent may have sent any of them to a reader.
     this.#lastRead = this.#sequence;
     this.#acknowledged = recovered?.acknowledged ?? 0;
     for (const { key, value, previous, sequence, ended } of recovered?.entries ?? []) {
@@ -194,7 +204,8 @@ class MemoryLog<T> implements KeptLog<T> {
 
   changedSince(cursor: number, limit: number): ReturnType<KeptLog<T>['changedSince']> {
     const { maxSuperseded = MAX_SUPERSEDED } = this.#options;
-    // Unread entries are returned only while there is room for their next state.
+    // An entry that was read must be kept until it is acknowledged. If too many are kept already, return no unread
+    // entries, so that a reader which never acknowledges cannot make the log grow without limit.
     const hasRoom = this.#superseded < maxSuperseded + this.#newest.size;
     const end = hasRoom ? Math.max(this.#released, this.#lastRead) : this.#lastRead;
     const entries: LogEntry<T>[] = [];
@@ -240,7 +251,7 @@ class MemoryLog<T> implements KeptLog<T> {
       }
     }
     this.#options.onAcknowledged?.(upTo);
-    // A reader may be waiting for this.
+    // The acknowledgement may have made room for `changedSince` to return new entries, so wake the readers.
     this.#notify();
   }
 
@@ -309,7 +320,7 @@ class MemoryLog<T> implements KeptLog<T> {
   }
 }
 
-/** Index of the first entry whose sequence is greater. */
+/** Returns the index of the first entry whose sequence number is greater than `sequence`, by binary search. */
 function firstAfter(order: readonly { readonly sequence: number }[], sequence: number): number {
   let low = 0;
   let high = order.length;

@@ -1,5 +1,5 @@
-// Rebuilds a cumulative log from the segments that previous agents have written. A crash can leave an incomplete line
-// or snapshot, so invalid lines are skipped and counted.
+// Rebuilds the violation log from the files that previous agents wrote (see log-segment.ts for their format). A crash
+// can leave an incomplete line or file, so invalid lines are skipped and counted.
 
 import { open, readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -13,25 +13,26 @@ import {
 } from './log-segment.ts';
 
 const CHUNK_BYTES = 1024 * 1024;
-/** Longest line that is read; the agent writes shorter ones. */
+/** The longest line that is read. The agent only writes shorter lines. */
 const MAX_LINE_BYTES = 256 * 1024;
 const UNFINISHED = '.tmp';
 
-/** The log that was read from a directory. */
+/** The result of reading a log from its directory. */
 export interface Recovery<T> {
-  /** Undefined if there is no segment of a known version. */
+  /** The recovered log, or undefined if the directory has no file in a known format. */
   readonly log: RecoveredLog<T> | undefined;
   readonly segments: readonly { readonly file: string; readonly number: number; readonly bytes: number }[];
   readonly lines: number;
-  /** Number of invalid lines, including an incomplete last one. */
+  /** The number of invalid lines, including an incomplete last line. */
   readonly broken: number;
-  /** The segments still have the lines of a key that the log has deleted. */
+  /** Whether the files still contain lines for keys that have been deleted from the log. */
   readonly hasDeleted: boolean;
 }
 
 /**
- * Reads the segments of a directory, and deletes an incomplete snapshot. Invalid lines are counted and skipped. An entry whose
- * previous state is missing counts as unchanged, so that nothing is counted twice. Rejects with the file system's error.
+ * Reads a log from the files in a directory, and deletes files that were never finished. Invalid lines are counted and
+ * skipped. If the previous value of an entry is missing, the entry counts as unchanged, so that nothing is counted
+ * twice. Rejects with the file system's error.
  */
 export async function recoverLog<T>(options: {
   directory: string;
@@ -115,16 +116,18 @@ async function eachLine(file: string, onLine: (text: string | undefined) => void
   }
 }
 
-/** The entries of one key, oldest first: those that a reader may have, and the latest one. */
+/**
+ * The entries of one key, oldest first. These are the entries that a reader may have received, and the latest entry.
+ */
 type Chain<T> = KeptEntry<T>[];
 
-/** Builds a log from its lines. */
+/** Rebuilds a log by applying the lines of its files in order. */
 class Replay<T> {
   readonly #chains = new Map<string, Chain<T>>();
   #incarnation = '';
   #sequence = 0;
   #acknowledged = 0;
-  /** The keys of the segments before the latest snapshot. */
+  /** The number of keys that were read from files which a later snapshot has replaced. */
   #replacedKeys = 0;
 
   get keysRead(): number {
@@ -143,7 +146,7 @@ class Replay<T> {
     this.#acknowledged = Math.max(this.#acknowledged, header.acknowledged);
   }
 
-  /** Returns false for a line that contradicts previous ones. */
+  /** Applies one line. Returns false if the line contradicts the earlier lines. */
   take(line: SegmentLine<T>): boolean {
     if ('a' in line) {
       this.#acknowledged = Math.max(this.#acknowledged, line.a);
@@ -185,15 +188,15 @@ class Replay<T> {
     return true;
   }
 
-  /** Returns false if the previous entry is missing. The entry then counts as unchanged. */
+  /** Adds an entry. If the previous entry that it refers to is missing, adds it as unchanged and returns false. */
   #addEntry(entry: KeptEntry<T>, previousSequence: number | undefined): boolean {
     const chain = this.#chains.get(entry.key) ?? [];
     this.#chains.set(entry.key, chain);
-    // The entry replaces those that followed its previous one, because no reader has them.
+    // Drop the entries between this entry and the one that it names as previous. No reader ever received them.
     while ((chain.at(-1)?.sequence ?? 0) > (previousSequence ?? 0)) chain.pop();
     const last = chain.at(-1);
     const previous = last?.sequence === previousSequence ? last : undefined;
-    // Acknowledged entries are kept only as the previous state of this one.
+    // Drop the acknowledged entries, except for the one that this entry needs as its previous value.
     while (chain[0] !== undefined && chain[0] !== previous && chain[0].sequence <= this.#acknowledged)
       chain.shift();
     if (previousSequence === undefined) {

@@ -1,25 +1,29 @@
-// The format of the violation log on disk. A segment is a file of JSON lines: a header, and then one line for each
-// change.
+// Defines the format of the violation log on disk. The log is a series of numbered files, called segments. Each has one
+// line of JSON as its header, and then one line for each change. A snapshot is a segment that holds the whole log.
 
 import type { LogEntry, KeptEntry } from './cumulative-log.ts';
 
-/** Format version. Segments of other versions are not read. */
+/** The version of the file format. Files with another version are not read. */
 export const SEGMENT_VERSION = 1;
 const NUMBER_DIGITS = 12;
 const NAME = /^(.+)-([0-9]{12})\.jsonl$/;
 
-/** First line of each segment. */
+/** The first line of each file of the log. */
 export interface SegmentHeader {
   readonly version: typeof SEGMENT_VERSION;
   readonly incarnation: string;
   readonly sequence: number;
   readonly acknowledged: number;
-  /** The segment is a snapshot and replaces all previous ones. */
+  /** Whether this file holds the whole log, and so replaces all earlier files. */
   readonly snapshot: boolean;
 }
 
 /**
- * A line of a segment: `s` an entry, `b` the previous state of the next entry, `e` an ended key, `a` an acknowledged cursor.
+ * A line of a log file. One of these fields gives its kind:
+ * - `s`: an entry with this sequence number, key `k` and value `v`. `p` is the number of the key's previous entry.
+ * - `b`: the earlier value that the next entry refers to as previous, in a snapshot.
+ * - `e`: this key has ended.
+ * - `a`: the reader has acknowledged everything up to this sequence number.
  */
 export type SegmentLine<T> =
   | { readonly s: number; readonly k: string; readonly v: T; readonly p?: number }
@@ -27,12 +31,12 @@ export type SegmentLine<T> =
   | { readonly e: string }
   | { readonly a: number };
 
-/** `NAME-000000000012.jsonl` */
+/** Returns the name of a log file, such as `NAME-000000000012.jsonl`. */
 export function segmentName(name: string, number: number): string {
   return `${name}-${String(number).padStart(NUMBER_DIGITS, '0')}.jsonl`;
 }
 
-/** The number in a segment's name; undefined for other files. */
+/** Returns the number in the name of a log file, or undefined if the file does not belong to the log `name`. */
 export function segmentNumber(name: string, file: string): number | undefined {
   const match = NAME.exec(file);
   return match?.[1] === name ? Number(match[2]) : undefined;
@@ -72,8 +76,8 @@ export function parseHeader(value: unknown): SegmentHeader | undefined {
 }
 
 /**
- * Validates a line. Returns undefined if it is invalid.
- * @param asValue validates a value; undefined if it is invalid
+ * Validates a parsed line of a log file, and returns undefined if the line is invalid.
+ * @param asValue validates the value of an entry, and returns undefined if the value is invalid
  */
 export function parseLine<T>(
   value: unknown,
@@ -96,15 +100,15 @@ function isPosition(value: unknown): value is number {
   return typeof value === 'number' && Number.isSafeInteger(value) && value >= 0;
 }
 
-/** A snapshot is written in pieces of about this length. */
+/** The approximate length of the pieces in which a copy of the whole log is written. */
 const CHUNK_CHARACTERS = 256 * 1024;
 
 /**
- * Yields the lines of a snapshot in pieces: active keys before ended ones, and the latest changes first. Keys that exceed
- * `maxBytes` are omitted.
- * @param entries by sequence
- * @param header the first line
- * @param onOmitted called with the number of omitted keys, if there are any
+ * Yields the text of a file that holds the whole log, in pieces. Keys that do not fit into `maxBytes` are left out.
+ * Active keys are written before ended keys, and recently changed keys first.
+ * @param entries all entries, in the order of their sequence numbers
+ * @param header the first line of the file
+ * @param onOmitted called with the number of keys that were left out, if there are any
  */
 export function* snapshotTexts<T>(
   entries: readonly KeptEntry<T>[],
@@ -142,7 +146,7 @@ export function* snapshotTexts<T>(
   if (omitted > 0) onOmitted(omitted);
 }
 
-/** @param chain the entries of one key, by sequence */
+/** Returns the lines that store one key. `chain` has the key's entries in the order of their sequence numbers. */
 function chainLines<T>(chain: readonly KeptEntry<T>[]): string {
   const [first] = chain;
   const last = chain.at(-1);

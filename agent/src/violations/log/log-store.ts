@@ -1,14 +1,13 @@
-// Stores a cumulative log in a directory, as JSON Lines in numbered segments.
-//
-// - Changes are written immediately, in batches. Readers get an entry only after `fdatasync`, at most once a second, so
-//   that a crash loses only entries that no reader has.
-// - Incarnation and sequence therefore continue across restarts and from one agent to the next, and no entry is counted
-//   twice.
-// - If writing fails, this is logged and counted, and readers are served from memory. The changes are written when it
-//   works again. If the agent crashes before, the next one can send the same occurrences again.
-// - At two thirds of `maxBytes` the segments are compacted into a snapshot of at most one third. Entries that do not fit,
-//   the oldest ended ones first, stay in memory only and are counted.
-// - An entry can hold arguments. So the segments are also compacted some hours after a key was deleted, and at the next start.
+// Stores the violation log in a directory, as numbered files of JSON lines (see log-segment.ts).
+// - Changes are written at once, and synced to disk about once a second. Readers get an entry only after the sync, so a
+//   crash loses only entries that no reader has seen.
+// - The log's ID and sequence numbers continue from one agent to the next, so no entry is counted twice.
+// - If writing fails, readers are served from memory, and the changes are written once the disk works again. If the
+//   agent crashes before that, the next agent can send the same occurrences again.
+// - When the files reach two thirds of `maxBytes`, they are replaced by a snapshot of at most one third. Entries that
+//   do not fit, starting with the oldest ended ones, stay only in memory and are counted.
+// - An entry can contain a program's arguments, which should not stay on disk. So a snapshot is also written some hours
+//   after a key was deleted, or at the next start.
 
 import { randomUUID } from 'node:crypto';
 import { mkdir, open, rename, rm } from 'node:fs/promises';
@@ -31,26 +30,31 @@ import {
   snapshotTexts,
 } from './log-segment.ts';
 
-/** Size limit of all segments together, also during compaction. */
+/** The maximum size of all files of the log together. It also holds while a snapshot is being written. */
 const MAX_LOG_BYTES = 128 * 1024 * 1024;
-/** Shortest interval of `fdatasync`. */
+/** The minimum time between two calls of `fdatasync`. */
 const SYNC_MS = 1_000;
 const RETRY_MS = 1_000;
-/** From the deletion of a key to the snapshot that removes its lines. A snapshot rewrites the whole log. */
+/**
+ * How long the lines of a deleted key may stay on disk. Removing them is delayed, because it rewrites the whole log.
+ */
 const PURGE_MS = 6 * 3_600_000;
-/** Lines per write. */
+/** The maximum number of changes that are written in one call. */
 const CHUNK_LINES = 512;
-/** Each start of an agent creates a segment. */
+/** The number of files above which they are merged into one. Every start of the agent adds a file. */
 const MAX_SEGMENTS = 64;
-/** Changes that are buffered while writing fails. With more, a complete snapshot is written afterwards. */
+/**
+ * How many changes are buffered beyond the size of the log, for example while writing fails. Above that, the buffer is
+ * dropped, and the whole log is written anew.
+ */
 const MAX_PENDING = 20_000;
 /**
- * Gap in the sequence numbers after a restart, so that a number that the previous agent sent but could not store is never
- * used again.
+ * How far the sequence numbers jump ahead after a restart. The previous agent may have sent entries that it could not
+ * save, and their numbers must never be used again.
  */
 const RESTART_GAP = 2 ** 20;
 
-/** The functions of a file that are used; tests replace them. */
+/** The operations that the store performs on an open file. Tests replace them. */
 export interface SegmentFile {
   appendFile(text: string): Promise<void>;
   truncate(bytes: number): Promise<void>;
@@ -60,7 +64,7 @@ export interface SegmentFile {
 
 export interface LogStoreOptions<T> {
   readonly directory: string;
-  /** Prefix of the file names. */
+  /** The prefix of the names of the log's files. */
   readonly name: string;
   readonly asValue: (value: unknown) => T | undefined;
   readonly log: Logger;
@@ -69,7 +73,7 @@ export interface LogStoreOptions<T> {
   readonly openFile?: (path: string) => Promise<SegmentFile>;
 }
 
-/** A pending change: an entry, or the key of an ended one. */
+/** A change that is not yet on disk: either a new entry, or the end of a key. */
 type Change<T> = LogEntry<T> | { readonly endedKey: string };
 
 interface Segment {
@@ -94,7 +98,7 @@ export async function openLogStore<T>(options: LogStoreOptions<T>): Promise<LogS
 
 export class LogStore<T> {
   readonly log: KeptLog<T>;
-  /** Number of lines that were read, and of invalid ones. */
+  /** The number of lines that were read from disk at the start, and how many of them were invalid. */
   readonly recovered: { readonly lines: number; readonly broken: number };
 
   readonly #options: LogStoreOptions<T>;
@@ -104,21 +108,23 @@ export class LogStore<T> {
 
   #pending = new Set<Change<T>>();
   #isAckPending = false;
-  /** Whether the next write must be a snapshot. */
+  /** Whether the next write must rewrite the whole log, instead of appending changes. */
   #needsSnapshot: boolean;
   #purgeTimer: NodeJS.Timeout | undefined;
 
   #segments: Segment[];
-  /** The last segment, while it is open. */
+  /** The newest file of the log, while it is open. */
   #file: SegmentFile | undefined;
-  /** Whether this agent created the last segment. An older one can end with an incomplete line. */
+  /**
+   * Whether this agent created the newest file. It never appends to another agent's file, which may end in half a line.
+   */
   #ownsLastSegment = false;
 
-  /** Of the latest entry in the file. Readers get it after the next sync. */
+  /** The sequence number of the latest entry that was written to the file. Readers get it after the next sync. */
   #writtenSequence = 0;
   #hasUnsyncedLines = false;
   #lastSyncMs = 0;
-  /** Empty unless the latest write has failed. */
+  /** The error message of the latest write, or an empty string if that write succeeded. */
   #lastProblem = '';
   #writing = Promise.resolve();
 
@@ -155,12 +161,12 @@ export class LogStore<T> {
     else if (found.broken > 0) this.#purgeLater();
   }
 
-  /** Size of all segments. */
+  /** The total size of the log's files, in bytes. */
   get bytes(): number {
     return this.#segments.reduce((sum, { bytes }) => sum + bytes, 0);
   }
 
-  /** Changes that are not on disk yet. */
+  /** The number of changes that are not yet on disk. */
   get waiting(): number {
     return this.#pending.size;
   }
@@ -201,7 +207,7 @@ export class LogStore<T> {
   }
 
   #schedule(): void {
-    // After an error the next attempt follows the retry interval, not the next change.
+    // After a failed write, wait for the scheduled retry, instead of trying again for each new change.
     if (this.#lastProblem === '') this.#queue.addAfter(this.#options.name, 0);
   }
 
@@ -209,7 +215,7 @@ export class LogStore<T> {
     return this.#pending.size > 0 || this.#isAckPending || this.#needsSnapshot;
   }
 
-  /** Drains after the writes that are in progress. */
+  /** Writes the pending changes, after the writes that are already in progress have finished. */
   #drainInTurn(syncIntervalMs: number): Promise<void> {
     this.#writing = this.#writing.then(() => this.#drain(syncIntervalMs));
     return this.#writing;
@@ -230,13 +236,13 @@ export class LogStore<T> {
     await closing?.close().catch(() => undefined);
   }
 
-  /** Appends complete lines to the last segment, or nothing. */
+  /** Appends lines to the newest file. If the write fails, whatever part of `text` was written is removed again. */
   async #append(segment: Segment, text: string): Promise<void> {
     this.#file ??= await this.#openFile(segment.file);
     try {
       await this.#file.appendFile(text);
     } catch (error) {
-      // An incomplete line is truncated. If this fails, a new segment follows.
+      // Cut off the partly written text. If that fails too, continue in a new file.
       await this.#file.truncate(segment.bytes).catch(() => this.#beginSegment());
       await this.#closeFile();
       throw error;
@@ -255,7 +261,7 @@ export class LogStore<T> {
     return segment;
   }
 
-  /** Writes a snapshot into a new segment and deletes the others. */
+  /** Writes the whole log into a new file, and deletes the older files. */
   async #writeSnapshot(): Promise<void> {
     await this.#closeFile();
     const budget = Math.floor(this.#maxBytes / 3);
@@ -319,7 +325,7 @@ export class LogStore<T> {
     if (segment.bytes === 0) text = this.#header({ snapshot: false }) + text;
     await this.#append(segment, text);
     this.#hasUnsyncedLines = true;
-    // An acknowledgement that arrived during the write is still pending.
+    // If another acknowledgement arrived during the write, leave the flag set so that it is written too.
     if (acknowledgedWas === this.log.acknowledged) this.#isAckPending = false;
     for (const change of batch) {
       this.#pending.delete(change);
@@ -342,7 +348,7 @@ export class LogStore<T> {
     try {
       while (this.#hasWork()) {
         await this.#writeBatch();
-        // Under continuous changes this loop does not end, and readers only get synced entries.
+        // Sync inside the loop, because it never ends while changes keep arriving, and readers get only synced entries.
         if (performance.now() - this.#lastSyncMs >= SYNC_MS) await this.#sync();
       }
       const due = this.#lastSyncMs + syncIntervalMs - performance.now();
@@ -361,7 +367,8 @@ export class LogStore<T> {
         );
       }
       this.#lastProblem = problem;
-      // After a crash these entries can be sent again, which is better than not sending them now.
+      // Let readers have the entries although they are not on disk. After a crash they may be sent twice, which is
+      // better than not sending them now.
       this.log.release(this.log.sequence);
       this.#queue.addAfter(name, RETRY_MS);
     }
