@@ -23,5 +23,5 @@ it.each([
   ['it has more than 16777216 bytes', () => writeFile(file, '{}'.padEnd(2 ** 24 + 1))],
 ])('rejects a state file if %s', async (problem, create) => {
   await create();
-  await expect(readStateFile(file, object({}, {}))).rejects.toThrow(`${file}: ${problem}`);
+  await expect(readStateFile(file, object({}, {}))).rejects.toThrow(new Error(`${file}: ${problem}`));
 });

@@ -4,11 +4,10 @@ import { parseWith, type Check } from '@runtime-enforcer/api/schema/validators';
 import { MAX_YAML_BYTES } from '@runtime-enforcer/api/schema/yaml-document';
 
 const MAX_STATE_BYTES = 16 * 1024 * 1024;
-const MISSING = 'it does not exist';
 
 export type BoundedRead =
   | { readonly ok: true; readonly content: Uint8Array }
-  | { readonly ok: false; readonly problem: string };
+  | { readonly ok: false; readonly problem: string; readonly code?: string | undefined };
 
 /** Reads a regular file of at most `maxBytes`. Does not block on a pipe or a device. Never rejects. */
 export async function readBoundedFile(file: string, maxBytes = MAX_YAML_BYTES): Promise<BoundedRead> {
@@ -18,10 +17,12 @@ export async function readBoundedFile(file: string, maxBytes = MAX_YAML_BYTES): 
     const stats = await handle.stat();
     if (!stats.isFile()) return { ok: false, problem: 'it is not a regular file' };
     const content = await readUpTo(handle, stats.size, maxBytes);
-    if (content === undefined) return { ok: false, problem: `it has more than ${maxBytes} bytes; split it` };
+    // Users can split the YAML files that they write, but not the files in which the agent stores its state.
+    const remedy = maxBytes === MAX_YAML_BYTES ? '; split it' : '';
+    if (content === undefined) return { ok: false, problem: `it has more than ${maxBytes} bytes${remedy}` };
     return { ok: true, content };
   } catch (error) {
-    return { ok: false, problem: problemOf(error) };
+    return { ok: false, problem: problemOf(error), code: (error as NodeJS.ErrnoException).code };
   } finally {
     await handle?.close();
   }
@@ -31,7 +32,7 @@ export async function readBoundedFile(file: string, maxBytes = MAX_YAML_BYTES): 
 export async function readStateFile<T>(file: string, check: Check<T>): Promise<T | undefined> {
   const read = await readBoundedFile(file, MAX_STATE_BYTES);
   if (!read.ok) {
-    if (read.problem === MISSING) return undefined;
+    if (read.code === 'ENOENT') return undefined;
     throw new Error(`${file}: ${read.problem}`);
   }
   const parsed = parseWith(check, JSON.parse(new TextDecoder().decode(read.content)));
@@ -57,7 +58,7 @@ async function readUpTo(handle: FileHandle, size: number, maxBytes: number): Pro
 }
 
 const FILE_ERRORS: Readonly<Record<string, string>> = {
-  ENOENT: MISSING,
+  ENOENT: 'it does not exist',
   EACCES: 'permission is denied',
   EPERM: 'permission is denied',
   ENOTDIR: 'a part of its path is not a directory',

@@ -91,6 +91,14 @@ export function judgeWorkloads(facts: WorkloadFacts, question: ReadinessQuestion
   return new NamespaceEvidence(facts, question).judgeAll();
 }
 
+/**
+ * Whether the stored policy may allow an exec that the planned policy forbids. The status of the stored policy then
+ * lacks violations that the planned policy would report.
+ */
+export function hasWiderRules(stored: WorkloadPolicy, planned: WorkloadPolicy): boolean {
+  return finishSteps(findNarrowedScopes(stored.spec, planned.spec)).length > 0;
+}
+
 class NamespaceEvidence {
   readonly #facts: WorkloadFacts;
   readonly #question: ReadinessQuestion;
@@ -138,9 +146,7 @@ class NamespaceEvidence {
     );
     this.#policiesAfter = [...others, policy];
     this.#isWitnessBehind =
-      witness !== undefined &&
-      rulesSinceMs !== Infinity &&
-      finishSteps(findNarrowedScopes(witness.spec, policy.spec)).length > 0;
+      witness !== undefined && rulesSinceMs !== Infinity && hasWiderRules(witness, policy);
     const keys = new Set(this.#traces.map(({ key }) => key));
     this.#vanished = (witness?.status?.lostEvidence ?? [])
       .map(toAbsentTraces)

@@ -1,11 +1,10 @@
 // Only the first round lets a workload wait. A run that has ended and has just lost its grant is known only by the loss in
 // the status, so that round needs a status as new as the last edit.
-import { finishSteps } from '@runtime-enforcer/api/base/steps';
 import { managerOf } from '@runtime-enforcer/api/policy/applied-policies';
-import { findNarrowedScopes } from '@runtime-enforcer/api/policy/changes/narrowing';
 import { poll } from '../../base/poll.ts';
 import { pluginPrefix } from '../../base/programs.ts';
 import { anyPolicyOf } from '../../cluster/objects.ts';
+import { hasWiderRules } from '../../views/workload-readiness.ts';
 import { type Plan, toWarnings } from '../plan.ts';
 import type { PreviewTarget } from './protection-preview.ts';
 import { toRoundRefusal } from './protection-round.ts';
@@ -55,5 +54,5 @@ function isStale({ policy, policies }: PreviewTarget): boolean {
   if (stored === undefined || managerOf(stored) !== managerOf(policy)) return false;
   const { generation = 1 } = stored.metadata;
   if ((stored.status?.observedGeneration ?? generation) < generation) return true;
-  return finishSteps(findNarrowedScopes(stored.spec, policy.spec)).length > 0;
+  return hasWiderRules(stored, policy);
 }
