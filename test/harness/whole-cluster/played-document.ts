@@ -1,7 +1,9 @@
+import { toLinePatterns } from './example-lines.ts';
+
 /** A documented command and its expected output. */
 export interface PlayedCommand {
   readonly command: string;
-  /** Lines in order. `…` matches any text, and whitespace matches any whitespace. */
+  /** The lines that the page shows, in order. See {@link toLinePatterns} for what may differ in the real output. */
   readonly expected: readonly string[];
 }
 
@@ -12,7 +14,6 @@ export interface PlayedSection {
 }
 
 const PROMPT = '$ ';
-const ANYTHING = '…';
 const HERE_DOCUMENT = /<<'(\w+)'$/;
 
 /**
@@ -87,30 +88,12 @@ function lastContinuedLine(lines: readonly string[], first: number): number {
  * the order within each is known.
  */
 export function missingLine(expected: readonly string[], ...streams: readonly string[]): string | undefined {
-  const unread = streams.map((text) => text.split('\n').map(collapsed));
-  for (const line of expected) {
-    const isMatch = (each: string): boolean => isShownBy(collapsed(line), each);
+  const unread = streams.map((text) => text.split('\n'));
+  for (const { line, pattern } of toLinePatterns(expected)) {
+    const isMatch = (each: string): boolean => pattern.test(each);
     const lines = unread.find((stream) => stream.some(isMatch));
     if (lines === undefined) return line;
     lines.splice(0, lines.findIndex(isMatch) + 1);
   }
   return undefined;
-}
-
-function isShownBy(pattern: string, line: string): boolean {
-  const [first = '', ...rest] = pattern.split(ANYTHING);
-  const last = rest.pop();
-  if (last === undefined) return line === first;
-  if (!line.startsWith(first)) return false;
-  let at = first.length;
-  for (const part of rest) {
-    const found = line.indexOf(part, at);
-    if (found < 0) return false;
-    at = found + part.length;
-  }
-  return line.length - last.length >= at && line.endsWith(last);
-}
-
-function collapsed(line: string): string {
-  return line.trim().replaceAll(/\s+/g, ' ');
 }
