@@ -1,5 +1,5 @@
-// Decides which policies apply to a container: the one that its pod names or else the namespace default, the
-// namespace's policy for all pods, and the cluster policy with its trial.
+// Decides which policies apply to a container. There can be four: the policy that the pod's label names (or else the
+// namespace's default policy), the namespace's policy for all pods, the cluster policy, and the cluster policy's trial.
 import { CLUSTER_POLICY_LABEL, PRODUCT, PRODUCT_LABEL } from '../resources/api-names.ts';
 import type { PolicyMode } from '../resources/container-rules.ts';
 import type { WorkloadPolicy, WorkloadPolicySpec } from '../resources/workload-policy.ts';
@@ -13,37 +13,40 @@ import {
 import { AFTER_ALL_ENDS, resolveRules, type EffectiveRules } from './effective-rules.ts';
 import type { ExceptionSubject } from './exceptions/exceptions.ts';
 
-/** What the selection reads of a policy. */
+/** The fields of a policy that are needed to decide whether the policy applies to a container. */
 export interface Selectable {
   readonly metadata: { readonly name: string };
   readonly spec: WorkloadPolicySpec;
 }
 
-/** The policies of a namespace that apply without being named. */
+/** The policies of one namespace that apply to pods which do not name them in a label. */
 export interface NamespacePolicies<P = WorkloadPolicy> {
   readonly namespaceDefault?: P | undefined;
-  /** The oldest with `allPods` that no ClusterWorkloadPolicy manages. */
+  /** The oldest policy with `binding.allPods` that is not the copy of a cluster policy. */
   readonly namespaceWide?: P | undefined;
-  /** The oldest with `allPods` that a ClusterWorkloadPolicy manages. */
+  /** The copy of the cluster policy in this namespace. If there are several copies, the oldest counts. */
   readonly clusterWide?: P | undefined;
-  /** The managed policy with the rules that the cluster policy has on trial. */
+  /** The second copy of the cluster policy, which holds the rules of its trial. */
   readonly clusterTrial?: P | undefined;
 }
 
 export interface SelectedContainer extends ExceptionSubject {
-  /** Of the pod. */
+  /** The labels of the container's pod. */
   readonly labels: ReadonlyMap<string, string>;
   readonly isProductPod?: boolean;
   readonly isStatic?: boolean;
   readonly hostNetwork?: boolean;
-  /** Milliseconds since 1970. Without a time, monitor windows and exceptions with an end count as ended. */
+  /**
+   * The current time in milliseconds since 1970. If it is absent, every exception with an end time and
+   * `allowPodMonitorUntil` count as ended.
+   */
   readonly nowMs?: number | undefined;
 }
 
 export const POLICY_ROLES = ['named', 'default', 'namespace', 'cluster', 'trial'] as const;
 export type PolicyRole = (typeof POLICY_ROLES)[number];
 
-/** Where {@link NamespacePolicies} has the policy of a role. */
+/** Maps each role to the field of {@link NamespacePolicies} that holds the policy with that role. */
 export const IMPLICIT_ROLES = {
   default: 'namespaceDefault',
   namespace: 'namespaceWide',
@@ -61,22 +64,30 @@ export interface AppliedPolicy<P = WorkloadPolicy> {
 }
 
 export interface PolicySelection<P = WorkloadPolicy> {
-  /** The product's own pods are never bound, because a policy could prevent them from starting. */
+  /**
+   * True for the pods of Runtime Enforcer itself. No policy applies to them, because it could keep them from starting.
+   */
   readonly isExempt: boolean;
-  /** The label names no existing policy. New containers are refused; running ones have no policy of their own. */
+  /**
+   * Set if the pod's policy label is invalid or names a policy that does not exist. The agent then refuses to start new
+   * containers of the pod. For containers that already run, `applied` lacks the named policy.
+   */
   readonly unresolved?: Extract<PolicyBinding, { kind: 'policy' | 'invalid' }>;
-  /** Whether the container must not start if it cannot be bound at all. */
+  /** Whether the container must be kept from starting if the agent cannot apply any of its policies. */
   readonly isRefusable: boolean;
-  /** The policies that restrict the container, each once: its own, its namespace's, the cluster's, and its trial. */
+  /**
+   * The policies that restrict the container, without repeats and in this order: the named or default policy, the
+   * namespace's policy for all pods, the cluster policy, and its trial.
+   */
   readonly applied: readonly AppliedPolicy<P>[];
 }
 
-/** Whether {@link summarizePolicies} considers the policy. */
+/** Whether the policy asks to apply to pods that do not name it, through `namespaceDefault` or `allPods`. */
 export function isImplicit({ spec }: WorkloadPolicy): boolean {
   return spec.binding.namespaceDefault === true || spec.binding.allPods === true;
 }
 
-/** The name of the ClusterWorkloadPolicy that manages a policy. */
+/** Returns the name of the cluster policy of which this policy is a copy, or undefined for any other policy. */
 export function managerOf({
   metadata,
 }: {
@@ -85,12 +96,12 @@ export function managerOf({
   return metadata.labels.get(CLUSTER_POLICY_LABEL);
 }
 
-/** Whether it holds the rules that a cluster policy has on trial. */
+/** Whether the policy is the copy of a cluster policy that holds the rules of its trial. */
 export function isTrial(policy: WorkloadPolicy): boolean {
   return policy.spec.binding.trial === true && managerOf(policy) !== undefined;
 }
 
-/** @param policies of one namespace */
+/** Finds, among all policies of one namespace, the policies that apply to pods without being named in a label. */
 export function summarizePolicies(policies: Iterable<WorkloadPolicy>): NamespacePolicies {
   const implicit = Array.from(policies).filter(isImplicit);
   const forAll = implicit.filter(({ spec }) => spec.binding.allPods === true);
@@ -102,7 +113,10 @@ export function summarizePolicies(policies: Iterable<WorkloadPolicy>): Namespace
   };
 }
 
-/** Tenants choose labels, so the product's label counts only in its namespaces, where only administrators create pods. */
+/**
+ * Whether a pod belongs to Runtime Enforcer itself. Any tenant can set the product's label, so the label counts only in
+ * the product's own namespaces, where only administrators create pods.
+ */
 export function isProductPod(
   { namespace, labels }: { readonly namespace: string; readonly labels: ReadonlyMap<string, string> },
   productNamespaces: ReadonlySet<string> | undefined,
@@ -110,14 +124,18 @@ export function isProductPod(
   return labels.get(PRODUCT_LABEL) === PRODUCT && productNamespaces?.has(namespace) === true;
 }
 
-/** On the node the kubelet overwrites this annotation, so a tenant cannot set it there. */
+/**
+ * Whether the kubelet runs the pod from its own configuration instead of from the API server. On the node, the kubelet
+ * overwrites this annotation, so a tenant cannot forge it there.
+ */
 export function isStaticPod(annotations: ReadonlyMap<string, string>): boolean {
   return (annotations.get('kubernetes.io/config.source') ?? 'api') !== 'api';
 }
 
 /**
- * The policies of a container by name: its own, its namespace's, the cluster's.
- * @param named the policy that the pod's label names. One that is missing restricts: the default does not replace it.
+ * Returns the name and role of each policy that restricts a container, in the order of {@link POLICY_ROLES}.
+ * @param named the policy that the pod's label names. Pass a missing policy with `isRestricting: true`, so that the
+ * namespace's default policy does not take its place.
  */
 export function selectRoles(
   container: string,
@@ -144,8 +162,9 @@ export function selectRoles(
 }
 
 /**
- * Which policies apply to a container. Takes constant time.
- * @param named the policy that the pod's label names, if it exists
+ * Returns the policies that apply to a container, each with its rules and mode for that container. The cost does not
+ * depend on the number of policies in the namespace.
+ * @param named the policy that the pod's label names, if that policy exists
  */
 export function selectPolicies<P extends Selectable = WorkloadPolicy>(
   subject: SelectedContainer,
@@ -162,13 +181,15 @@ export function selectPolicies<P extends Selectable = WorkloadPolicy>(
     name: labelled?.metadata.name ?? '',
     isRestricting: labelled === undefined || isRestricted(labelled.spec, container),
   };
-  // A node needs such pods to become ready, so only a policy that the pod names can keep it from starting.
+  // A node needs its static and host-network pods to become ready. So only a policy that such a pod names in its label
+  // may keep the pod from starting.
   const isEssential = subject.isStatic === true || subject.hostNetwork === true;
   const applied = selectRoles(container, isLabelled ? label : undefined, implicit).flatMap(({ role }) => {
     const policy = role === 'named' ? labelled : implicit[IMPLICIT_ROLES[role]];
     if (policy === undefined) return [];
     const rules = resolveRules(policy.spec, subject, nowMs ?? AFTER_ALL_ENDS);
-    // An unbound container could not be protected when its window or exception ends, so the lasting mode counts.
+    // Use the mode that applies once all temporary monitor mode has ended. A container that started without its policy
+    // during that time could not be protected afterwards.
     const lasting = resolveRules(policy.spec, subject, AFTER_ALL_ENDS);
     const isRefusable = role === 'named' || (!isEssential && lasting.mode === 'protect');
     return [{ role, policy, rules, mode: rules.mode, isRefusable }];

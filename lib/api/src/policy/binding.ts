@@ -7,13 +7,13 @@ import { SHORT_KINDS } from '../resources/workload.ts';
 
 const PREFIXES: ReadonlyMap<string, string> = new Map(Object.entries(SHORT_KINDS));
 
-/** The policy that a pod's label selects. */
+/** What the policy label of a pod says. */
 export type PolicyBinding =
   | { readonly kind: 'unlabelled' }
   /** An empty label explicitly selects no policy. */
   | { readonly kind: 'empty' }
   | { readonly kind: 'policy'; readonly policyName: string }
-  /** No policy can have this name. `message` is safe to print. */
+  /** The label's value is not a valid policy name. `message` says why, and is safe to print. */
   | { readonly kind: 'invalid'; readonly message: string };
 
 /** Reads the policy label of a pod. Never throws on tenant input. */
@@ -33,20 +33,20 @@ interface NamedObject {
   readonly name: string;
 }
 
-/** The name that learning gives to the workload's proposal. */
+/** Returns the name of a workload's proposal, such as `deploy-web` for the Deployment `web`. */
 export function proposalNameOf({ kind, name }: NamedObject): string {
   return `${PREFIXES.get(kind) ?? kind.toLowerCase()}-${name}`;
 }
 
-/** Whether admission gives the pods of this workload the policy's label. */
+/** Whether the admission webhook adds this policy's label to the pods of the workload (`binding.autoBind`). */
 export function isAutoBound({ metadata, spec }: DefaultCandidate, workload: NamedObject): boolean {
   const { autoBind, workload: target } = spec.binding;
   if (target === undefined) return autoBind && metadata.name === proposalNameOf(workload);
-  // A custom kind is followed by its group.
+  // The policy writes a custom kind with its API group, as in `Rollout.argoproj.io`, so compare only the first part.
   return autoBind && target.kind.split('.')[0] === workload.kind && target.name === workload.name;
 }
 
-/** Whether a pod asks for monitor mode. */
+/** Whether a pod's mode label asks for monitor mode. The label has an effect only until `allowPodMonitorUntil`. */
 export function isCanary(labels: ReadonlyMap<string, string>): boolean {
   return labels.get(MODE_LABEL) === 'monitor';
 }
@@ -54,17 +54,21 @@ export function isCanary(labels: ReadonlyMap<string, string>): boolean {
 type RuleSpec = Pick<WorkloadPolicySpec, 'rulesByContainer' | 'defaultRules'>;
 type WindowSpec = Partial<Pick<WorkloadPolicySpec, 'allowPodMonitorUntil' | 'binding'>>;
 
-/** The end of the monitor window. A policy for all pods has none, because no label of a pod may weaken it. */
+/**
+ * Returns the time until which pods may ask for monitor mode with a label. A policy for all pods returns undefined,
+ * because no label of a pod may weaken such a policy.
+ */
 export function monitorWindowOf({ allowPodMonitorUntil, binding }: WindowSpec): string | undefined {
   return binding?.allPods === true ? undefined : allowPodMonitorUntil;
 }
 
-/** Rules are read for every exec that a tool decides. */
+/** Caches the merged rules of containers with `extendsDefault`, because tools look up the rules for every exec. */
 const extended = new WeakMap<ContainerRules, { base: ContainerRules | undefined; rules: ContainerRules }>();
 
 /**
- * The rules that are written for a container: its entry, with `extendsDefault` resolved, or else `defaultRules`. They
- * lack the exceptions, so they serve to edit or load a policy. To decide, use `resolveRules`.
+ * Returns the rules that a policy's spec has for a container: its entry in `rulesByContainer` (merged with
+ * `defaultRules` if it has `extendsDefault`), or else `defaultRules`. Exceptions are not applied, so use the result
+ * only to edit or load a policy. To decide an exec, use `resolveRules`.
  */
 export function rulesOf(
   { rulesByContainer, defaultRules }: RuleSpec,
@@ -79,7 +83,7 @@ export function rulesOf(
   return rules;
 }
 
-/** The rules that are written for each container that has an entry. */
+/** Returns `rulesByContainer`, with `defaultRules` merged into each entry that has `extendsDefault`. */
 export function mergedRules(spec: RuleSpec): RulesByContainer {
   return new Map(Array.from(spec.rulesByContainer, ([name, entry]) => [name, rulesOf(spec, name) ?? entry]));
 }
@@ -97,12 +101,12 @@ interface DefaultCandidate {
   readonly spec: Pick<WorkloadPolicySpec, 'binding'>;
 }
 
-/** The default among the policies of one namespace: the oldest with `namespaceDefault`. */
+/** Returns the default policy among the policies of one namespace, which is the oldest with `namespaceDefault`. */
 export function findNamespaceDefault<T extends DefaultCandidate>(policies: Iterable<T>): T | undefined {
   return findOldest(Array.from(policies).filter(({ spec }) => spec.binding.namespaceDefault === true));
 }
 
-/** If several policies are equally old, the first by name. */
+/** Returns the policy that was created first. Among policies of equal age, the first by name wins. */
 export function findOldest<T extends Pick<DefaultCandidate, 'metadata'>>(
   policies: readonly T[],
 ): T | undefined {

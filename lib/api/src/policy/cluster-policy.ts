@@ -1,5 +1,5 @@
-// A ClusterWorkloadPolicy is enforced through a managed WorkloadPolicy in each namespace that it selects. This module
-// selects the namespaces and derives those policies.
+// A cluster policy is enforced through a copy, which is a WorkloadPolicy in each namespace that it selects. Identifiers
+// call that copy a "managed policy". This file selects the namespaces, and builds and validates the copies.
 import { finishSteps, type Steps } from '../base/steps.ts';
 import { isDeepStrictEqual } from 'node:util';
 import { CLUSTER_POLICY_LABEL } from '../resources/api-names.ts';
@@ -22,14 +22,17 @@ import { isTemporary, lastingExceptions } from '../resources/temporary-exception
 import { applyExceptions } from './exceptions/exceptions.ts';
 import type { Writable } from '../base/writable.ts';
 
-/** The name of a managed policy, unless a user's policy has it. Only the label identifies a managed policy. */
+/**
+ * The usual name of a cluster policy's copy in a namespace. The copy gets another name if a user's policy already has
+ * this one, so always identify a copy by its label.
+ */
 export const MANAGED_POLICY_NAME = 'cluster-policy';
 export const TRIAL_POLICY_NAME = 'cluster-policy-trial';
 
 /** The API server sets this label on every namespace, and keeps it from changing. */
 export const NAMESPACE_NAME_LABEL = 'kubernetes.io/metadata.name';
 
-/** Stands for every namespace that has no exception. */
+/** A namespace name that stands for every namespace which no exception of the cluster policy names. */
 export const WITHOUT_EXCEPTIONS = '';
 
 export interface LabelledNamespace {
@@ -38,8 +41,8 @@ export interface LabelledNamespace {
 }
 
 /**
- * The cluster policies that select a namespace. The first one applies, and overrides the others. `kube-system` and
- * `exemptNamespaces` are selected only by a selector that lists their names.
+ * Returns the cluster policies that select a namespace, by descending priority and then by name. Only the first one
+ * applies. `kube-system` and `exemptNamespaces` are selected only by a selector that lists their names.
  */
 export function selectClusterPolicies(
   policies: readonly ClusterWorkloadPolicy[],
@@ -60,7 +63,7 @@ export function selectClusterPolicies(
     );
 }
 
-/** All conditions of a selector. */
+/** Converts `matchLabels` and `matchExpressions` into one list of requirements, all of which must hold. */
 export function termsOf({ matchLabels = {}, matchExpressions = [] }: NamespaceSelector): Requirement[] {
   return [
     ...Object.entries(matchLabels).map(([key, value]) => ({ key, operator: 'In', values: [value] }) as const),
@@ -69,9 +72,10 @@ export function termsOf({ matchLabels = {}, matchExpressions = [] }: NamespaceSe
 }
 
 /**
- * The managed policy of a namespace. Exceptions apply in three groups, each in its written order. Those that name only
- * the namespace become the mode and `defaultRules`. Those that also name a container become its entry. All others depend
- * on the pod or on the time, so they stay exceptions, and `resolveRules` applies them last.
+ * Builds the copy of a cluster policy for one namespace. The exceptions apply in three groups, each in written order:
+ * - Those that name at most the namespace are merged into the copy's mode and `defaultRules`.
+ * - Those that also name a container are merged into that container's entry in `rulesByContainer`.
+ * - Those with a workload, an image or an end time stay exceptions, which `resolveRules` applies last.
  */
 export function toManagedPolicy(
   { metadata, spec }: ClusterWorkloadPolicy,
@@ -110,7 +114,7 @@ export function toManagedPolicy(
   };
 }
 
-/** The cluster policy after it has adopted its trial. */
+/** Returns the cluster policy with the rules and exceptions of its trial merged in, and the trial removed. */
 export function withTrialAdopted(policy: ClusterWorkloadPolicy): ClusterWorkloadPolicy {
   const { trial, ...spec } = policy.spec;
   if (trial === undefined) return policy;
@@ -121,7 +125,10 @@ export function withTrialAdopted(policy: ClusterWorkloadPolicy): ClusterWorkload
   return { ...policy, spec: { ...spec, executables: allowed.length > 0 ? executables : others, exceptions } };
 }
 
-/** The second managed policy of a namespace: what the first will be after the trial, in monitor mode throughout. */
+/**
+ * Builds the WorkloadPolicy that runs a cluster policy's trial in one namespace. It has the rules that will apply once
+ * the trial is adopted, in monitor mode for every container. Returns undefined if there is no trial.
+ */
 export function toTrialPolicy(policy: ClusterWorkloadPolicy, namespace: string): WorkloadPolicy | undefined {
   if (policy.spec.trial === undefined) return undefined;
   const { spec } = withTrialAdopted(policy);
@@ -135,13 +142,19 @@ export function toTrialPolicy(policy: ClusterWorkloadPolicy, namespace: string):
   };
 }
 
-/** The namespaces whose managed policies differ from those of all others, and {@link WITHOUT_EXCEPTIONS}. */
+/**
+ * Returns each namespace that an exception names, plus {@link WITHOUT_EXCEPTIONS} for all other namespaces. Together
+ * they yield every different copy of the cluster policy.
+ */
 export function distinctNamespaces(policy: ClusterWorkloadPolicy): ReadonlySet<string> {
   const { exceptions } = withTrialAdopted(policy).spec;
   return new Set([WITHOUT_EXCEPTIONS, ...exceptions.flatMap(({ namespace }) => namespace ?? [])]);
 }
 
-/** Those of {@link distinctNamespaces} whose rules an edit may have changed. Most edits concern one of hundreds. */
+/**
+ * Returns those of {@link distinctNamespaces} whose rules an edit may have changed. Callers can then skip the rest,
+ * because most edits concern only one of hundreds of namespaces.
+ */
 export function editedNamespaces(
   policy: ClusterWorkloadPolicy,
   previous: ClusterWorkloadPolicy | undefined,
@@ -154,7 +167,7 @@ export function editedNamespaces(
   return new Set([...all.union(distinctNamespaces(previous))].filter(isEdited));
 }
 
-/** What is written for each namespace alone, and under {@link WITHOUT_EXCEPTIONS} what all of them share. */
+/** Groups the exceptions by namespace. The rules that all namespaces share are under {@link WITHOUT_EXCEPTIONS}. */
 function rulesByNamespace({ spec }: ClusterWorkloadPolicy): ReadonlyMap<string, unknown> {
   const parts = [
     { executables: spec.executables, ofTrial: spec.trial?.executables },
@@ -165,8 +178,8 @@ function rulesByNamespace({ spec }: ClusterWorkloadPolicy): ReadonlyMap<string, 
 }
 
 /**
- * Parses a cluster policy, and checks that every managed policy is within the limits of a policy.
- * @param previous its stored version, whose limits are not checked again
+ * Parses a cluster policy, and checks that its copy for each namespace stays within the limits of a WorkloadPolicy.
+ * @param previous the stored version of the policy. Namespaces whose rules are unchanged are not checked again.
  */
 export function readClusterPolicy(
   input: unknown,
@@ -175,7 +188,7 @@ export function readClusterPolicy(
   return finishSteps(checkLimits(parseClusterWorkloadPolicy(input), previous));
 }
 
-/** {@link readClusterPolicy} for a program that must answer others meanwhile. */
+/** Does the same as {@link readClusterPolicy}, but in steps, so that a server can answer other requests in between. */
 export function* readClusterInSteps(
   input: unknown,
   previous?: ClusterWorkloadPolicy,
@@ -198,7 +211,10 @@ function* checkLimits(
   return parsed;
 }
 
-/** Why temporary exceptions of a cluster policy have no effect, in all namespaces or in one. */
+/**
+ * Returns the reason why the temporary exceptions of a cluster policy are ignored, in all namespaces or in one of them.
+ * Returns undefined if they are in effect everywhere.
+ */
 export function findTemporaryProblem(policy: ClusterWorkloadPolicy): string | undefined {
   if (policy.exceptionProblem !== undefined) return policy.exceptionProblem;
   const adding = policy.spec.exceptions.filter(({ temporary, executables }) => temporary && executables);

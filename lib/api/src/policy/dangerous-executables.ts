@@ -1,12 +1,12 @@
 import { fileNameOf } from '../paths/executable-path.ts';
 import table from './dangerous-executables.json' with { type: 'json' };
 
-/** Why it is dangerous to allow an executable. */
+/** A kind of executable that is dangerous to allow, such as `interpreter`. */
 export type DangerClass = keyof typeof table.classes;
 
 export interface Danger {
   readonly class: DangerClass;
-  /** What it does, as the rest of a sentence. */
+  /** What such an executable can do, worded as the rest of a sentence that begins with the executable's name. */
   readonly why: string;
   /** URL of a page that describes the abuse. */
   readonly source: string;

@@ -7,24 +7,30 @@ import { selectAmong, type SelectedContainer } from './applied-policies.ts';
 import { decidePath } from './matcher.ts';
 import { withSettings, type EffectiveRules } from './effective-rules.ts';
 
-/** The name under which a policy lets a debug container run. */
+/** The container name for which a policy is given {@link DEBUG_SETTINGS}, so that `kubectl debug` works. */
 export const DEBUG_CONTAINER = 'debug';
 export const DEBUG_SETTINGS: Settings = { allowedPatterns: ['/**' as PathPattern] };
-/** Like the names that `kubectl debug` generates. */
+/** An example of the container names that `kubectl debug` generates. */
 const GENERATED_NAME = 'debugger-x7k2p';
-/** In the image busybox, each applet is a hard link. */
+/** The busybox image installs each tool as a hard link, so the kernel sees these paths and not `/bin/busybox`. */
 const [SHELL, TOOL, SLEEP, CAT] = ['/bin/sh', '/bin/ps', '/bin/sleep', '/bin/cat'] as ExecutablePath[];
-/** The debug container that waits in `sleep`, while `kubectl exec` reads a file of its target with `cat`. */
+/**
+ * The name of the debug container that is used to copy a file out of a pod. The container runs `sleep`, while
+ * `kubectl exec` reads the file with `cat`.
+ */
 export const EVIDENCE_CONTAINER = 'evidence';
 
 export type DebugAccess =
   | { readonly kind: 'open' }
-  /** It runs as {@link DEBUG_CONTAINER}, once `policies` have {@link DEBUG_SETTINGS} for that container. */
+  /**
+   * A debug container works if it is named {@link DEBUG_CONTAINER}, and if each of `policies` first gets
+   * {@link DEBUG_SETTINGS} for that container.
+   */
   | { readonly kind: 'named'; readonly policies: readonly WorkloadPolicy[] }
-  /** The policy denies it under any name. */
+  /** This policy would deny the debug container's shell or tools even with {@link DEBUG_SETTINGS}. */
   | { readonly kind: 'closed'; readonly policy: string };
 
-/** What a pod's policies need so that `kubectl debug --image=busybox` gets a shell that starts tools. */
+/** Finds what must change in a pod's policies so that `kubectl debug --image=busybox` gets a working shell. */
 export function findDebugAccess(
   pod: Omit<SelectedContainer, 'container'>,
   policies: readonly WorkloadPolicy[],
@@ -40,7 +46,10 @@ export function findDebugAccess(
   return { kind: 'named', policies: needed.map(({ policy }) => policy) };
 }
 
-/** `kubectl debug` attaches to the first program, so `unlistedCommands` does not concern it. */
+/**
+ * Whether the rules let a debug container start a shell, and let that shell start a tool. The shell is the container's
+ * first program, to which `kubectl debug` attaches, so `unlistedCommands` does not apply to it.
+ */
 function runsShell(rules: EffectiveRules): boolean {
   return [
     decidePath(rules, SHELL, { caller: FIRST_PROGRAM }),
@@ -48,7 +57,7 @@ function runsShell(rules: EffectiveRules): boolean {
   ].every(({ outcome }) => outcome !== 'violation');
 }
 
-/** The first policy of a pod that denies a program of {@link EVIDENCE_CONTAINER}. */
+/** Returns the first policy of a pod that would deny `sleep` or `cat` in the {@link EVIDENCE_CONTAINER}. */
 export function findCopyObstacle(
   pod: Omit<SelectedContainer, 'container'>,
   policies: readonly WorkloadPolicy[],

@@ -1,6 +1,6 @@
 /**
- * From a policy as written to the rules for one container at one time. Everything that decides, compares, warns or
- * advises takes {@link EffectiveRules}, so that no caller can overlook an exception or a monitor window.
+ * Computes the rules that a policy has for one container at one time. All code that decides, compares, warns or advises
+ * takes {@link EffectiveRules}, so that no caller can overlook an exception or `allowPodMonitorUntil`.
  */
 import { finishSteps, type Steps } from '../base/steps.ts';
 import { type ExecutableRules, type PolicyMode, extendRules } from '../resources/container-rules.ts';
@@ -16,7 +16,7 @@ import {
 } from './exceptions/exceptions.ts';
 import type { Settings } from '../resources/rule-settings.ts';
 
-/** The time at which every exception with an end, and every monitor window, has ended. */
+/** A time later than all others. Pass it to get the rules that remain once everything temporary has ended. */
 export const AFTER_ALL_ENDS = Infinity;
 
 /** The fields of a policy that its rules depend on. */
@@ -26,20 +26,22 @@ export type WrittenRules = Pick<
 > &
   Partial<Pick<WorkloadPolicySpec, 'binding'>>;
 
-/** A container. An unknown workload or image fits no exception that names one. */
+/** The container whose rules are wanted. If its workload or image is absent, exceptions that name one do not apply. */
 export interface RuleSubject extends Omit<ExceptionSubject, 'nowMs'> {
-  /** Of the pod. Without them, the pod is no canary. */
+  /** The labels of the pod. If they are absent, the pod does not count as asking for monitor mode. */
   readonly labels?: ReadonlyMap<string, string> | undefined;
 }
 
 /** What one policy demands of one container at one time. */
 export interface EffectiveRules {
   readonly container: string;
-  /** False if the policy has no rules for the container and allows such containers. */
+  /**
+   * Whether the policy checks the container's execs. False if it has no rules for it and allows unlisted containers.
+   */
   readonly isRestricted: boolean;
-  /** Undefined without rules for the container: then nothing may start if it is restricted. */
+  /** The lists and settings for the container. If there are none and `isRestricted` is true, no program is allowed. */
   readonly executables: ExecutableRules | undefined;
-  /** The action for a violation: after the container's own mode, the exceptions and the monitor window. */
+  /** The mode in force, after applying the container's own mode, the exceptions and `allowPodMonitorUntil`. */
   readonly mode: PolicyMode;
   /** The mode that the container's entry or an exception sets in place of the policy's. */
   readonly ownMode: PolicyMode | undefined;
@@ -48,15 +50,15 @@ export interface EffectiveRules {
 }
 
 /**
- * Applies `defaultRules`, `extendsDefault`, `unlistedContainers`, the container's mode, the exceptions and the monitor
- * window, in this order.
+ * Computes the rules that a policy has for one container at one time. It applies `defaultRules`, `extendsDefault`,
+ * `unlistedContainers`, the container's mode, the exceptions and `allowPodMonitorUntil`, in this order.
  * @param nowMs milliseconds since 1970, or {@link AFTER_ALL_ENDS}
  */
 export function resolveRules(spec: WrittenRules, subject: RuleSubject, nowMs: number): EffectiveRules {
   return finishSteps(resolveInSteps(spec, subject, nowMs));
 }
 
-/** {@link resolveRules} for a program that must answer others meanwhile. */
+/** Does the same as {@link resolveRules}, but in steps, so that a server can answer other requests in between. */
 export function* resolveInSteps(
   spec: WrittenRules,
   subject: RuleSubject,
@@ -78,19 +80,19 @@ export function* resolveInSteps(
   };
 }
 
-/** {@link resolveRules} for the container of a violation, as far as its record describes it. */
+/** Computes the rules for the container in which a violation occurred, from the names in the violation's record. */
 export function rulesForRecord(spec: WrittenRules, record: RecordedContainer, nowMs: number): EffectiveRules {
   return resolveRules(spec, subjectOf(record, nowMs), nowMs);
 }
 
-/** The rules after a change that adds settings to them. */
+/** Returns the rules as they would be with the given settings added. */
 export function withSettings(rules: EffectiveRules, added: Settings): EffectiveRules {
   const base = rules.executables && { executables: rules.executables };
   const { executables } = extendRules(base, { executables: added });
   return { ...rules, isRestricted: true, executables };
 }
 
-/** The rules of a policy in protect mode that has only these settings. */
+/** Wraps settings as the rules of a policy in protect mode that has no exceptions. */
 export function toProtectingRules(executables: ExecutableRules): EffectiveRules {
   return {
     container: '',

@@ -1,12 +1,19 @@
-// Finds the spans of time in which only a pod's init containers could write one of its volumes. Under
-// `initFiles: Allow`, the kernel passes a file whose last change lies in such a span (bpf/init_file.h).
+// Finds the spans of time in which only a pod's init containers could write one of its volumes. With
+// `initFiles: Allow`, the kernel allows a file whose last change lies in such a span (bpf/init_file.h). A "run" is one
+// pass through all init containers. A pod has several runs if its sandbox is recreated, for example after a reboot.
 import type { InitFile } from '../resources/file-state.ts';
 
-/** The status of a pod has its times to the second. */
+/** The times in a pod's status are cut to whole seconds, so the real time can be up to this much later. */
 const SECOND_MS = 1_000;
-/** The runtimes take `startedAt` after the process has started. A busy node can take this long for that. */
+/**
+ * The time by which a process may have started before its container's `startedAt`. Container runtimes take that
+ * timestamp after the start, and a busy node can be this slow.
+ */
 const START_LAG_MS = 2_000;
-/** Of init containers, and of volumes, in a layout. A further init container ends every span. */
+/**
+ * The most init containers, and the most volumes, that an {@link InitLayout} holds. Files that a later init container
+ * writes do not count as files of an init container.
+ */
 const MAX_LAYOUT_ITEMS = 64;
 
 interface ContainerSpec {
@@ -39,9 +46,9 @@ export interface InitStatus {
   readonly ephemeralContainerStatuses?: readonly ContainerStatus[];
 }
 
-/** The init containers of a pod, and the volumes that they fill. It never changes. */
+/** The init containers of a pod, and the volumes that they can write. Both are fixed for the life of the pod. */
 export interface InitLayout {
-  /** In the order in which they start. Empty if there are no such volumes. */
+  /** The init containers, in the order in which they start. The list is empty if `volumes` is empty. */
   readonly initContainers: readonly { readonly name: string; readonly isSidecar: boolean }[];
   readonly volumes: readonly InitVolume[];
 }
@@ -53,30 +60,33 @@ export interface InitVolume {
   readonly beforeSidecar: number;
 }
 
-/** The first start of a container in a sandbox, or a time before it, in milliseconds since 1970. */
+/**
+ * The time at which a container first started in a pod sandbox, in milliseconds since 1970. If the exact time is not
+ * known, `atMs` is an earlier time.
+ */
 export interface ContainerStart {
   readonly container: string;
   readonly atMs: number;
 }
 
-/** One run of a pod's init containers. No start is missing before the last one. */
+/** The container starts of one pass through a pod's init containers. The list can end early, but it has no gaps. */
 export type InitRun = readonly ContainerStart[];
 
-/** From the first time, and until before the second, in milliseconds since 1970. It can be empty. */
+/** A span of time in milliseconds since 1970, which includes `fromMs` and excludes `untilMs`. It can be empty. */
 export interface Span {
   readonly fromMs: number;
   readonly untilMs: number;
 }
 
-/** What the kernel needs to know of a pod. */
+/** The times that the kernel needs in order to tell which files a pod's init containers have written. */
 export interface InitTimes {
-  /** By the name of the volume: one span for each known run, the earliest first. */
+  /** For each volume name, the spans in which only init containers could write it: one per run, the earliest first. */
   readonly spans: ReadonlyMap<string, readonly Span[]>;
-  /** No run after the known ones can have written the volumes. */
+  /** True if the init containers cannot have run again, and written the volumes, after the last known span. */
   readonly isCurrent: boolean;
 }
 
-/** In a run from a pod's status, this stands for the containers that follow the init containers. */
+/** A container name that stands for all application containers in a run that is read from a pod's status. */
 const APPLICATION = '';
 
 export function readInitLayout(spec: InitSpec): InitLayout {
@@ -106,8 +116,9 @@ export function readInitLayout(spec: InitSpec): InitLayout {
 }
 
 /**
- * The run that a pod's status shows, as far as its init containers have succeeded. A container cannot have started before
- * the previous init container finished. Its own `startedAt` is of no use, because a restart replaces it.
+ * Reads from a pod's status when its containers started, up to the first init container that has not succeeded. A
+ * restart overwrites a container's `startedAt`, so each container after the first is dated by the end of the init
+ * container before it, which is the earliest time at which it can have started.
  */
 export function readStatusRun({ initContainers }: InitLayout, status: InitStatus): InitRun {
   const states = new Map(status.initContainerStatuses?.map(({ name, state }) => [name, state]));
@@ -134,8 +145,9 @@ export function readStatusRun({ initContainers }: InitLayout, status: InitStatus
 }
 
 /**
- * The earliest time at which the run of {@link readStatusRun} may have written a file. It precedes the first `startedAt`
- * only as far as the status shows that no container of a previous run was left. Undefined if the status does not show that.
+ * Returns the earliest time at which the init containers in a pod's status may have written a file. That is up to
+ * {@link START_LAG_MS} before the first `startedAt`, but never while a container from before a restart of the pod was
+ * still running. Returns undefined if the status does not show when all such containers had ended.
  */
 export function readEarliestBegin(layout: InitLayout, status: InitStatus): number | undefined {
   const { initContainerStatuses = [], containerStatuses, ephemeralContainerStatuses = [] } = status;
@@ -155,21 +167,23 @@ export function readEarliestBegin(layout: InitLayout, status: InitStatus): numbe
       (times) => times !== undefined,
     );
     const previous = instances.find(({ startedAt }) => !(toMs(startedAt) >= startedMs));
-    // An init container's count can begin again at 0 once its container and its logs have been removed.
+    // A `restartCount` of 0 on the init container does not prove that this is the pod's first run, because the count
+    // starts again once the container and its logs have been removed. So check the other container's count too.
     const mayHaveRunBefore = restartCount > 0 || first?.restartCount !== 0;
     if (previous !== undefined) {
       const endedMs = toMs(previous.finishedAt) + SECOND_MS;
       if (!(endedMs <= startedMs)) return undefined;
       beginMs = Math.max(beginMs, endedMs);
     } else if (mayHaveRunBefore && instances.length <= restartCount) {
-      // The status has only the last two instances of a container, and that of the previous run is not among them.
+      // The status keeps only the last two instances of a container. An older instance may belong to the previous run,
+      // and the time at which it ended is unknown.
       return undefined;
     }
   }
   return beginMs;
 }
 
-/** When the latest init container started that is no sidecar. Undefined if none has. */
+/** Returns the latest start time among the init containers that are not sidecars, or undefined if none has started. */
 export function readLatestInitStart(
   spec: InitSpec,
   { initContainerStatuses = [] }: InitStatus,
@@ -182,13 +196,16 @@ export function readLatestInitStart(
   return starts.length === 0 ? undefined : Math.max(...starts);
 }
 
-/** The containers with which a run begins: the leading sidecars, and then the first other init container. */
+/** Returns the containers that a pod starts first: any leading sidecars, and then the first ordinary init container. */
 export function listOpeningContainers({ initContainers }: InitLayout): readonly string[] {
   const first = initContainers.findIndex(({ isSidecar }) => !isSidecar);
   return initContainers.slice(0, first + 1).map(({ name }) => name);
 }
 
-/** The ephemeral containers that may have run during a span. One without times may have run at any time. */
+/**
+ * Returns the starts of the ephemeral containers that may have been running during a span. A container whose times are
+ * missing counts as running from the beginning of the span.
+ */
 function findEphemeralStarts({ ephemeralContainerStatuses = [] }: InitStatus, run: Span): ContainerStart[] {
   const starts: ContainerStart[] = [];
   for (const { name, state: { running, terminated } = {} } of ephemeralContainerStatuses) {
@@ -204,27 +221,28 @@ function toMs(time: string | null | undefined): number {
   return Date.parse(time ?? '');
 }
 
-/** From the first start of a run to the last one. */
+/** Returns the span from the earliest to the latest of the given container starts. */
 export function spanOfRun(run: InitRun): Span {
   const times = run.map(({ atMs }) => atMs);
   return { fromMs: Math.min(...times), untilMs: Math.max(...times) };
 }
 
-/** Joins what two sources know of one run. The earlier time of a container counts. */
+/** Merges two reports of the same run of init containers. If both have a container, the earlier time is kept. */
 export function joinRuns(one: InitRun, other: InitRun): InitRun {
   const byContainer = Map.groupBy([...one, ...other], ({ container }) => container);
   return Array.from(byContainer, ([container, starts]) => ({ container, atMs: spanOfRun(starts).fromMs }));
 }
 
-/** Whether a container that is not among the init containers has started, so that no span of the run can grow. */
+/** Whether a container other than an init container has started. After that, the run's spans can no longer grow. */
 export function isRunOver({ initContainers }: InitLayout, run: InitRun): boolean {
   return run.some(({ container }) => !initContainers.some(({ name }) => name === container));
 }
 
 /**
- * A span begins with the first init container, which starts after the runtime has relabelled the volume. It ends when
- * another container starts that could write the volume. Until then it reaches to the latest start, so that an init
- * container runs what earlier ones left, and not what it writes itself.
+ * Returns the span in which only init containers could write a volume. It begins when the first init container starts,
+ * which is after the runtime has relabelled the volume. It ends when another container starts that could write the
+ * volume. Until that happens, the span ends at the latest start, so an init container may run files that earlier init
+ * containers left, but not files that it writes itself.
  */
 export function findSpan({ initContainers }: InitLayout, volume: InitVolume, run: InitRun): Span {
   const regular = new Set(initContainers.filter(({ isSidecar }) => !isSidecar).map(({ name }) => name));
@@ -236,7 +254,7 @@ export function findSpan({ initContainers }: InitLayout, volume: InitVolume, run
   return { fromMs, untilMs: Math.max(fromMs, Math.min(firstOther, whole.untilMs)) };
 }
 
-/** As `date_file` in bpf/init_file.h. */
+/** Tells from a file's change time whether an init container left the file. Mirrors `date_file` in bpf/init_file.h. */
 export function dateFile(spans: readonly Span[], { isCurrent }: InitTimes, changedMs: number): InitFile {
   if (spans.some(({ fromMs, untilMs }) => changedMs >= fromMs && changedMs < untilMs)) return 'Left';
   const [first] = spans;

@@ -1,11 +1,11 @@
-/** One condition on one label. All of a selector's conditions must hold. */
+/** One requirement of a Kubernetes label selector. A selector matches if all of its requirements hold. */
 export type Requirement =
   | { readonly key: string; readonly operator: 'In' | 'NotIn'; readonly values: readonly string[] }
   | { readonly key: string; readonly operator: 'Exists' | 'DoesNotExist' }
-  /** The label is a whole number greater, or less, than this one. */
+  /** The label's value must be a whole number that is greater (`Gt`) or less (`Lt`) than `value`. */
   | { readonly key: string; readonly operator: 'Gt' | 'Lt'; readonly value: bigint };
 
-/** @param value of the label; undefined if the object lacks it */
+/** Whether a label's value meets a requirement. Pass undefined as `value` if the object lacks the label. */
 export function meetsRequirement(requirement: Requirement, value: string | undefined): boolean {
   switch (requirement.operator) {
     case 'In':
@@ -25,7 +25,7 @@ export function meetsRequirement(requirement: Requirement, value: string | undef
   }
 }
 
-/** Undefined unless the text has up to 19 digits and an optional sign. */
+/** Parses an integer of up to 19 digits with an optional sign. Returns undefined for any other text. */
 export function parseWholeNumber(text: string): bigint | undefined {
   return /^[+-]?[0-9]{1,19}$/.test(text) ? BigInt(text) : undefined;
 }

@@ -1,5 +1,6 @@
-// The entries for a library that a container has written. Its name changes with each start, upgrade or node, and its
-// program may write further libraries months later.
+// Suggests entries of `allowedLibraries` for a library that a container has written, such as `/tmp/jna123456.tmp`. The
+// name of such a file often changes with each start, upgrade or node, so an exact path would soon stop matching. The
+// program may also write further libraries to the same directory months later.
 import type { FileFacts } from '../resources/file-state.ts';
 import { lookedUpInVolume } from '../paths/dated-directory.ts';
 import type { ExecutablePath } from '../paths/executable-path.ts';
@@ -7,33 +8,46 @@ import { withTemporaryWildcard } from '../paths/generated-name.ts';
 import { findPattern, parsePathPattern, PATTERN_LIMITS, type PathPattern } from '../paths/path-pattern.ts';
 import { isBroad } from '../paths/pattern-suggestion.ts';
 
-/** Dotted numbers, or a number that is a word of its own. Those in `lz4` and `x86_64` are parts of names. */
+/** Matches a version in a file name, such as `1.2` or `-v3`. The digits in `lz4` and `x86_64` are not versions. */
 const VERSION = /\d+\.\d|(?<![a-z\d]|x86[_-])v?\d/i;
-/** Python's `tempfile` appends eight such characters to any prefix. Without a digit before a letter, they pass for a word. */
+/**
+ * Matches the eight random characters that Python's `tempfile` appends to a prefix. It requires two digits, and a digit
+ * before a letter, because the characters could otherwise be an ordinary word.
+ */
 const MIXED_END = /(?<=[_.-])(?=[a-z\d_]{0,6}\d_?[a-z])(?=(?:[a-z_]{0,6}\d){2})[a-z\d_]{8}(?=\.[a-z]+$|$)/;
-/** A compiler names a module by the hash of its source, also directly after a letter. */
+/** Matches the hash by which a compiler names a module. The hash may follow a letter without a separator. */
 const HASH = /[\da-f]{24,}/;
 const EXTENSION = /\.(?:so|node|tmp|dll)$/;
-/** The root and its directories, temporary directories and homes. Many programs keep their files below each. */
+/**
+ * Matches directories that many programs share: `/`, top-level directories, temporary directories and home directories.
+ * A pattern for everything below such a directory is never suggested.
+ */
 const SHARED_DIRECTORY =
   /^(?:\/[^/]+|\/(?:var|usr)\/(?:tmp|home)|\/dev\/shm|(?:\/var|\/usr)?\/home\/[^/]+|\/run\/user(?:\/[^/]+)?)?$/;
 
 export interface LibraryEntries {
-  /** For this library under its next names. Undefined if only its directory would match them. */
+  /**
+   * An entry that matches this library, also under its future names. Undefined if such an entry would have to match the
+   * other libraries of the directory too.
+   */
   readonly own: ExecutablePath | PathPattern | undefined;
-  /** For the libraries beside it too. Undefined if that is no wider, or no valid pattern. */
+  /** A wider pattern that also matches the neighbouring libraries. Undefined if there is no valid wider pattern. */
   readonly directory: PathPattern | undefined;
 }
 
-/** Undefined unless the container may have written the file, and loaded it as a library. */
+/**
+ * Suggests entries of `allowedLibraries` for a file. Returns undefined unless the file was loaded as a library and the
+ * container may have written it.
+ */
 export function findLibraryEntries(path: ExecutablePath, file: FileFacts): LibraryEntries | undefined {
   const isWritten = file.fileState === 'Created' || (file.fileState === 'Volume' && !file.readOnlyVolume);
-  // A tenant's file name must not become a wildcard, and an escape must not be cut.
+  // Skip paths with `*`, because a tenant's file name must not become a wildcard. Skip paths with a backslash too,
+  // because inserting a wildcard could cut an escape sequence in two.
   if (file.loadedAs !== 'Library' || !isWritten || /[*\\]|^\/memfd:/.test(path)) return undefined;
   const seen = lookedUpInVolume(path).path;
   const given = seen.split('/');
   const last = given.length - 1;
-  // The first directory is at or above a volume's mount point.
+  // For a file on a volume, keep the top-level directory as it is, because it is the mount point or lies above it.
   const names = given.map((name, index) =>
     index > 1 || index === last || file.fileState === 'Created'
       ? toLastingName(name, index === last ? 'file' : 'directory')
@@ -55,7 +69,8 @@ export function findLibraryEntries(path: ExecutablePath, file: FileFacts): Libra
 
   const parent = names.slice(0, first);
   const subtree = names[first] === '*' ? [] : [...parent, names[first] ?? '', '**'];
-  // An archive that is unpacked under a random name holds further libraries.
+  // A random directory with a fixed file name suggests an unpacked archive. An archive can hold further libraries, so
+  // prefer the pattern for the whole directory.
   const isRandom = (index: number) =>
     withTemporaryWildcard(given[index] ?? '', index === last ? 'file' : 'directory').includes('*');
   const isUnpacked = isRandom(first) && !isRandom(last);
@@ -68,7 +83,10 @@ export function findLibraryEntries(path: ExecutablePath, file: FileFacts): Libra
   };
 }
 
-/** Replaces everything from the first random part or version to the last. A kernel's release can end with any words. */
+/**
+ * Replaces the changing part of a name with `*`, so `libfoo-1.2.3.so` becomes `libfoo-*.so`. One wildcard covers
+ * everything from the first random part or version to the last, because a kernel release can end with any words.
+ */
 function toLastingName(name: string, kind: 'file' | 'directory'): string {
   const starred = withTemporaryWildcard(name, kind);
   const [start = '', end] = (

@@ -5,15 +5,18 @@ import { isImplicit } from './applied-policies.ts';
 
 /** What is known about the symbolic links in a path. The kernel compares only resolved paths. */
 export interface Link {
-  /** Violations show that the kernel sees this path instead, so an entry with the given path cannot match. */
+  /** The path to which the link resolves, as recorded violations show. A rule must list this path to match. */
   readonly target?: ExecutablePath;
-  /** Without a target: what usual images resolve it to, the most likely first. Empty if it is probably no link. */
+  /**
+   * If `target` is unknown, the paths to which the link resolves in common images, the most likely first. Empty if the
+   * path is probably not a link.
+   */
   readonly possible: readonly ExecutablePath[];
 }
 
-/** Images with a merged `/usr` link these directories to their namesakes in it. */
+/** Matches paths below `/bin`, `/sbin`, `/lib` and `/lib64`, which are links into `/usr` in many images. */
 const MERGED = /^\/(?:s?bin|lib|lib64)\//;
-/** Programs that are in `/bin` unless the image has a merged `/usr`. */
+/** Matches programs that are in `/usr/bin` only if `/bin` is a link to `/usr/bin`. */
 const MOVED = /^\/usr\/bin\/(?:[bd]ash|cat|cp|date|echo|grep|ls|mkdir|mv|rm|sed|tar|uname)$/;
 const SHELLS = [
   '/usr/bin/dash',
@@ -31,8 +34,9 @@ export function recordsOf({ status }: WorkloadPolicy): readonly ViolationRecord[
 }
 
 /**
- * Follows the links of a path that a user typed, such as `/bin/sh`, with the paths that the kernel has reported.
- * Without `container`, all containers count. With `podName`, other pods count only under a policy of one workload.
+ * Guesses whether a path that a user typed, such as `/bin/sh`, is a symbolic link, from the resolved paths in the
+ * policies' violations. `container` limits the search to one container. `podName` limits it to one pod, but only in
+ * policies with `allPods` or `namespaceDefault`, whose pods can have unrelated images.
  */
 export function followLink(
   path: string,
@@ -49,13 +53,13 @@ export function followLink(
   if (seen.includes(path)) return { possible: [] };
   const isSplit = seen.some((each) => MERGED.test(each));
   const isMerged = !isSplit && seen.some((each) => MOVED.test(each));
-  // A `/bin` that is a directory does not prove that `/sbin` and `/lib` are no links.
+  // `/sbin` and `/lib` can be links even where `/bin` is a real directory, so check the path's own directory.
   const [directory] = MERGED.exec(path) ?? [];
   const mayBeLinked = directory !== undefined && !seen.some((each) => each.startsWith(directory));
   const twin = mayBeLinked ? [`/usr${path}`] : [];
   if (/^(?:\/usr)?\/bin\/sh$/.test(path)) {
     const shells = SHELLS.filter((each) => (MERGED.test(each) ? !isMerged : !isSplit));
-    // An image can have bash beside another sh, so a violation of bash proves nothing.
+    // An image can contain bash although `sh` links to another shell, so a violation for bash does not show the target.
     const shown = shells.find((each) => seen.includes(each) && !each.endsWith('/bash'));
     return toLink(shown, shells);
   }
@@ -66,7 +70,7 @@ export function followLink(
   return toLink(versioned ?? twin.find((each) => isMerged || seen.includes(each)), [...twin, ...applet]);
 }
 
-/** A sentence without its full stop, for a path that is or may be a link. */
+/** Explains that a path is or may be a link, as a sentence without a full stop. Returns undefined for other paths. */
 export function describeLink(path: string, { target, possible }: Link): string | undefined {
   if (target !== undefined)
     return `${path} is a link to ${target}, according to the recorded violations, and a rule must name the target of a link`;
@@ -74,7 +78,7 @@ export function describeLink(path: string, { target, possible }: Link): string |
   return `in many images ${path} is a link to ${possible.slice(0, 2).join(' or ')}, and a rule must name the target of a link; to find the target, run "realpath ${path}" in the container`;
 }
 
-/** Such as `python3.11` of `python3`. */
+/** Whether `path` is `name` followed by a version, as `python3.11` is for `python3`. */
 function isVersionOf(path: string, name: string): boolean {
   return path.startsWith(name) && /^[.\d]+$/.test(path.slice(name.length));
 }

@@ -34,27 +34,35 @@ import { findPattern } from '../paths/path-pattern.ts';
 import type { ViolationAction, ViolationReason } from '../resources/violation.ts';
 import type { EffectiveRules } from './effective-rules.ts';
 
-/** Who starts a program, and how. Only conditions depend on it. */
+/** The facts about who starts a program, and with which arguments. Only rules on callers and arguments use them. */
 export interface CallFacts {
-  /** Absent: a program that is not restricted. */
+  /** Who makes the exec. If it is absent, the caller counts as an ordinary program that no list trusts. */
   readonly caller?: ExecCaller | undefined;
   /** The caller's file was changed or created in the container. */
   readonly callerChanged?: boolean | undefined;
-  /** The caller is the one file of all coreutils, and runs as a tool such as `split`, which is no wrapper. */
+  /**
+   * True if the caller is the multi-call `coreutils` binary, running as a tool such as `split` and not as a wrapper.
+   */
   readonly isCallerTool?: boolean | undefined;
   /** The calling process descends from a probe, a hook or `kubectl exec`. */
   readonly descendsFromRuntime?: boolean | undefined;
-  /** The file has several hard links, and `argv[0]` may make it a shell or a wrapper. */
+  /**
+   * True if the file has several hard links, and `argv[0]` may make it act as a shell or a wrapper, as with busybox.
+   */
   readonly isStartedAsShell?: boolean | undefined;
-  /** The argument vector. Absent: one that fits no entry of `allowedCommands`. */
+  /** The arguments, including `argv[0]`. If they are absent, no entry of `allowedCommands` matches. */
   readonly command?: readonly string[] | undefined;
 }
 
-/** An exec in a container that is bound to a policy. By default, a regular file is an unchanged program of the image. */
+/**
+ * The facts of one exec that a decision needs. Without `fileState`, a regular file counts as unchanged from the image.
+ */
 export interface ExecAttempt extends FileFacts, CallFacts {
-  /** As the kernel resolves it; empty when it could not. */
+  /** The file's path after the kernel has resolved all links. It is empty if the kernel could not resolve the path. */
   readonly path: Uint8Array;
-  /** The kernel left kubelet's dated directory out of the path. Absent: it did not. */
+  /**
+   * True if the kernel removed the kubelet's timestamped directory (`..2026_01_02_…`) from the path of a volume file.
+   */
   readonly shortened?: boolean;
   readonly kind: ExecutableKind;
   /** Whether the task is in the mount namespace that the container was started in. */
@@ -71,12 +79,12 @@ export type Decision =
   | { readonly outcome: 'unchecked' }
   | { readonly outcome: 'violation'; readonly action: ViolationAction; readonly reason: ViolationReason };
 
-/** A setting that the matcher consulted: whether the switch is on, or the list has the file. */
+/** One setting that was consulted for a decision. `holds` says whether the setting is on, or its list has a match. */
 export interface MatcherStep {
   readonly setting: SettingName;
   readonly holds: boolean;
   readonly pattern?: string;
-  /** The list was searched for the caller instead. */
+  /** Set if the list was searched for the caller's path, and not for the path of the file that is started. */
   readonly isOfCaller?: true;
 }
 
@@ -91,8 +99,9 @@ const REASON_BY_KIND = {
 } as const satisfies Record<Exclude<ExecutableKind, 'file'>, ViolationReason>;
 
 /**
- * Decides an exec exactly like the kernel program. `maxPathBytes` is 508 before Linux 5.11. `steps` receives each
- * setting that was consulted, in order.
+ * Decides an exec exactly as the kernel program does.
+ * @param maxPathBytes the longest path that the kernel can compare, which is 508 before Linux 5.11
+ * @param steps receives each setting that was consulted, in order
  */
 export function decide(
   rules: EffectiveRules,
@@ -112,11 +121,11 @@ export function decide(
 export interface JointDecision {
   /** The strictest of `decisions`. If several are equally strict, the first. */
   readonly decision: Decision;
-  /** In the order of the policies. Each violation among them is reported for its policy. */
+  /** The decision of each policy, in the order of the policies. Each policy reports its own violation. */
   readonly decisions: readonly Decision[];
 }
 
-/** An exec must pass the rules of every policy that applies, each in its own mode. */
+/** Decides an exec under several policies. The exec must pass all of them, and each policy acts in its own mode. */
 export function decideUnderAll(
   policies: readonly EffectiveRules[],
   attempt: ExecAttempt,
@@ -133,7 +142,10 @@ function severity(decision: Decision): number {
   return SEVERITIES.indexOf(decision.outcome === 'violation' ? decision.action : decision.outcome);
 }
 
-/** The exec of a path. A dated directory in it is assumed to be a kubelet volume. */
+/**
+ * Builds the facts of an exec from a path. If the path contains the timestamped directory that the kubelet creates in
+ * volumes, that directory is removed, as the kernel would remove it.
+ */
 export function toAttempt(path: ExecutablePath | undefined, facts: AttemptFacts = {}): ExecAttempt {
   return {
     path: path === undefined ? new Uint8Array() : executablePathBytes(lookedUpInVolume(path).path),
@@ -151,7 +163,7 @@ export function toAttempt(path: ExecutablePath | undefined, facts: AttemptFacts 
   };
 }
 
-/** Like {@link decide}, for {@link toAttempt}. */
+/** Decides the exec of a path. It is short for {@link decide} with the result of {@link toAttempt}. */
 export function decidePath(
   rules: EffectiveRules,
   path: ExecutablePath | undefined,
@@ -160,7 +172,7 @@ export function decidePath(
   return decide(rules, toAttempt(path, facts));
 }
 
-/** Whether an allow-list has this very path, or a pattern that matches it. */
+/** Whether `allowed` contains this exact path, or a pattern in `allowedPatterns` matches it. */
 export function isCovered(rules: ExecutableRules | undefined, path: ExecutablePath): boolean {
   return (
     rules !== undefined &&
@@ -168,16 +180,19 @@ export function isCovered(rules: ExecutableRules | undefined, path: ExecutablePa
   );
 }
 
-/** The only access to the rules, so that every setting that matters becomes a step. */
+/**
+ * Answers questions about the rules for one exec, and records each setting that it consults as a {@link MatcherStep}.
+ * The matching code reads the rules only through this interface, so that the record is complete.
+ */
 interface Reader {
   isOn(setting: SwitchName): boolean;
-  /** Whether the setting is on or has entries. Only this method adds no step. */
+  /** Whether the setting is on or has entries. Unlike the other methods, this one records no step. */
   has(setting: SettingName): boolean;
   lists(setting: ListName): boolean;
-  /** If so, its step says that `memoryFiles` does not forbid the mapping. */
+  /** Whether the rules allow a shared mapping of a memory file. If so, `memoryFiles` is recorded as not applying. */
   sparesSharedMappings(): boolean;
   isShell(): boolean;
-  /** Whether the caller may start the programs of `allowedInScripts`, or the shells. */
+  /** Whether the caller may start the programs in `allowedInScripts`, or (for `shellCallers`) may start a shell. */
   trustsCaller(setting: CallerList): boolean;
   listsCommand(): boolean;
   listsShellCommand(): boolean;
@@ -212,7 +227,7 @@ function createReader(
       take({
         setting: 'allowedCommands',
         holds: (rules?.allowedCommands ?? []).some(
-          // The kernel stores a command with two marks among the paths, so the limit of a path applies.
+          // The kernel stores a command like a path, with one extra byte at each end, so the limit for paths applies.
           (entry) => fitsCommand(entry, attempt) && commandBytes(entry.command) + 2 <= maxPathBytes,
         ),
       }),
@@ -222,21 +237,28 @@ function createReader(
   };
 }
 
-/** Whether the exec starts a shell, a wrapper or a loader. A multi-call binary acts as its first argument says. */
+/**
+ * Whether the exec starts a shell, a wrapper such as `env`, or a dynamic loader. For a multi-call binary such as
+ * busybox, the answer depends on `argv[0]`.
+ */
 function actsAsShell({ path, command = [], isStartedAsShell = false }: ExecAttempt): boolean {
   const file = new TextDecoder().decode(path);
   const [startedAs = ''] = command;
   if (!hasShellName(file, 'restricted')) return isStartedAsShell;
-  // The kernel does not read a first argument beyond the limit.
+  // The kernel does not read an `argv[0]` that exceeds the size limit, so such an exec counts as a shell.
   return commandBytes([startedAs]) > MAX_COMMAND_BYTES || !isHarmlessApplet(file, startedAs);
 }
 
-/** The text that an exec gives to a POSIX shell, if the exec has the form of `system()` and the kernel reads it whole. */
+/**
+ * Returns the shell command of an exec of the form `sh -c COMMAND`, as `system()` makes it. Returns undefined for any
+ * other exec, and if the arguments are too long for the kernel to read.
+ */
 export function findShellText(path: string, command: readonly string[] = []): string | undefined {
   const [name = ''] = command;
-  // A multi-call binary chooses its applet by the first argument.
+  // Check `argv[0]` as well as the path, because a multi-call binary such as busybox picks its tool by `argv[0]`.
   const isCalledAsShell = namesPosixShell(name) && !name.startsWith('-');
-  // The kernel has read a recorded command whole, even if its redaction marks are longer than their values.
+  // The marker that replaces a redacted value can be longer than the value was. Count each marker as one byte, so that
+  // a command which the kernel read in full does not appear too long.
   const isWhole = commandBytes(command.map((argument) => replaceMarks(argument, 'x'))) <= MAX_COMMAND_BYTES;
   return hasPosixShell(path) && isCalledAsShell && isWhole ? shellTextOf(command) : undefined;
 }
@@ -255,7 +277,7 @@ export function isRestrictedPath(rules: Settings | undefined, path: ExecutablePa
   return findEntry(rules, 'allowedInScripts', toAttempt(path)) !== undefined;
 }
 
-/** Whether `shells: Deny` keeps this file from the application. */
+/** Whether the rules have `shells: Deny`, and the file is one of the shells or wrappers that this setting covers. */
 export function isDeniedShell(rules: Settings | undefined, path: string): boolean {
   return isEnabled(rules, 'shells') && hasShellName(path, 'restricted');
 }
@@ -296,7 +318,7 @@ function findEntry(
   return entries.find((entry) => entry === exact) ?? findPattern(entries.filter(isPattern), path);
 }
 
-/** `apply_rules` in bpf/rules.h has the same order. */
+/** Checks an exec against the rules. The checks must stay in the same order as in `apply_rules` in bpf/rules.h. */
 function match(
   rules: Reader,
   attempt: ExecAttempt,
@@ -315,7 +337,7 @@ function match(
   const checksShells = isProgram && rules.has('shells');
 
   if (checksDenied && kind !== 'memfd') {
-    // Without its whole path, a file could be a denied one.
+    // If the path is unresolved or too long, it cannot be compared with `denied`, so the exec must not pass.
     if (pathProblem !== undefined) return unlistable ?? pathProblem;
     if (rules.lists('denied')) return 'Denied';
   }
@@ -323,7 +345,8 @@ function match(
   if (unlistable !== undefined) {
     if (mountNamespace !== 'own' && rules.isOn('otherMountNamespaces')) return 'unchecked';
     if (foreignRoot && rules.isOn('foreignRoot')) return 'unchecked';
-    // A mount that is not the container's can give a denied or restricted file any path.
+    // A mount that does not belong to the container can give any path to a denied or restricted file. Rules that
+    // restrict by path cannot be checked for such a file, so the exec is a violation.
     if (checksConditions || checksShells || (checksDenied && !isOwnPath)) return unlistable;
     return isExempt(rules, attempt, isOwnPath) ? 'allowed' : unlistable;
   }
@@ -343,7 +366,9 @@ function findPathProblem(path: Uint8Array, maxPathBytes: number): 'Unresolved' |
   return undefined;
 }
 
-/** Why no list can have the file, whatever its path is. */
+/**
+ * Returns the reason why no entry of a list can allow the file, whatever its path is. One example is a deleted file.
+ */
 function findUnlistableReason({
   kind,
   mountNamespace,
@@ -370,7 +395,9 @@ function isShellOfApplication(rules: Reader, { caller, descendsFromRuntime = fal
   return !rules.trustsCaller('shellCallers') && !rules.listsCommand() && !rules.listsShellCommand();
 }
 
-/** The condition that the exec violates, if any. */
+/**
+ * Checks `allowedInScripts` and `unlistedCommands`, and returns the reason for the violation if the exec breaks one.
+ */
 function findObjection(rules: Reader, { caller }: CallFacts): 'Caller' | 'Command' | undefined {
   const isRestricted = rules.lists('allowedInScripts');
   if (caller === FIRST_PROGRAM) return undefined;
@@ -397,7 +424,7 @@ function isExempt(rules: Reader, attempt: ExecAttempt, isOwnPath: boolean): bool
   return isOwnPath && rules.lists('allowedLibraries');
 }
 
-/** For a file on a volume of the container. */
+/** Whether a file on a volume is treated like a file of the image, because of `readOnlyVolumes` or `initFiles`. */
 function countsAsImage(rules: Reader, { readOnlyVolume, initFile }: FileFacts): boolean {
   if (readOnlyVolume === true && rules.isOn('readOnlyVolumes')) return true;
   return initFile === 'Left' && rules.isOn('initFiles');

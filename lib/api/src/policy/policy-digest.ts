@@ -1,5 +1,6 @@
-// The digest by which a node confirms a policy. The agent computes it from what it has loaded, and the controller from
-// the spec. All releases must compute the same digest for a policy that they all accept.
+// Computes the digest that shows whether a node has loaded the current rules of a policy. The agent computes it from
+// what it has loaded, and the controller computes it from the spec. Every release must compute the same digest for a
+// policy that it accepts, because agents and controller can differ in version.
 import { hash } from 'node:crypto';
 import { finishSteps, type Steps } from '../base/steps.ts';
 import type { PolicyMode } from '../resources/container-rules.ts';
@@ -25,22 +26,25 @@ import type { PathPattern } from '../paths/path-pattern.ts';
 import type { WorkloadPolicySpec } from '../resources/workload-policy.ts';
 import { fingerprint, listExceptionKeys } from './exceptions/exceptions.ts';
 
-/** The rule name for unlisted containers. It is not a valid container name. */
+/** The container name under which a node stores the rules for unlisted containers. No real container can have it. */
 export const UNLISTED = '*';
-/** The rule name of `defaultRules`. */
+/** The container name under which a node stores `defaultRules`. No real container can have it. */
 export const DEFAULT_RULES = '+';
 
-/** Each node reports a digest per policy; a full SHA-256 would dominate the traffic. */
+/** The length of a policy's digest. Each node reports one per policy, so a full SHA-256 would dominate the traffic. */
 export const POLICY_DIGEST_BYTES = 16;
 
 /** What a node enforces for a container, apart from its allow-list and the mode of the policy. */
 export interface RuleSettings {
-  /** In the order of `FLAG_SETTINGS`. */
+  /** The settings that are switched on, in the order of `FLAG_SETTINGS`. */
   readonly enabled: readonly FlagSetting[];
-  /** See `allowsSharedMappings`. No digest covers this, because earlier releases do not distinguish it. */
+  /**
+   * Set if shared mappings of memory files are allowed (see `allowsSharedMappings`). The digest leaves this field out,
+   * because earlier releases do not have it.
+   */
   readonly sharedMappings?: true;
   readonly ownMode?: PolicyMode;
-  /** The end of the monitor window, in milliseconds since 1970. */
+  /** The policy's `allowPodMonitorUntil`, in milliseconds since 1970. */
   readonly monitorUntilMs?: number;
   /** The fingerprint of the policy's exceptions, so that the digest covers them. */
   readonly exceptions?: string;
@@ -60,15 +64,18 @@ type EnforcedSpec = Pick<
 > &
   Partial<Pick<WorkloadPolicySpec, 'binding' | 'exceptions'>>;
 
-/** The rules that a node loads. `unlistedContainers: deny` adds an empty allow-list. */
+/**
+ * Returns the rules that a node loads for each container of a policy. Without `defaultRules`,
+ * `unlistedContainers: deny` adds an empty allow-list under the name {@link UNLISTED}.
+ */
 export function* toNodeRules(spec: EnforcedSpec): Steps<NodeRule[]> {
   const containers = [...spec.rulesByContainer.keys()];
   if (spec.defaultRules !== undefined) containers.push(DEFAULT_RULES);
   else if (spec.unlistedContainers === 'deny') containers.push(UNLISTED);
   const keys = yield* listExceptionKeys(spec.exceptions ?? []);
   const exceptions = keys.length > 0 ? fingerprint(keys) : undefined;
-  // These rules are resolved without the policy's mode and its exceptions. A container with exceptions gets a separate
-  // rule.
+  // Leave out the policy's mode and its exceptions here. The agent loads separate rules for each container to which an
+  // exception applies.
   const common: WrittenRules = { ...spec, mode: 'protect', exceptions: [] };
   const rules: NodeRule[] = [];
   for (const container of containers) {
@@ -81,12 +88,15 @@ export function* toNodeRules(spec: EnforcedSpec): Steps<NodeRule[]> {
   return rules;
 }
 
-/** @param monitorUntil the end of the policy's monitor window, which the kernel applies to canary pods */
+/**
+ * Converts the rules of one container into the form that a node loads.
+ * @param monitorUntil the time until which the kernel only monitors pods whose label asks for monitor mode
+ */
 export function* toNodeRule(rules: EffectiveRules, monitorUntil: string | undefined): Steps<NodeRule> {
   const { container, ownMode } = rules;
   const executables: Settings = rules.executables ?? {};
   yield;
-  // `toNodeEntries` then finds the table in the cache.
+  // Compile the shell commands in steps now, so that `toNodeEntries` finds the result cached and does not block.
   if (executables.allowedShellCommands !== undefined) yield* compileInSteps(executables.allowedShellCommands);
   let settings: RuleSettings = { enabled: FLAG_SETTINGS.filter((name) => isEnabled(executables, name)) };
   if (allowsSharedMappings(executables)) settings = { ...settings, sharedMappings: true };
@@ -97,9 +107,7 @@ export function* toNodeRule(rules: EffectiveRules, monitorUntil: string | undefi
 
 const NAME_ENTRIES = Object.values(SHELL_NAMES).flatMap(toNameEntries);
 const POSIX_SHELL_ENTRIES = Object.values(POSIX_SHELL_NAMES).flatMap(toNameEntries);
-/**
- * The names of shells that later versions added. Digests leave them out, so that all versions compute the same digest.
- */
+/** The entries for shell names that later releases added. Digests leave them out, so that all releases agree. */
 const UNDIGESTED_ENTRIES: ReadonlySet<string> = new Set(NAME_ENTRIES).difference(
   new Set(DIGESTED_SHELL_NAMES.flatMap(toNameEntries)),
 );
@@ -114,7 +122,10 @@ function toNameEntries({
   return Array.from(names, (name) => `${mark}/${name}` as ExecutablePath);
 }
 
-/** The entries of the lists, the file names that `shells: Deny` stands for, and the table of `allowedShellCommands`. */
+/**
+ * Returns what a node stores in the kernel for these settings: the entries of all lists, the file names of the shells
+ * that the settings restrict, and the compiled `allowedShellCommands`.
+ */
 export function toNodeEntries(settings: Settings): Pick<NodeRule, 'paths' | 'patterns' | 'shellTable'> {
   const { paths: listed, patterns } = toListEntries(settings);
   const paths = isEnabled(settings, 'shells') ? [...listed, ...NAME_ENTRIES] : listed;
@@ -143,14 +154,15 @@ export function* digestInSteps(spec: EnforcedSpec): Steps<string> {
 }
 
 /**
- * The first {@link POLICY_DIGEST_BYTES} bytes of the SHA-256, in hexadecimal. Independent of order. Absent settings add
- * nothing, so that all versions agree on the policies that they all accept.
+ * Returns the digest of the rules of all containers, in any order: the first {@link POLICY_DIGEST_BYTES} bytes of a
+ * SHA-256, in hexadecimal. A setting that is absent adds nothing to the hash, so releases with and without that setting
+ * compute the same digest.
  */
 export function rulesDigest(rules: readonly RuleDigest[]): string {
   const sorted = rules
     .toSorted(([one], [other]) => (one < other ? -1 : 1))
     .map(([container, { enabled, ownMode, monitorUntilMs, exceptions }, list]) => {
-      // The two oldest settings have fields of their own.
+      // The two oldest settings have their own positions in the hashed array, which must stay for digests to match.
       const named = enabled.filter((name) => name !== 'otherMountNamespaces' && name !== 'foreignRoot');
       return [
         container,
@@ -171,23 +183,31 @@ const REPORTED_ROLES = ['namespaceDefault', 'namespaceWide', 'clusterWide', 'clu
 /** How a policy applies to pods that do not name it. */
 export type ImplicitRole = (typeof REPORTED_ROLES)[number];
 
-/** The roles of a policy. They depend on its `binding`, and on the older policies of its namespace. */
+/**
+ * Returns the ways in which the named policy applies to pods that do not name it. They depend on its `binding`, and on
+ * whether an older policy of the namespace has the same `binding`.
+ */
 export function rolesOf(name: string, selected: NamespacePolicies): readonly ImplicitRole[] {
   return REPORTED_ROLES.filter((role) => selected[role]?.metadata.name === name);
 }
 
-/** The `namespace/name` of the policy in each role that is taken. */
+/** Returns the `namespace/name` of each policy that applies to the pods of a namespace without being named. */
 export function selectedKeys(selected: NamespacePolicies): readonly string[] {
   return REPORTED_ROLES.flatMap((role) => (selected[role] ? [toPolicyKey(selected[role].metadata)] : []));
 }
 
-/** A digest of rules that also covers the roles. Without roles, or without rules, it stays as it is. */
+/**
+ * Mixes a policy's roles into the digest of its rules. An empty digest, or one without roles, is returned unchanged.
+ */
 export function digestWithRoles(digest: string, roles: readonly ImplicitRole[] = []): string {
   if (digest === '' || roles.length === 0) return digest;
   return hash('sha256', [digest, ...roles].join(' ')).slice(0, POLICY_DIGEST_BYTES * 2);
 }
 
-/** Names a version of a policy's spec and temporary exceptions, for a node that has not loaded it. */
+/**
+ * Returns a string that identifies one version of a policy's spec and temporary exceptions. Unlike a digest of the
+ * rules, a node can compute it without loading the policy.
+ */
 export function toRevision({
   uid,
   generation,
@@ -201,7 +221,10 @@ export function toRevision({
   return temporaryDigest ? `${ofSpec}/${temporaryDigest}` : ofSpec;
 }
 
-/** Hexadecimal SHA-256 of sorted, unique paths and patterns. Their text maps one-to-one to their bytes and has no NUL. */
+/**
+ * Returns the SHA-256 of an allow-list in hexadecimal. The paths and patterns must be sorted and unique. They can be
+ * joined with NUL because none contains NUL, and each string stands for exactly one sequence of bytes.
+ */
 export function listDigest(
   paths: readonly string[],
   patterns: readonly string[] = [],

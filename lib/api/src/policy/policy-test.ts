@@ -31,22 +31,25 @@ import { workloadOfRecord } from '../resources/pod-workload.ts';
 
 export const POLICY_TEST_KIND = 'PolicyTest';
 
-/** `deny`: not on the allow-list, so denied in protect mode and reported in monitor mode. */
+/** The result that a test expects for an exec. `deny` means a violation, even if monitor mode would only report it. */
 export type ExpectedAnswer = 'allow' | 'deny';
 
 type MemoryFile = `/memfd:${string}`;
 
 export type ExpectedExec = ValueOf<typeof expectedExec>;
 
-/** What exceptions depend on. A test sets it for all of its execs, and an exec for itself. */
+/**
+ * The namespace, workload, image and time of an exec, which decide whether an exception applies. A test can set them
+ * for all of its execs, and each exec can override them.
+ */
 type Circumstances = ValueOf<typeof circumstances>;
 
-/** Execs and their expected decisions. */
+/** A PolicyTest file, which lists execs and the decision that a policy is expected to make for each. */
 export interface PolicyTest extends Circumstances {
   readonly name: string;
-  /** The file of the policy, relative to that of the test. */
+  /** The path of the file that holds the policy, relative to the test's own file. */
   readonly policy: string;
-  /** Which policy of the file; needed where it holds several. */
+  /** The name of the policy to test. It is required if the file holds several policies. */
   readonly policyName?: string;
   readonly expectMode?: PolicyMode;
   readonly execs: readonly ExpectedExec[];
@@ -54,13 +57,13 @@ export interface PolicyTest extends Circumstances {
 
 const MAX_EXECS = 10_000;
 const SHOWN_EXCEPTIONS = 3;
-/** Above the limits of `allowedCommands`, because further arguments may follow a listed command. */
+/** The most arguments of a tested exec. It exceeds the limit of `allowedCommands`, because of `moreArguments`. */
 const MAX_ARGUMENTS = 256;
 const MAX_ARGUMENT_CHARACTERS = 16_384;
 const name = text({ max: 253 });
 
 const CIRCUMSTANCE_FIELDS = {
-  /** Only for a cluster policy. Absent: a namespace without exceptions. */
+  /** The namespace in which a cluster policy is tested. The default is a namespace that no exception names. */
   namespace: dnsLabel,
   workload: object(
     {
@@ -69,16 +72,19 @@ const CIRCUMSTANCE_FIELDS = {
     },
     {},
   ),
-  /** With `workload`: a pod of it. Release 0.3.0 named some workloads after their pods, and its exceptions still apply. */
+  /**
+   * The name of a pod of `workload`. Release 0.3.0 named some workloads after their pods, and exceptions that use such
+   * a name still apply.
+   */
   podName: name,
   image: text({ max: MAX_IMAGE_CHARACTERS, pattern: /^\S+$/, expected: "an image as in a pod's spec" }),
-  /** RFC 3339. Absent: now. */
+  /** The time of the exec, in RFC 3339 format. The default is the current time. */
   time: timestamp,
 };
 const circumstances = object({}, CIRCUMSTANCE_FIELDS);
 
 const memoryFile = mapped(text({ max: MAX_PATH_BYTES }), (path) => path as MemoryFile);
-/** No rule can list a memory file, but a test can name one. */
+/** Validates the path of a tested exec. Unlike a rule, a test may name a memory file, such as `/memfd:x`. */
 const testedPath: Check<ExecutablePath | MemoryFile> = (input, at, findings) =>
   isMemoryFile(input) ? memoryFile(input, at, findings) : executablePath(input, at, findings);
 
@@ -86,7 +92,7 @@ function isMemoryFile(path: unknown): path is MemoryFile {
   return typeof path === 'string' && path.startsWith('/memfd:');
 }
 
-/** `foreignRoot`: the path names a host file. */
+/** Validates one item of a test's `execs`. `foreignRoot: true` means that the path names a file of the host. */
 const expectedExec = mapped(
   object(
     { container: dnsLabel, path: testedPath, expect: oneOf(['allow', 'deny']) },
@@ -128,16 +134,15 @@ export function parsePolicyTest(input: unknown): Parsed<PolicyTest> {
 
 export interface PolicyTestCase {
   readonly title: string;
-  /** The actual result; undefined if the case passed. */
+  /** What happened instead of the expected result. It is undefined if the case passed. */
   readonly failure?: string;
 }
 
-/** The policy of a test. */
 export type TestedPolicy =
   | { readonly kind: 'namespaced'; readonly spec: WorkloadPolicySpec }
   | { readonly kind: 'cluster'; readonly policy: ClusterWorkloadPolicy };
 
-/** Evaluates each exec of a test against a policy. `nowMs` is the time of the execs that name none. */
+/** Evaluates each exec of a test against a policy. `nowMs` is used for execs that have no `time`. */
 export function runPolicyTest(test: PolicyTest, policy: TestedPolicy, nowMs: number): PolicyTestCase[] {
   const specs = new Map<string, WorkloadPolicySpec>();
   const specIn = (namespace = WITHOUT_EXCEPTIONS): WorkloadPolicySpec => {
@@ -160,7 +165,8 @@ export function runPolicyTest(test: PolicyTest, policy: TestedPolicy, nowMs: num
     const failure = findFailure(own, rules);
     const place = formatFieldPath(['execs', index]);
     cases.push(failure === undefined ? { title } : { title, failure: `${place}: ${failure}` });
-    // A cluster policy has no entries for containers, so only its exceptions set another mode.
+    // An exception can put this exec into another mode than the test's `expectMode`, which must fail the test. In a
+    // cluster policy, any other mode comes from an exception, because it has no `rulesByContainer`.
     const isModeExcepted =
       policy.kind === 'cluster' || rules.exceptions.some(({ mode }) => mode !== undefined);
     if (isModeExcepted && own.expectMode === undefined && rules.mode !== test.expectMode)
@@ -197,7 +203,7 @@ function describeExpectation(
   return `${subject}: ${exec.path}${facts && ` (${facts})`}${place}${call} is ${answer}${mode}${when}`;
 }
 
-/** The actual result, if it is not the expected one. */
+/** Describes the actual result of an exec if it differs from the expected result, and otherwise returns undefined. */
 function findFailure(exec: ExpectedExec, rules: EffectiveRules): string | undefined {
   const decision = isMemoryFile(exec.path)
     ? decidePath(rules, undefined, { ...exec, kind: 'memfd' })

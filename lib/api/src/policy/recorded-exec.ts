@@ -1,5 +1,5 @@
-// Decides an exec again from its record. A record has fewer facts than the kernel had, so this module states what is
-// assumed.
+// Decides an exec again from a violation or a learned observation, for example to see whether new rules would allow it.
+// Such a record has fewer facts than the kernel had, so this file also holds the assumptions that fill the gaps.
 import { FIRST_PROGRAM, RUNTIME } from '../resources/exec-origin.ts';
 import {
   parseExecutablePath,
@@ -33,18 +33,18 @@ export type RecordedCall = Pick<ExecFacts, (typeof CALL_FACTS)[number]>;
 
 const CALL_FACTS = ['caller', 'callerChanged', 'arguments', 'argumentsTruncated', 'origin'] as const;
 
-/** Stands for an argument that was cut or is not text. No command contains it. */
+/** Replaces a recorded argument that was truncated or is not valid text. No allowed command can contain this value. */
 export const UNKNOWN_ARGUMENT = '\0';
 
 /** An exec as a violation or an observation describes it. */
 export interface RecordedExec extends FileFacts, RecordedCall {
   readonly containerName: string;
-  /** Display text, also for paths that cannot be allowed, such as a deleted file. */
+  /** The path as it is shown to users. It can be text that no rule can list, such as the path of a deleted file. */
   readonly executablePath: string;
-  /** The reason, if it was a violation. Some reasons do not depend on the allow-list. */
+  /** The reason, if the exec was a violation. For some reasons, such as `Memfd`, no entry of the allow-list helps. */
   readonly reason?: ViolationReason;
   readonly foreignRoot?: boolean;
-  /** The arguments are not recorded, but from a user or from a pod's spec. */
+  /** Set if the arguments come from a user or from a pod's spec, and were not recorded by an agent. */
   readonly isCommandGiven?: true;
 }
 
@@ -57,7 +57,10 @@ const PATHLESS_REASONS = new Set<string | undefined>(['Unresolved', 'TooLong', '
 
 type RecordedFile = Pick<RecordedExec, 'executablePath' | 'reason' | 'origin'>;
 
-/** A tenant can give a file any name, so the reason from the kernel decides. A snapshot or an observation has none. */
+/**
+ * Returns the kind of a recorded file. A tenant can name a file so that it looks deleted, so the kernel's reason
+ * decides. The name decides only where there is no such reason: in learning, and for processes found running.
+ */
 function kindOf({ executablePath, reason, origin }: RecordedFile): ExecutableKind {
   const kind = KIND_BY_REASON.get(reason);
   if (kind !== undefined) return kind;
@@ -65,24 +68,29 @@ function kindOf({ executablePath, reason, origin }: RecordedFile): ExecutableKin
   return !isFromKernel && pathOfDeleted(executablePath) !== undefined ? 'deleted' : 'file';
 }
 
-/** The path by which a list can name the file, also a deleted one. */
+/** Returns the path under which a rule can list the file. For a deleted file, that is the path that it had before. */
 export function listablePath(file: RecordedFile): ExecutablePath | undefined {
   const formerPath = kindOf(file) === 'deleted' ? pathOfDeleted(file.executablePath) : undefined;
   const path = parseExecutablePath(formerPath ?? file.executablePath);
   return path.ok ? path.value : undefined;
 }
 
-/** Whether this version knows the facts that the decision depends on. */
+/**
+ * Whether this release knows the record's `reason`, `fileState` and `loadedAs`. A newer agent can send other values.
+ */
 export function isUnderstood({ reason, fileState, loadedAs }: RecordedExec): boolean {
   return hasValidFacts({ reason, fileState, loadedAs });
 }
 
-/** A file whose state was not recorded counts as unchanged. An exec with a fact of a newer version stays a violation. */
+/**
+ * Decides a recorded exec under the given rules. A file whose state was not recorded counts as unchanged. A record with
+ * a value that only a newer release knows is decided as if its path were unknown, so it stays a violation.
+ */
 export function decideRecorded(rules: EffectiveRules, exec: RecordedExec, steps?: MatcherStep[]): Decision {
   return withRecordedReason(decide(rules, toRecordedAttempt(exec), undefined, steps), exec);
 }
 
-/** {@link decideUnderAll} for a recorded exec, which is read as in {@link decideRecorded}. */
+/** Decides a recorded exec under several policies, with the same assumptions as {@link decideRecorded}. */
 export function decideRecordedUnderAll(
   policies: readonly EffectiveRules[],
   exec: RecordedExec,
@@ -95,8 +103,8 @@ export function decideRecordedUnderAll(
 }
 
 /**
- * Whether a redacted value decides if an entry lists the command. {@link decideRecorded} then returns a violation, but
- * the kernel may allow the exec: it cannot be judged, like a record without arguments.
+ * Whether it depends on a redacted value if the rules allow a recorded command. In that case {@link decideRecorded}
+ * returns a violation although the kernel may allow the exec, so treat the result as unknown.
  */
 export function isHiddenByRedaction(rules: Settings | undefined, exec: RecordedExec): boolean {
   const { command = [], caller } = toCallFacts(exec);
@@ -112,7 +120,7 @@ export function isHiddenByRedaction(rules: Settings | undefined, exec: RecordedE
   return !fitsShellEntries(entries, text) && entries.some((entry) => dependsOnRedacted(entry, text));
 }
 
-/** Whether the record names no file that a list could have. */
+/** Whether the record cannot be compared with a list, because it has no usable path or comes from a newer release. */
 function isOpaque(exec: RecordedExec): boolean {
   return PATHLESS_REASONS.has(exec.reason) || !isUnderstood(exec);
 }
@@ -121,7 +129,7 @@ function toRecordedAttempt(exec: RecordedExec): ExecAttempt {
   const { reason } = exec;
   const facts: Writable<FileFacts> = isUnderstood(exec) ? toFileFacts(exec) : {};
   if (reason === 'Changed') facts.fileState ??= 'Modified';
-  // Even without a path, the matcher decides whether the container is restricted.
+  // Build the exec even without a usable path, because the matcher still tells whether the container is restricted.
   return toAttempt(isOpaque(exec) ? undefined : listablePath(exec), {
     ...facts,
     ...toCallFacts(exec),
@@ -137,7 +145,7 @@ function withRecordedReason(decision: Decision, exec: RecordedExec): Decision {
   return { ...decision, reason };
 }
 
-/** Where the record does not name the caller, assumes the one that conditions treat most strictly. */
+/** Returns the caller and the arguments of a recorded exec. If the record names no caller, one is assumed. */
 export function toCallFacts(exec: RecordedExec): CallFacts {
   const command = exec.arguments?.map((each) => parseRecordedArgument(each) ?? UNKNOWN_ARGUMENT);
   return {
@@ -148,46 +156,54 @@ export function toCallFacts(exec: RecordedExec): CallFacts {
   };
 }
 
-/** Infers the facts that `shells: Deny` depends on and that no record holds, from the reason of the violation. */
+/** Infers from a violation's reason and origin the facts that `shells: Deny` depends on, but that no record holds. */
 function inferShellFacts(exec: RecordedExec): CallFacts {
   const { executablePath, reason, origin, caller = '' } = exec;
   if (!hasShellName(executablePath, 'restricted')) {
-    // The kernel records the first argument of a file that it denies for that argument, if it can read it.
+    // The file is not named like a shell, but `argv[0]` can make it act as one. When the kernel denies a file for that
+    // reason, it records `argv[0]` if it can read it.
     const [startedAs] = exec.arguments ?? [];
     const mayBeShell =
       startedAs === undefined ? exec.argumentsTruncated === true : mayStartAsShell(startedAs);
     return reason === 'Caller' && mayBeShell ? { isStartedAsShell: true } : {};
   }
   if (reason === 'Caller') return hasShellName(caller, 'coreutils') ? { isCallerTool: true } : {};
-  // An observation has one origin for all of its callers.
+  // Use the origin only for violations. A learned observation has a single origin for all of its callers, so it does
+  // not show where this caller came from.
   const isFromOutside = reason !== undefined && (origin === 'exec' || origin === 'probe');
   return isFromOutside && parseExecutablePath(caller).ok ? { descendsFromRuntime: true } : {};
 }
 
 function assumeCaller({ reason, origin, arguments: given }: RecordedExec): string | undefined {
-  // A process that was found running has passed its exec, so only its file counts.
+  // A process that was found running has already passed its exec. Treat it as the container's first program, so that
+  // only its file is checked.
   if (origin === 'snapshot') return FIRST_PROGRAM;
-  // Agents that record arguments or enforce conditions always name the runtime. Earlier ones named no caller.
+  // Older agents recorded no caller, so an exec from outside the container may have been made by the runtime. An agent
+  // that records arguments, or checks callers, would have named the runtime.
   const mayBeRuntime =
     given === undefined && reason !== 'Caller' && (origin === 'exec' || origin === 'probe');
   return reason === 'Command' || mayBeRuntime ? RUNTIME : undefined;
 }
 
-/** Copies the facts of the call that are set. */
+/** Copies the fields that describe the caller and the arguments, and leaves out those that are undefined. */
 export function toRecordedCall(source: RecordedCall): RecordedCall {
   return Object.fromEntries(
     CALL_FACTS.flatMap((fact) => (source[fact] === undefined ? [] : [[fact, source[fact]]])),
   );
 }
 
-/** A file that caused a violation is not assumed to be the image's. */
+/**
+ * Fills in a missing `fileState` of a violation with a value other than `Image`. Otherwise the file would count as part
+ * of the image, and rules that allow all files of the image would appear to allow it.
+ */
 export function asViolation<T extends RecordedExec>(exec: T): T {
   return { fileState: exec.reason === 'Changed' ? 'Modified' : 'Volume', ...exec };
 }
 
 /**
- * Whether the container may have written the file of an exec. With a read-only root, a
- * writable volume is the only place for that. Of a file whose state was not recorded, only the path is known.
+ * Whether the container may itself have written the file that it executed. A writable volume counts too, because it is
+ * the only place for such a file if the root is read-only. If the file's state was not recorded, the answer is guessed
+ * from the path, such as `/tmp/x`.
  */
 export function mayBeDropped(exec: RecordedExec): boolean {
   const { reason, fileState, executablePath, foreignRoot } = exec;
@@ -198,7 +214,7 @@ export function mayBeDropped(exec: RecordedExec): boolean {
   return isChanged(fileState) || isOnWritableVolume(exec);
 }
 
-/** Only a record that has the state of its file can show this. */
+/** Whether the record shows that the file is on a writable volume. False if the file's state was not recorded. */
 export function isOnWritableVolume({ fileState, readOnlyVolume }: RecordedExec): boolean {
   return fileState === 'Volume' && readOnlyVolume !== true;
 }

@@ -1,10 +1,10 @@
-// Settings and exceptions in words.
+// Formats settings and exceptions for messages to users.
 import { formatCommand } from '../resources/allowed-command.ts';
 import type { PolicyException } from '../resources/policy-exception.ts';
 import { type Settings, SWITCH_NAMES, SWITCHES, withoutServerDefault } from '../resources/rule-settings.ts';
 import { toOperand } from '../resources/shell-commands.ts';
 
-/** What a change sets, such as `allowedLibraries: /tmp/jna*.tmp`. */
+/** Formats settings on one line, such as `allowedLibraries: /tmp/jna*.tmp`. */
 export function formatSettings(settings: Settings): string {
   return Object.entries(settings)
     .map(
@@ -17,13 +17,13 @@ export function formatSettings(settings: Settings): string {
     .join(', ');
 }
 
-/** What an exception changes, and until when. */
+/** Formats the mode, the settings and the end time of an exception on one line. */
 export function describeException({ mode, executables = {}, until }: PolicyException): string {
   const settings = formatSettings(withoutServerDefault(executables));
   return [mode && `mode: ${mode}`, settings, until && `until ${until}`].filter(Boolean).join(', ');
 }
 
-/** What added settings allow beyond single files, as clauses. */
+/** Returns a clause for each setting that allows more than a single file, such as "any file that matches … may run". */
 export function describeCosts(settings: Settings): string[] {
   const libraries = settings.allowedLibraries?.filter((entry) => entry.includes('*')) ?? [];
   const weakened = SWITCH_NAMES.filter(
@@ -44,7 +44,7 @@ export function describeCosts(settings: Settings): string[] {
   ];
 }
 
-/** `add SETTINGS, at the cost that COSTS` */
+/** Describes a suggested change in the form `add SETTINGS, at the cost that COSTS`. */
 export function describeChange(settings: Settings, costs: readonly string[]): string {
   return `add ${formatSettings(settings)}${costs.length > 0 ? `, at the cost that ${costs.join(' and ')}` : ''}`;
 }

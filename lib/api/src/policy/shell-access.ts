@@ -10,10 +10,12 @@ import { findChosenCode, listApplicationCommands } from './shell-scripts.ts';
 import { toProtectingRules, type EffectiveRules } from './effective-rules.ts';
 
 /**
- * Whether the application of a container can start a shell, from the most open to the most closed. `reported`: it can,
- * and that is a violation. `limited`: only with a listed text. A program of `shellCallers` may pass any text, and the
- * application may be that program or start it, so that is `allowed`. So is an entry whose value can be any command, or
- * whose script the application can write.
+ * How freely the application in a container can start a shell, from the least to the most restricted:
+ * - `allowed`: it can run any shell command. That includes rules with `shellCallers`, because the application may be
+ *   such a caller or start one, and listed commands whose value or script the application can choose freely.
+ * - `reported`: it can, because the policy is in monitor mode, but that can be reported as a violation.
+ * - `limited`: it can run only the listed shell commands.
+ * - `denied`: it cannot start a shell.
  */
 export const SHELL_ACCESS = ['allowed', 'reported', 'limited', 'denied'] as const;
 export type ShellAccess = (typeof SHELL_ACCESS)[number];
@@ -22,10 +24,12 @@ const USUAL_SHELLS = [...KNOWN_PROGRAMS.keys()]
   .filter(isShell)
   .flatMap((name) => [`/bin/${name}`, `/usr/bin/${name}`]);
 
-/** Every pod of a namespace asks about the same rules. */
+/**
+ * Caches the result for each set of rules, because all pods of a namespace are usually checked against the same rules.
+ */
 const known = new WeakMap<ExecutableRules, ShellAccess>();
 
-/** An exec must pass every policy, so the strictest counts. */
+/** Returns how freely an application can start a shell under its policies. The strictest policy decides. */
 export function shellAccessOf(policies: readonly EffectiveRules[]): ShellAccess {
   const ranks = policies.map(({ executables: rules, mode }) => {
     const access = rules === undefined ? 'denied' : (known.get(rules) ?? findAccess(rules));
@@ -55,7 +59,7 @@ function findAccess(executables: ExecutableRules): ShellAccess {
   return access;
 }
 
-/** Whether the entries for the application's commands, alone or together, let it run any command. */
+/** Whether the commands that the rules allow to the application let it run anything, alone or in combination. */
 export function hasOpenCommand(executables: ExecutableRules): boolean {
   const { allowedCommands = [], allowedShellCommands = [] } = executables;
   return (

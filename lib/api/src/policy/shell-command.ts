@@ -1,4 +1,4 @@
-// Which programs a command or an inline shell script starts, as far as its text shows.
+// Finds which programs a command or an inline shell script starts, as far as that can be read without running it.
 import { forEachChild, parse, type Command, type CommandArgument, type SyntaxNode } from 'unbash';
 import { fileNameOf } from '../paths/executable-path.ts';
 import { dangerOf } from './dangerous-executables.ts';
@@ -7,24 +7,26 @@ import { isLauncher, isMultiCall, namesShell, parseWrapperCall } from '../shell/
 
 /** Only this much of an inline script is read. */
 const MAX_SCRIPT_CHARACTERS = 4_096;
-/** Wrappers, shells and substitutions within one another. */
+/** The deepest nesting of wrappers, shells and command substitutions that is followed. */
 const MAX_DEPTH = 8;
-/** Operators and substitutions of a script. Bounds the work that the commands of one policy cause at admission. */
+/** The most operators and substitutions in a script that is analysed. It bounds the work of the admission webhook. */
 const MAX_OPERATORS = 64;
-/** The parser takes time and stack for each level of nesting, and each level needs one of these. */
+/** Matches each token that can begin a level of nesting. They are counted because each level costs time and stack. */
 const NESTING = /[({[`<]|\b(?:case|coproc|for|function|if|select|until|while)\b/g;
 const MAX_NESTING = 64;
-/** Stands for a word or a command that only the running shell knows. */
+/** Stands for an argument or a command that only the running shell can know, such as the output of `$(…)`. */
 const COMPUTED = '$';
 const OWN_INPUT = /^(?:-|\/dev\/(?:stdin|tty|fd\/.*)|\/proc\/[^/]+\/fd\/.*)$/;
 
 /** A command of a shell script, without redirections, assignments and a leading `exec`. */
 export interface SimpleCommand {
-  /** Without their quotation marks. A variable stays as it is written, and a substitution is `$`. */
+  /** The program and its arguments, without quotes. A variable stays as written, and a substitution becomes `$`. */
   readonly words: readonly string[];
 }
 
-/** The commands of a script, also those in substitutions. A part that cannot be read is the command `$`. */
+/**
+ * Returns all commands of a script, also those in substitutions. A part that cannot be parsed becomes the command `$`.
+ */
 export function simpleCommandsOf(script: string): SimpleCommand[] {
   const commands: SimpleCommand[] = [];
   const visit = (node: SyntaxNode, depth: number): void => {
@@ -32,7 +34,8 @@ export function simpleCommandsOf(script: string): SimpleCommand[] {
       commands.push({ words: [COMPUTED] });
       if (depth === MAX_DEPTH) return;
     }
-    // An arithmetic expression is as deep as it is long, so its commands are not searched.
+    // The syntax tree of an arithmetic expression can be as deep as the expression is long, so do not descend into it.
+    // If it may contain a command, record an unknown command instead.
     if (
       node.type === 'ArithmeticExpansion' ||
       node.type === 'ArithmeticCommand' ||
@@ -60,7 +63,7 @@ function wordsOf({ name, args }: Command): string[] {
   const words = name.value === 'exec' ? args : [name, ...args];
   return words.map((word, index) => {
     const text = textOf(word);
-    // A substitution can be several words, of which the first is the program.
+    // A substitution can expand to several words, so a program name that contains one is entirely unknown.
     return index === 0 && word.type === 'Word' && text !== word.value ? COMPUTED : text;
   });
 }
@@ -78,15 +81,18 @@ function textOf(word: CommandArgument): string {
 }
 
 /**
- * Who decides what a command runs.
- * - `fixed`: its arguments do, through every wrapper, shell and inline script among them.
- * - `input`: its standard input does, or the arguments that may follow.
- * - `unknown`: a variable, `eval`, or a form that this function cannot read.
+ * What determines the programs that a command runs:
+ * - `fixed`: its arguments alone, through every wrapper, shell and inline script among them.
+ * - `input`: its standard input or further arguments, as with a bare `bash`.
+ * - `unknown`: a variable, `eval`, or a form that this file cannot read.
  */
 export type CommandKind = (typeof KINDS)[number];
 const KINDS = ['input', 'unknown', 'fixed'] as const;
 
-/** @param path the file that the command starts, if that is known. The first argument can be any text. */
+/**
+ * Finds out whether a command's arguments alone determine what it runs.
+ * @param path the file that is executed, if known. It is more reliable than `argv[0]`, which can be any text.
+ */
 export function kindOfCommand({ command }: AllowedCommand, path = ''): CommandKind {
   const [name = '', ...rest] = command;
   return kindOf([isLauncher(path) && !isMultiCall(path) ? path : name || 'sh', ...rest], MAX_DEPTH);
@@ -129,7 +135,10 @@ function isInteractiveInterpreter(name: string, [first]: readonly string[]): boo
   return dangerOf(name)?.class === 'interpreter' && (first === undefined || first === '-' || first === '-i');
 }
 
-/** Any program can be a wrapper, as a secret loader or `script -c bash` is. So its arguments are searched for a shell. */
+/**
+ * Classifies the arguments of an unknown program by searching them for a shell. Any program can start another one, as a
+ * secret loader or `script -c bash` does.
+ */
 function kindOfUnknownProgram(args: readonly string[], depth: number): CommandKind {
   const at = args.findIndex((each) => namesShell(each.split(' ')[0] ?? '') || each === 'su');
   if (at < 0) return 'fixed';
@@ -140,7 +149,7 @@ function kindOfUnknownProgram(args: readonly string[], depth: number): CommandKi
   return inner === 'fixed' ? 'fixed' : 'unknown';
 }
 
-/** The first operand of a shell, and the letters of the options before it. */
+/** Splits a shell's arguments into its option letters and first operand. `-ec ls` yields `-ec` and `ls`. */
 export function readShellOperand(args: readonly string[]): { operand: string | undefined; letters: string } {
   const at = args.findIndex(
     (word, index) =>

@@ -7,12 +7,12 @@ import { findMismatch } from '../shell/shell-entry.ts';
 import { findShellText } from './matcher.ts';
 import { isHiddenByRedaction, toCallFacts, UNKNOWN_ARGUMENT, type RecordedExec } from './recorded-exec.ts';
 
-/** So many characters are shown on each side of the place where a text leaves its entry. */
+/** The number of characters that are quoted on each side of the point where a command differs from the allowed one. */
 const SHOWN_CHARACTERS = 40;
 
 /**
- * Why the arguments of an exec fit no entry of `allowedShellCommands`, as a clause that quotes them. Undefined if they
- * fit, if they are not known, or if the rules have no entry.
+ * Explains why an exec matches no entry of `allowedShellCommands`, as a clause for a message. Returns undefined if an
+ * entry matches, if the arguments were not recorded, or if that list is empty.
  */
 export function describeShellMismatch(rules: Settings | undefined, exec: RecordedExec): string | undefined {
   const entries = rules?.allowedShellCommands ?? [];
@@ -28,7 +28,7 @@ export function describeShellMismatch(rules: Settings | undefined, exec: Recorde
   if (isHiddenByRedaction(rules, exec))
     return 'a value in the command was redacted, so the command cannot be compared with the allowed shell commands';
   const { entry, fitting, rest } = mismatch;
-  // A text that shares only a few letters with the entry is not described as a variant of it.
+  // If the command differs from the closest entry within the first word, quoting that entry would not help.
   if (!/\s/.test(fitting) && fitting !== entry)
     return `no allowed shell command begins like ${showStart(text)}`;
   const which = `the allowed shell command ${formatShellCommand(showMarks(redactShellEntry(entry)))}`;

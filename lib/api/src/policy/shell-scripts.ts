@@ -1,5 +1,5 @@
-// Whether listed commands leave the choice of what a shell runs to the application. The kernel compares the arguments of a
-// shell, and not the script that the shell then reads. So `wget URL/x.sh; sh x.sh` is constant, and runs anything.
+// Finds allowed commands that let the application choose what a shell runs. The kernel compares the arguments of a
+// shell, but not the script that the shell then reads. So `wget URL/x.sh; sh x.sh` never changes, yet can run anything.
 import { basename, dirname } from 'node:path/posix';
 import { setNewest } from '../base/bounded-map.ts';
 import { isWorldWritable } from '../paths/world-writable.ts';
@@ -12,11 +12,14 @@ import { readShellOperand, simpleCommandsOf } from './shell-command.ts';
 
 type Command = readonly string[];
 
-/** The files that commands may write. Sets keep the comparison of all entries with each other linear. */
+/** The files that some commands may write. They are kept in sets, so that checking all commands takes linear time. */
 class WrittenFiles {
-  /** One file has several paths, so only its name is compared. */
+  /** The file names without their directories, because different paths can lead to the same file. */
   readonly names = new Set<string>();
-  /** The operands of the programs that fill a directory, and the directories in which a value names a file. */
+  /**
+   * The directories in which any file may be written: operands of programs such as `tar` and `cp`, and directories in
+   * which a placeholder names the file.
+   */
   readonly directories = new Set<string>();
 
   addDirectory(path: string): void {
@@ -32,7 +35,9 @@ class WrittenFiles {
 
 /** What one listed command does with files. */
 interface FileUses {
-  /** A clause, if the command alone lets the application choose. */
+  /**
+   * Set if this command alone lets the application choose what runs. It holds the reason, as a clause for a message.
+   */
   problem: string | undefined;
   /** The scripts that a shell reads. */
   readonly scripts: string[];
@@ -47,13 +52,16 @@ const READERS = toSet(
 const FILLERS = toSet('aws cp cpio curl git gsutil install mv rclone rsync scp svn tar tee unzip wget');
 const OUTPUT = />\|?[ \t]*['"]?([^\s;&|<>()'"]+)/g;
 const PATTERN = /[*?]|\[.+\]/;
-/** Without one of these, a shell command reads no script and computes no name. */
+/** A quick filter: a shell command that does not match this reads no script and computes no program name. */
 const MAY_CHOOSE = /sh\b|\bsource\b|\beval\b|(?<![^\s;&|('"])\.\s|[$`*[]|(?<!\}|-)\?|\{(?!\})/;
 
 const usesByCommand = new Map<string, FileUses>();
 const writtenByList = new WeakMap<readonly Command[], WrittenFiles>();
 
-/** The commands with which the application may start a shell or a wrapper. An entry keeps its placeholders. */
+/**
+ * Returns the allowed commands that the application itself may run. Each entry of `allowedShellCommands` is returned as
+ * `['sh', '-c', entry]`, with its placeholders.
+ */
 export function listApplicationCommands({
   allowedCommands = [],
   allowedShellCommands = [],
@@ -65,13 +73,14 @@ export function listApplicationCommands({
 }
 
 /**
- * Why the application can choose the script or the program that a command runs, as a clause.
- * @param others the further commands that the application may run
+ * Explains how the application can choose the script or program that a command runs, as a clause for a message. Returns
+ * undefined if no such way is found.
+ * @param others all commands that the application may run, because one of them may write the script
  */
 export function findChosenCode(command: Command, others: readonly Command[]): string | undefined {
   const isShellCommand = command.length === 3 && command[1] === '-c';
   const text = command[2] ?? '';
-  // Quotes can divide a name, as in `s''h`.
+  // Also test the command without its quotes, because quotes can split a name, as in `s''h`.
   if (isShellCommand && !MAY_CHOOSE.test(`${text} ${text.replaceAll(/['"\\]/g, '')}`)) return undefined;
   const { problem, scripts } = usesOf(command);
   if (problem !== undefined) return problem;
@@ -102,7 +111,7 @@ function usesOf(command: Command): FileUses {
   return uses;
 }
 
-/** Where a simple command stands. */
+/** The context of one command within a shell command: the whole string, the working directory and the nesting depth. */
 interface Surroundings {
   readonly text: string;
   /** The operand of the latest `cd`. */
@@ -114,7 +123,7 @@ function readCommand(words: Command, uses: FileUses, around: Surroundings): void
   if (uses.problem !== undefined) return;
   const programAt = findProgramWords(words).at(-1) ?? 0;
   const [program = '', ...operands] = words.slice(programAt);
-  // Braces yield several words, so the operand of a wrapper can hold the program, as in `timeout {5,bash} a`.
+  // Braces expand to several words, so a wrapper's operand can hide the program, as in `timeout {5,bash} a`.
   const isInBraces = words.slice(0, programAt + 1).some((word) => !/^\w+=/.test(word) && hasBraces(word));
   const name = basename(program);
   if (name === 'eval' || isInBraces || isComputed(program, around)) {
@@ -164,7 +173,10 @@ function readScript(script: string, uses: FileUses, { directory }: Surroundings)
     uses.problem ??= `a shell runs ${quote(path)}, which the same shell command can write`;
 }
 
-/** A directory such as `$JAVA_HOME` comes from the image, unless the shell command sets that variable. */
+/**
+ * Whether a variable or a wildcard determines which program runs. A variable in the directory, as in
+ * `$JAVA_HOME/bin/java`, counts only if the shell command may set it, because its value otherwise comes from the image.
+ */
 function isComputed(program: string, { text }: Surroundings): boolean {
   if (basename(program).includes('$') || PATTERN.test(program)) return true;
   const variables = Array.from(program.matchAll(/\$\{?(\w*)/g), ([, name = '']) => name);

@@ -1,29 +1,35 @@
 /**
- * Exceptions give a policy other rules for some pods and for some time. To compare two versions of a policy, it is enough
- * to resolve their rules for the scopes and at the times that this module lists.
+ * Exceptions give a policy different rules for some pods and for some time. To compare two versions of a policy, it is
+ * enough to compare their rules for the groups of pods and the periods that this file lists.
  */
 import type { PolicyException } from '../../resources/policy-exception.ts';
 import { SWITCH_NAMES, withoutServerDefault } from '../../resources/rule-settings.ts';
 import { exceptionKey, fingerprint } from '../exceptions/exceptions.ts';
 import { type WorkloadReference, fromExceptedWorkload } from '../../resources/workload.ts';
 
-/** The pods of a workload, the containers with an image, or those that are both. With neither: all others. */
+/**
+ * Selects containers by their workload, their image or both. With neither field, it selects the containers to which no
+ * exception for a workload or an image applies.
+ */
 export interface PodScope {
   readonly workload?: WorkloadReference | undefined;
   readonly image?: string | undefined;
 }
 
-/** A time in which no exception ends. Both times are RFC 3339. */
+/** A period during which no exception ends, so the rules stay the same. `from` and `until` are in RFC 3339 format. */
 export interface Period {
   /** A time within the period. */
   readonly atMs: number;
-  /** Undefined for the period that includes the present. */
+  /** The start of the period. It is undefined for the period that includes the present. */
   readonly from: string | undefined;
-  /** Undefined for the last period. */
+  /** The end of the period. It is undefined for the last period, which never ends. */
   readonly until: string | undefined;
 }
 
-/** The exceptions of both lists between their common start and their common end. So a new order counts as a change. */
+/**
+ * Returns the exceptions of both lists that remain once their common beginning and common end are removed. Exceptions
+ * that were only reordered therefore count as changed.
+ */
 export function findChangedExceptions(
   before: readonly PolicyException[],
   after: readonly PolicyException[],
@@ -37,15 +43,18 @@ export function findChangedExceptions(
   return [...before.slice(start, before.length - end), ...after.slice(start, after.length - end)];
 }
 
-/** Whether an exception replaces the mode or a switch. Only then does its place in the order matter. */
+/**
+ * Whether an exception sets the mode or an on/off setting. Only for such exceptions does the order in the list matter.
+ */
 export function isOverriding({ mode, executables }: PolicyException): boolean {
   const settings = withoutServerDefault(executables);
   return mode !== undefined || SWITCH_NAMES.some((name) => settings[name] !== undefined);
 }
 
 /**
- * The scopes, other than that of all pods, in which the changed exceptions can make a difference. Each comes once.
- * @param all the exceptions of both versions
+ * Yields, without repeats, each combination of workload and image for which the changed exceptions can matter. The
+ * empty scope, which has neither, is left out.
+ * @param all the exceptions of both versions of the policy
  */
 export function* listScopes(
   changed: readonly PolicyException[],
@@ -64,7 +73,8 @@ function* listCandidates(
   overriding: readonly PolicyException[],
 ): Generator<PodScope> {
   for (const { workload, image } of changed) yield { workload, image };
-  // Where two exceptions meet, the later one wins.
+  // If one exception names a workload and another an image, both can apply to a container, and the later one wins. So
+  // their combination needs a comparison too.
   const others = new Map(overriding.map((each) => [fingerprint([each.workload, each.image]), each]));
   for (const one of changed.filter(isOverriding)) {
     for (const other of others.values()) {
@@ -74,7 +84,7 @@ function* listCandidates(
   }
 }
 
-/** Divides the time from now on at the ends of these exceptions. */
+/** Splits the time from now on into periods, with a boundary wherever one of the exceptions ends. */
 export function listPeriods(exceptions: readonly PolicyException[], nowMs: number): Period[] {
   const ends = new Map<number, string>();
   for (const { until } of exceptions)
@@ -87,7 +97,10 @@ export function listPeriods(exceptions: readonly PolicyException[], nowMs: numbe
   }));
 }
 
-/** Such as ` of Deployment web with the image nginx`, to follow "container". Empty for all pods. Not escaped. */
+/**
+ * Returns words to append to "container", such as ` of Deployment web with the image nginx`. The result is empty for an
+ * empty scope. Unprintable characters are not escaped.
+ */
 export function describePodScope({ workload, image }: PodScope): string {
   const ofWorkload = workload === undefined ? '' : ` of ${workload.kind} ${workload.name}`;
   return image === undefined ? ofWorkload : `${ofWorkload} with the image ${image}`;

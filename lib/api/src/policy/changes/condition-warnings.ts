@@ -16,9 +16,9 @@ const SHOWN_CHARACTERS = 60;
 const LOADER = /\/ld-[^/]*$/;
 
 /**
- * Yields a warning for each way in which conditions do less than they seem to.
- * @param own the settings as they are written
- * @param merged with those of `defaultRules`, if the entry extends them
+ * Yields a warning for each way in which the rules on callers and arguments protect less than they appear to.
+ * @param own the settings as they are written for the container
+ * @param merged the same settings, merged with `defaultRules` if the container has `extendsDefault`
  */
 export function* conditionWarnings(own: Settings, merged: Settings | undefined): Generator<string> {
   yield* restrictedProgramWarnings(own, merged);
@@ -33,10 +33,10 @@ export function* conditionWarnings(own: Settings, merged: Settings | undefined):
   yield* commandWarnings(own);
 }
 
-/** The ways around `allowedInScripts`. */
+/** Yields a warning for each way in which an attacker could get around `allowedInScripts`. */
 function* restrictedProgramWarnings(own: Settings, merged: Settings | undefined): Generator<string> {
   const restricted = entriesOf(merged, 'allowedInScripts');
-  // Only the entry's own settings count. Those that it inherits get their warning at defaultRules.
+  // Warn only if the container's own settings cause the weakness. Inherited ones get their warning at `defaultRules`.
   const isWeakenedBy = (name: 'drift' | 'imageFiles') =>
     restricted.length > 0 && (isEnabled(own, 'allowedInScripts') || own[name] !== undefined);
   if (isWeakenedBy('drift') && !isEnabled(merged, 'drift'))
@@ -70,7 +70,9 @@ function* commandWarnings(own: Settings): Generator<string> {
   }
 }
 
-/** Yields a warning for each entry of `allowedShellCommands` that allows more than it names, or that probably fits nothing. */
+/**
+ * Yields a warning for each entry of `allowedShellCommands` that allows more than it appears to, or may never match.
+ */
 export function* shellCommandWarnings(settings: Settings): Generator<string> {
   const commands = listApplicationCommands(settings);
   for (const entry of settings.allowedShellCommands ?? []) {

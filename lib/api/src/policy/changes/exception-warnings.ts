@@ -10,8 +10,8 @@ const OTHER_SHORT_NAMES = new Map([
 ]);
 
 /**
- * Warnings about exceptions whose workload cannot exist. They are no errors: a custom resource may have any kind, and
- * stored policies with such exceptions must load.
+ * Returns warnings about exceptions whose workload probably cannot exist, such as the kind `deploy`. These are not
+ * errors, because a custom resource may have any kind, and stored policies with such exceptions must still load.
  */
 export function findUnmatchableWorkloads(exceptions: readonly PolicyException[]): ReadonlySet<string> {
   const warnings = new Set<string>();
@@ -31,7 +31,7 @@ export function findUnmatchableWorkloads(exceptions: readonly PolicyException[])
   return warnings;
 }
 
-/** The built-in kind that kubectl takes a word for. */
+/** Returns the built-in kind that kubectl means by a word, such as `Deployment` for `deploy` or `deployments`. */
 function findMeantKind(written: string): string | undefined {
   const word = written.toLowerCase();
   for (const [kind, short] of Object.entries(SHORT_KINDS)) {

@@ -1,5 +1,5 @@
-// Describes what protection a change takes away, for the warnings of admission and of the plugin. The work is bounded,
-// because tenants write the policies.
+// Describes what protection a change removes, for the warnings of the admission webhook and of the plugin. The work is
+// bounded, because tenants write the policies.
 import { finishSteps, type Steps } from '../../base/steps.ts';
 import type { PolicyMode } from '../../resources/container-rules.ts';
 import { findPattern } from '../../paths/path-pattern.ts';
@@ -41,7 +41,7 @@ export interface PodSituation {
   readonly policies: readonly WorkloadPolicy[];
 }
 
-/** A container of a pod, with what exceptions can name. */
+/** A container of a pod, with the workload and the image that exceptions can name. */
 export type PodContainer = Omit<RuleSubject, 'labels'>;
 
 /** The rules of one policy for one container. */
@@ -51,22 +51,26 @@ interface Guard {
 }
 
 const SHOWN_ENTRIES = 3;
-/** Further paths count as matched, so that a large policy cannot keep admission busy. */
+/**
+ * The most entries that are compared with patterns, so that a large policy cannot keep the admission webhook busy. Any
+ * further entry is assumed to be allowed to the application.
+ */
 const MAX_PATTERN_SEARCHES = 16;
 /**
- * The limit of combinations of container, scope and period for which a change is compared. It bounds the work of
- * admission.
+ * The most combinations of container, group of pods and period for which two versions of a policy are compared. It
+ * bounds the work of the admission webhook.
  */
 const MAX_COMPARISONS = 256;
-/** This many exceptions of a container count as one more comparison. */
+/** Every this many exceptions that apply to a container count as one more comparison towards the limit above. */
 const EXCEPTIONS_PER_COMPARISON = 50;
 const MAX_NAMESPACES = 8;
 const NOT_COMPARED =
   'so many exceptions change that not all of them were compared, so further protection may be lost';
 
 /**
- * What a change of a pod's labels, or of its namespace's policies, takes away: one line for each group of containers
- * that loses the same. What another policy still forbids is no loss, and neither is a path that is allowed by name.
+ * Describes the protection that a pod loses when its labels or its namespace's policies change. Returns one line for
+ * each group of containers with the same losses. Neither a path that is added to an allow-list, nor anything that
+ * another policy still forbids, counts as a loss.
  */
 export function describePodLosses(
   before: PodSituation,
@@ -77,7 +81,9 @@ export function describePodLosses(
   return finishSteps(findPodLosses(before, after, containers, nowMs));
 }
 
-/** {@link describePodLosses} for admission. */
+/**
+ * Does the same as {@link describePodLosses}, but in steps, so that the webhook can answer other requests in between.
+ */
 export function* findPodLosses(
   before: PodSituation,
   after: PodSituation,
@@ -94,7 +100,7 @@ export function* findPodLosses(
   return describe(losses, {});
 }
 
-/** What a change of one policy takes away from the pods that it applies to, now or when an exception ends. */
+/** Describes the protection that a change of one policy removes from its pods, now or when an exception ends. */
 export function describePolicyLosses(
   before: WorkloadPolicySpec,
   after: WorkloadPolicySpec,
@@ -103,7 +109,7 @@ export function describePolicyLosses(
   return finishSteps(findPolicyLosses(before, after, nowMs));
 }
 
-/** {@link describePolicyLosses} for admission. */
+/** Does the same as {@link describePolicyLosses}, but in steps, so that the webhook can answer others in between. */
 export function* findPolicyLosses(
   before: WorkloadPolicySpec,
   after: WorkloadPolicySpec,
@@ -123,12 +129,12 @@ export function* findPolicyLosses(
 }
 
 export interface ClusterLoss {
-  /** Undefined if every namespace has the loss. */
+  /** The namespace that loses the protection, or undefined if the loss is not specific to one namespace. */
   readonly namespace: string | undefined;
   readonly loss: string;
 }
 
-/** {@link findPolicyLosses} for the managed policies of a cluster policy. */
+/** Describes the protection that a change of a cluster policy removes, by comparing its copies in the namespaces. */
 export function* findClusterLosses(
   before: ClusterWorkloadPolicy,
   after: ClusterWorkloadPolicy,
@@ -189,7 +195,9 @@ function* describeRuleLosses(before: WrittenRules, after: WrittenRules, finder: 
   return lines;
 }
 
-/** An exception that only lists more paths or commands causes no loss. */
+/**
+ * Whether an exception can cause a loss of protection that is worth a warning. Allowing more paths or commands cannot.
+ */
 function canChangeProtection(exception: PolicyException): boolean {
   const { executables } = exception;
   return (
@@ -206,12 +214,12 @@ class LossFinder {
     this.nowMs = nowMs;
   }
 
-  /** Whether a comparison was left out. */
+  /** Whether the limit of comparisons was exceeded, so that some losses may not have been found. */
   get isExhausted(): boolean {
     return this.comparisons > MAX_COMPARISONS;
   }
 
-  /** The losses of one container under its policies. A temporary loss names its end. */
+  /** Describes the protection that one container loses under its policies. A temporary loss includes its end time. */
   *find(
     before: readonly WrittenRules[],
     after: readonly WrittenRules[],
@@ -257,7 +265,8 @@ function findLosses(before: readonly Guard[], after: readonly Guard[]): string[]
   const isLost = (forbids: (settings: Settings | undefined) => boolean): boolean =>
     strength(after, forbids) < strength(before, forbids);
   const stopsDenying = isLost(() => true);
-  // Where nothing is denied any more, a rule is a further loss only if it is not even reported.
+  // If the container moves to monitor mode, that one loss already covers every rule. Mention a single rule as well only
+  // if its violations are no longer even reported.
   const isOpened = (forbids: (settings: Settings | undefined) => boolean): boolean =>
     isLost(forbids) && (!stopsDenying || strength(after, forbids) === 0);
   const switches = SWITCH_NAMES.filter(
@@ -288,7 +297,10 @@ function findLosses(before: readonly Guard[], after: readonly Guard[]): string[]
   return losses;
 }
 
-/** Whether rules keep the files of an entry from the application: they restrict them, or do not allow them at all. */
+/**
+ * Returns a function that tells whether the settings keep the application from starting a path or pattern. They do if
+ * the entry is in `allowedInScripts` or `denied`, or if nothing allows it.
+ */
 export function createRestrictionTest(settings: Settings | undefined): (entry: ListEntry) => boolean {
   const closed = new Set([...entriesOf(settings, 'allowedInScripts'), ...entriesOf(settings, 'denied')]);
   const { allowed = [], allowedPatterns = [] } = settings ?? {};
@@ -312,13 +324,13 @@ function listSome(entries: readonly string[]): string {
   return `${entries.slice(0, SHOWN_ENTRIES).join(', ')}${more}`;
 }
 
-/** 2 if a policy denies it, 1 if one reports it. */
+/** Rates how strongly the policies forbid something: 2 if one denies it, 1 if one only reports it, and otherwise 0. */
 function strength(guards: readonly Guard[], forbids: (settings: Settings | undefined) => boolean): number {
   const modes = guards.filter(({ settings }) => forbids(settings)).map(({ mode }) => mode);
   return modes.includes('protect') ? 2 : Math.min(modes.length, 1);
 }
 
-/** One line for each group of containers with the same losses. */
+/** Formats the losses as one line for each group of containers that have the same losses. */
 function describe(lossesByContainer: ReadonlyMap<string, readonly string[]>, scope: PodScope): string[] {
   const groups = Map.groupBy(lossesByContainer.keys(), (name) => lossesByContainer.get(name)?.join('; '));
   groups.delete('');

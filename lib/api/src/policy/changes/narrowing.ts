@@ -1,5 +1,6 @@
-// Finds where an edit makes the rules stricter. Monitor mode has reported nothing of what the earlier rules allowed, so
-// the time before such an edit shows nothing about the later rules. Modes and the recording of arguments do not count.
+// Finds where an edit makes a policy's rules stricter. Monitor mode has not reported what the earlier rules allowed, so
+// the monitoring before such an edit does not show whether a workload is ready for the later rules. Changes of the
+// mode, and of whether arguments are recorded, do not count as stricter.
 import { isDeepStrictEqual } from 'node:util';
 import type { Steps } from '../../base/steps.ts';
 import type { PolicyException } from '../../resources/policy-exception.ts';
@@ -28,10 +29,13 @@ import { findChangedExceptions, listScopes } from './compared-scopes.ts';
 import { createRestrictionTest } from './losses.ts';
 import { OTHER_CONTAINERS } from './rule-changes.ts';
 
-/** Tenants write policies, so the work is bounded. One edit of each of 1,000 exceptions stays below this limit. */
+/**
+ * The most comparisons for one edit, which bounds the work that a tenant's policy can cause. An edit that changes each
+ * of 1,000 exceptions stays below this limit.
+ */
 const MAX_COMPARISONS = 4_000;
 const DECIDING_SWITCHES = SWITCH_NAMES.filter((name) => SETTINGS[name].effect !== 'reports');
-/** These lists only exempt from a condition on the caller. */
+/** The lists that only make exceptions to a rule on callers or arguments. Without such a rule, they have no effect. */
 const EXEMPTING_LISTS: ReadonlySet<string> = new Set([
   'allowedCommands',
   'allowedShellCommands',
@@ -40,7 +44,10 @@ const EXEMPTING_LISTS: ReadonlySet<string> = new Set([
 
 /** These settings decide which code a process may load, and not which programs it may start. */
 const LOAD_SETTINGS: ReadonlySet<SettingName> = new Set(['libraries', 'memoryFiles', 'allowedLibraries']);
-/** These settings decide which files may run. `shells: Deny` reports a shell command whatever they say of the shell's file. */
+/**
+ * The settings that decide which files may run. Under `shells: Deny`, they do not change which shell commands are
+ * reported, because that setting reports a shell command whether or not the shell's file is allowed.
+ */
 const FILE_SETTINGS: ReadonlySet<SettingName> = new Set([
   'allowed',
   'allowedPatterns',
@@ -50,7 +57,7 @@ const FILE_SETTINGS: ReadonlySet<SettingName> = new Set([
   'initFiles',
 ]);
 
-/** Without any field, it covers every container. */
+/** Selects containers by workload, image and name. A scope without any field selects every container. */
 type Scope = Omit<ExceptionScope, 'namespace'>;
 
 export interface NarrowedScope extends Scope {
@@ -58,13 +65,13 @@ export interface NarrowedScope extends Scope {
   readonly shellsUnaffected?: true;
 }
 
-/** What has become stricter in one container. */
+/** Whether a container's rules became stricter (`nothing` if not), and whether that can affect shell commands. */
 type Narrowing = 'nothing' | 'notShells' | 'shells';
 
 /**
- * The scopes in which the lasting rules of `after` may forbid an exec that those of `before` allowed. It can name too
- * much: a removed entry counts even if a pattern or a placeholder covers it, and an edit that is too large to compare
- * covers every container.
+ * Returns the scopes in which `after` may forbid an exec that `before` allowed, ignoring exceptions with an end time.
+ * The result can be too wide: a removed entry counts even if a pattern or a placeholder still covers it, and an edit
+ * that is too large to compare counts for every container.
  */
 export function* findNarrowedScopes(before: WrittenRules, after: WrittenRules): Steps<NarrowedScope[]> {
   const narrowed: NarrowedScope[] = [];
@@ -90,7 +97,10 @@ export function* findNarrowedScopes(before: WrittenRules, after: WrittenRules): 
   return narrowed;
 }
 
-/** The exceptions with an end that allow more than the lasting rules of `spec`, and so hide violations until they end. */
+/**
+ * Returns the scope and end time of each temporary exception that allows more than the permanent rules of `spec`. Until
+ * such an exception ends, monitor mode does not report what it allows.
+ */
 export function* findHidingGrants(
   exceptions: readonly PolicyException[],
   spec: WrittenRules,
@@ -130,7 +140,7 @@ function* listEditedScopes(before: WrittenRules, after: WrittenRules): Generator
   for (const { workload, image } of listScopes(changed, ordered))
     yield scopeOf({ workload: workload && toExceptedWorkload(workload), image });
 
-  // Every other exception only adds entries, so only its removal or its change can narrow.
+  // All other exceptions only allow more, so they make the rules stricter only when they are removed or changed.
   const kept = new Set(later.map((each) => JSON.stringify(each)));
   for (const each of earlier) if (!canRestrict(each) && !kept.has(JSON.stringify(each))) yield scopeOf(each);
 }
@@ -139,7 +149,7 @@ function baseOf({ defaultRules, rulesByContainer, unlistedContainers }: WrittenR
   return [defaultRules, rulesByContainer, unlistedContainers];
 }
 
-/** The exceptions without an end, each without its mode and its reason. */
+/** Returns the exceptions that have settings and no end time, each without its `mode` and `reason`. */
 function listLastingRules({ exceptions = [] }: WrittenRules): PolicyException[] {
   return exceptions.flatMap(({ mode: _mode, reason: _reason, ...each }) =>
     each.until === undefined && each.executables !== undefined ? [each] : [],
@@ -152,7 +162,10 @@ function canRestrict({ executables }: PolicyException): boolean {
   return isEnabled(settings, 'denied') || isEnabled(settings, 'allowedInScripts');
 }
 
-/** {@link OTHER_CONTAINERS} comes first. A container that only has further entries needs no comparison of its own. */
+/**
+ * Returns the container names whose rules must be compared, with {@link OTHER_CONTAINERS} first. A container is left
+ * out if only exceptions name it, and these only allow more.
+ */
 function listContainers(...specs: readonly WrittenRules[]): ReadonlySet<string> {
   const names = new Set([OTHER_CONTAINERS]);
   for (const { rulesByContainer, exceptions = [] } of specs) {
@@ -183,7 +196,10 @@ function compareRules(earlier: EffectiveRules, later: EffectiveRules): Narrowing
   return earlier.isRestricted ? compareSettings(earlier.executables, later.executables) : 'shells';
 }
 
-/** A stricter setting affects shells unless it is known not to, so that a new setting errs on the safe side. */
+/**
+ * Tells whether the settings became stricter, and whether that can affect shell commands. A setting is assumed to
+ * affect them unless it is known not to, so that a newly added setting errs on the safe side.
+ */
 function compareSettings(before: Settings = {}, after: Settings = {}): Narrowing {
   const stricter = listStricterSettings(before, after);
   if (stricter.length === 0) return 'nothing';
@@ -202,10 +218,10 @@ function listStricterSettings(before: Settings, after: Settings): SettingName[] 
     return isEnabled(before, name) !== strictState && isEnabled(after, name) === strictState;
   });
   const [added, removed] = [findMissing(before, after), findMissing(after, before)];
-  // Only a written `memoryFiles: Deny` also denies shared mappings.
+  // Writing out `memoryFiles: Deny` is stricter even where it was implied, because it also denies shared mappings.
   if (added.memoryFiles === 'Deny') stricter.push('memoryFiles');
   if (added.denied !== undefined) stricter.push('denied');
-  // `allowedInScripts` restricts a file that is allowed otherwise, and permits any other.
+  // Adding a file to `allowedInScripts` is stricter if the file was already allowed, and otherwise allows more.
   if (added.allowedInScripts?.every(createRestrictionTest(before)) === false)
     stricter.push('allowedInScripts');
   const allowed = new Set<string>(after.allowed);

@@ -18,19 +18,24 @@ import type { WorkloadPolicySpec } from '../../resources/workload-policy.ts';
 
 type WarnedSpec = Pick<WorkloadPolicySpec, 'rulesByContainer' | 'defaultRules' | 'exceptions'>;
 
-/** A variable of Helm, Jinja, envsubst, Kustomize, ERB or Windows. Inner delimiters end a match, which keeps it linear. */
+/**
+ * Matches an unexpanded variable of Helm, Jinja, envsubst, Kustomize, ERB or Windows. A variable cannot contain its own
+ * delimiters here, which keeps the search linear.
+ */
 const VARIABLE =
   /\$\{[^{}]*\}|\$\([^()]*\)|\$[A-Z_][A-Z0-9_]*(?!\w)|\{\{[^{}]*\}\}|\{%[^%]*%\}|<%[^%]*%>|%[A-Z_][A-Z0-9_]{2,}%/;
-/** An option, a second path, or any word after a program in a `bin` directory. */
+/** Matches a path that seems to include arguments: an option, a second path, or a word after a program in `bin`. */
 const ARGUMENTS = / (?:--?\w|\.?\/)|\/s?bin\/[^/ ]+ \S/;
 
-/** Nearly every path. None of the mistakes can be written with these characters. */
+/**
+ * Matches paths with only ordinary characters, as nearly all are. Such paths have none of the mistakes checked here.
+ */
 const ORDINARY = /^[\w/.+-]*$/;
 
 const DATED =
   'appears to contain the timestamped directory that the kubelet creates in a volume; patterns are compared without that directory, so remove it from the pattern';
 
-/** Paths that are usually links: those below a merged `/usr`, and the applets of busybox that people want to deny. */
+/** Matches paths that are often links: those in `/bin` or `/sbin`, and the busybox tools that people want to deny. */
 const LIKELY_LINK =
   /^\/s?bin\/|\/(?:a?sh|wget|nc|telnet|t?ftp(?:get|put)?|vi|awk|su|mount|nsenter|chroot|base64)$/;
 
@@ -39,7 +44,10 @@ export function* pathWarnings(spec: WarnedSpec): Generator<string, undefined> {
   for (const warning of listWarnings(spec)) if (warning !== undefined) yield warning;
 }
 
-/** The first {@link pathWarnings} that are not known, for a program that must answer others meanwhile. */
+/**
+ * Returns up to `limit` warnings of {@link pathWarnings} that are not in `known`. It works in steps, so that a server
+ * can answer other requests in between.
+ */
 export function* findPathWarnings(
   spec: WarnedSpec,
   limit: number,
@@ -54,7 +62,7 @@ export function* findPathWarnings(
   return found;
 }
 
-/** Yields undefined after each container and each exception. */
+/** Yields each warning. It also yields undefined after each container and exception, where the caller can pause. */
 function* listWarnings(spec: WarnedSpec): Generator<string | undefined, undefined> {
   for (const [container, entry] of writtenRules(spec)) {
     for (const warning of entryWarnings(entry, rulesOf(spec, container), spec.defaultRules))
@@ -68,12 +76,12 @@ function* listWarnings(spec: WarnedSpec): Generator<string | undefined, undefine
   }
 }
 
-/** The {@link pathWarnings} of all managed policies of a cluster policy, each once. */
+/** Returns the {@link pathWarnings} for the copies of a cluster policy in all namespaces, without repeats. */
 export function clusterPolicyWarnings(policy: ClusterWorkloadPolicy): readonly string[] {
   return finishSteps(findClusterWarnings(policy, distinctNamespaces(policy)));
 }
 
-/** {@link clusterPolicyWarnings} of some namespaces, for a program that must answer others meanwhile. */
+/** Returns the {@link pathWarnings} for a cluster policy's copies in the given namespaces, and works in steps. */
 export function* findClusterWarnings(
   policy: ClusterWorkloadPolicy,
   namespaces: Iterable<string>,
@@ -87,7 +95,7 @@ export function* findClusterWarnings(
   return [...warnings];
 }
 
-/** Whether a warning only suspects a symbolic link. A reader of the image knows better. */
+/** Whether a warning only says that a path may be a symbolic link. A caller that has read the image can check that. */
 export function suspectsLink(warning: string): boolean {
   return warning.includes(' is compared with resolved paths, so if ');
 }
@@ -124,7 +132,7 @@ function* findMistakes(settings: Settings): Generator<string> {
   }
 }
 
-/** The restrictions of `defaultRules` that an entry drops by not mentioning them. */
+/** Returns the restrictions of `defaultRules` that a container loses because its own rules do not repeat them. */
 function findDropped({ executables: own }: ContainerRules, defaults: ContainerRules | undefined): string[] {
   const base = defaults?.executables;
   const dropped = SWITCH_NAMES.filter(
@@ -132,7 +140,7 @@ function findDropped({ executables: own }: ContainerRules, defaults: ContainerRu
       SWITCHES[name].effect === 'restricts' &&
       base?.[name] === SWITCHES[name].on &&
       own[name] === undefined &&
-      // Only a written `memoryFiles` denies shared mappings.
+      // An implied `memoryFiles: Deny` allows shared mappings, so it does not make up for one that is written out.
       (name === 'memoryFiles' || !isEnabled(own, name)),
   ).map((name) => `${name}: ${SWITCHES[name].on}`);
   const denied = new Set(own.denied);

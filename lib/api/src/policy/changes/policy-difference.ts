@@ -5,15 +5,18 @@ import { findChangedExceptions, listPeriods, listScopes, type PodScope } from '.
 import { AFTER_ALL_ENDS, resolveRules, type WrittenRules } from '../effective-rules.ts';
 import { compareRules, OTHER_CONTAINERS, type RulesDifference } from './rule-changes.ts';
 
-/** A difference that exceptions cause holds only for their workload or image, and from or until their ends. */
+/**
+ * One difference between two policies. If exceptions cause it, it can be limited to a workload or an image, and to the
+ * time between `from` and `until`.
+ */
 export interface PolicyDifference extends RulesDifference, PodScope {
   readonly from?: string | undefined;
   readonly until?: string | undefined;
 }
 
 /**
- * How the rules of two policies differ from now on: first for all pods, then for each workload and image that has a
- * difference of its own. The mode of a policy and its binding are not compared.
+ * Returns how the rules of two policies differ from now on. The differences for all pods come first, then those for
+ * single workloads and images. The policies' own `mode` and `binding` are not compared.
  */
 export function comparePolicies(from: WrittenRules, to: WrittenRules, nowMs: number): PolicyDifference[] {
   const [before, after] = [from.exceptions ?? [], to.exceptions ?? []];
@@ -46,7 +49,7 @@ export function comparePolicies(from: WrittenRules, to: WrittenRules, nowMs: num
   return differences.map(withoutUndefined);
 }
 
-/** How a proposal differs from the lasting rules that a policy has for the proposal's workload. */
+/** Returns how a proposal differs from the permanent rules that a policy has for the proposal's workload. */
 export function compareWithProposal(
   spec: WrittenRules,
   proposed: RulesByContainer,
@@ -55,7 +58,7 @@ export function compareWithProposal(
   return compareRules(resolveAll(spec, [], { workload }, AFTER_ALL_ENDS), proposed);
 }
 
-/** The rules of the containers that have an entry, of `more`, and of all others as {@link OTHER_CONTAINERS}. */
+/** Computes the rules of each container that `spec` or `more` names, and those of {@link OTHER_CONTAINERS}. */
 function resolveAll(
   spec: WrittenRules,
   more: readonly string[],

@@ -40,14 +40,14 @@ export const OTHER_CONTAINERS = '*';
 
 type RuleSpec = Pick<WorkloadPolicySpec, 'rulesByContainer' | 'defaultRules'>;
 
-/** The rules by container name as they are written, with `defaultRules` as {@link OTHER_CONTAINERS}. */
+/** Returns the rules as they are written, by container name. `defaultRules` is under {@link OTHER_CONTAINERS}. */
 export function writtenRules({ rulesByContainer, defaultRules }: RuleSpec): RulesByContainer {
   return defaultRules === undefined
     ? rulesByContainer
     : new Map(rulesByContainer).set(OTHER_CONTAINERS, defaultRules);
 }
 
-/** Like {@link writtenRules}, with `extendsDefault` resolved. */
+/** Like {@link writtenRules}, but with `defaultRules` merged into each container that has `extendsDefault`. */
 export function allRules(spec: RuleSpec): RulesByContainer {
   return writtenRules({ ...spec, rulesByContainer: mergedRules(spec) });
 }
@@ -55,12 +55,12 @@ export function allRules(spec: RuleSpec): RulesByContainer {
 /** The changes of one container's allow-list, and the new value of each setting that changed. */
 export interface RulesDifference extends Readonly<Partial<Record<SettingName | 'mode', string>>> {
   readonly containerName: string;
-  /** `added`, `removed`: only one side names the container. */
+  /** Whether only the new rules name the container (`added`), only the old rules (`removed`), or `both`. */
   readonly container: 'added' | 'removed' | 'both';
   readonly added: readonly ExecutablePath[];
   readonly removed: readonly ExecutablePath[];
   readonly common: number;
-  /** Present if the patterns differ. */
+  /** The changes of `allowedPatterns`, if there are any. */
   readonly patterns?: { readonly added: readonly PathPattern[]; readonly removed: readonly PathPattern[] };
 }
 
@@ -118,7 +118,7 @@ function settingsOf(rules: ContainerRules | undefined): Readonly<Record<string, 
 }
 
 function formatSorted(settings: Settings, name: AnyListName): readonly string[] {
-  // Shell commands are sorted by their text, without its quotation marks.
+  // Sort shell commands before they are formatted, so that the added quotation marks do not affect the order.
   if (name === 'allowedShellCommands')
     return formatEntries({ [name]: settings[name]?.toSorted() ?? [] }, name);
   return formatEntries(settings, name).toSorted();
@@ -137,11 +137,11 @@ export type RulesRefusal =
 export interface RuleEntries {
   readonly paths?: readonly ExecutablePath[];
   readonly patterns?: readonly PathPattern[];
-  /** Entries of any list, and for `allowEntries` values of switches. */
+  /** Entries for any of the lists. {@link allowEntries} also sets the on/off settings that are given here. */
   readonly settings?: Settings;
 }
 
-/** Stands for `foreignRoot` among the changed paths and patterns. */
+/** The phrase that represents `foreignRoot: Allow` in the list of changes that is shown to the user. */
 export const HOST_FILES = 'all host files';
 
 export type ChangedRules =
@@ -149,8 +149,8 @@ export type ChangedRules =
   | { readonly ok: false; readonly refusal: RulesRefusal };
 
 /**
- * Adds entries and sets switches in a container's rules. A container without an entry gets one that extends the default
- * rules; `missing` is the action if there are none.
+ * Adds list entries and on/off settings to a container's rules. A container without rules of its own gets rules with
+ * `extendsDefault`. If there are no `defaultRules` either, `missing` says whether to refuse or to add the container.
  */
 export function allowEntries(
   rules: RulesByContainer,
@@ -164,7 +164,8 @@ export function allowEntries(
   const added = findMissing(effective.executables, toSettings(entries));
   const refusal = findExceededLimit(joinSettings(effective.executables, added), added);
   if (refusal !== undefined) return { ok: false, refusal };
-  // An entry that extends the default rules cannot take `otherMountNamespaces: unchecked` back, so it gets a copy of them.
+  // With `extendsDefault`, a container cannot override an inherited `otherMountNamespaces: unchecked`. To set `deny`,
+  // give the container its own copy of the default rules instead.
   const base = added.otherMountNamespaces === 'deny' ? effective : entry;
   const extended = withExecutables(base, joinSettings(base.executables, added));
   return withEntry(rules, containerName, extended, describeChanged(added));
@@ -185,7 +186,7 @@ function findExceededLimit(result: Settings, added: Settings): RulesRefusal | un
   return undefined;
 }
 
-/** One phrase for each entry and switch that an edit adds or removes. */
+/** Returns a phrase for each list entry and on/off setting, to tell the user what an edit adds or removes. */
 function describeChanged(settings: Settings): string[] {
   const phrases: string[] = [];
   for (const name of ALL_LIST_NAMES) {
@@ -201,8 +202,9 @@ function describeChanged(settings: Settings): string[] {
 }
 
 /**
- * Removes entries from a container's lists, including every dated form of a volume file, since each allows it, and the
- * switches that have the given value. To remove what it has from the default rules, the container gets a copy of them.
+ * Removes list entries, and on/off settings that have the given value, from a container's rules. A volume file is also
+ * removed where it is listed with the kubelet's timestamped directory, because that form allows it too. If the
+ * container inherits something that must go, it gets its own copy of `defaultRules` without that.
  */
 export function denyEntries(
   rules: RulesByContainer,
@@ -220,7 +222,10 @@ export function denyEntries(
   return withEntry(rules, containerName, withExecutables(base, rest), describeChanged(common));
 }
 
-/** Makes an entry extend the default rules, or gives it a copy of what it had from them. */
+/**
+ * Turns `extendsDefault` on or off for a container. When it is turned off, the container keeps a copy of what it
+ * inherited.
+ */
 export function setExtendsDefault(
   rules: RulesByContainer,
   containerName: string,
@@ -281,7 +286,7 @@ function isWithinShellLimits(entries: readonly string[]): boolean {
   return entries.length <= MAX_COMMANDS_PER_CONTAINER && compileShellCommands(entries) !== undefined;
 }
 
-/** The other lists are named wherever one of their entries is shown. */
+/** Whether a list is one of the two plain allow-lists. Messages show their entries without the name of the list. */
 function isAllowList(name: AnyListName): boolean {
   return name === 'allowed' || name === 'allowedPatterns';
 }

@@ -1,4 +1,4 @@
-// What a write does to the temporary exceptions of a policy. Admission, Events and `policy diff` all report it.
+// Describes how an update changes a policy's temporary exceptions, for admission warnings, Events and `policy diff`.
 import type { PolicyException } from '../../resources/policy-exception.ts';
 import { hasSettings } from '../../resources/rule-settings.ts';
 import { fromExceptedWorkload } from '../../resources/workload.ts';
@@ -11,11 +11,14 @@ export const DOES_NOT_BELONG_IN_FILES = `a file with the label and annotation ${
 
 export interface TemporaryChange {
   readonly kind: 'adds' | 'extends' | 'shortens' | 'removes';
-  /** As it is after the write, or as it was if the write removes it. */
+  /** The exception after the update, or before the update if it is removed. */
   readonly exception: PolicyException;
 }
 
-/** Exceptions that have ended count as absent. What lowers protection comes first. */
+/**
+ * Returns the temporary exceptions that an update adds, extends, shortens or removes. Exceptions that have ended count
+ * as absent. Added and extended exceptions come first, because they lower the protection.
+ */
 export function findTemporaryChanges(
   before: readonly PolicyException[],
   after: readonly PolicyException[],
@@ -39,7 +42,10 @@ export function findTemporaryChanges(
   return changes;
 }
 
-/** Such as `temporary monitor mode for every container in namespace shop, until …`. Not escaped. */
+/**
+ * Describes a temporary exception, such as `temporary monitor mode for every container in namespace shop, until …`.
+ * Unprintable characters are not escaped.
+ */
 export function describeTemporary(exception: PolicyException, ownNamespace: string | undefined): string {
   const scope = describeScope(ownNamespace ? { ...exception, namespace: ownNamespace } : exception);
   const { until = '', ...others } = exception;
@@ -47,7 +53,9 @@ export function describeTemporary(exception: PolicyException, ownNamespace: stri
   return `the temporary exception for ${scope}, until ${until}: ${describeException(others)}`;
 }
 
-/** The last end among the exceptions that grant all that `wanted` grants. */
+/**
+ * Returns the latest end time among the candidates that have the mode and all settings of `wanted`, if there are any.
+ */
 function findLastEnd(
   candidates: readonly PolicyException[] = [],
   wanted: PolicyException,

@@ -1,5 +1,5 @@
-// Edits of a list of exceptions. Each function returns a new list, and leaves ended exceptions alone unless it needs their
-// room: the controller removes those, and records them in Events.
+// Edits the list of a policy's exceptions. Each function returns a new list. Exceptions that have ended are kept unless
+// the list is full, because the controller removes them and records that in Events.
 import { isDeepStrictEqual } from 'node:util';
 import type { PolicyMode } from '../../resources/container-rules.ts';
 import { MAX_EXCEPTIONS, type PolicyException } from '../../resources/policy-exception.ts';
@@ -37,12 +37,12 @@ export function isSameScope(one: ExceptionScope, other: ExceptionScope): boolean
   return containsScope(one, other) && containsScope(other, one);
 }
 
-/** What an exception grants: its settings without empty lists and the default of the API server. */
+/** Returns the settings of an exception, without empty lists and without the default that the API server fills in. */
 export function grantsOf({ executables }: Pick<PolicyException, 'executables'>): Settings {
   return splitSettings(withoutServerDefault(executables)).rest;
 }
 
-/** Takes settings out of the selected exceptions, and removes those that have nothing else. */
+/** Removes settings from the selected exceptions. An exception that is left with no settings and no mode is dropped. */
 export function withdrawSettings(
   exceptions: Exceptions,
   settings: Settings,
@@ -64,8 +64,9 @@ export function withdrawSettings(
 }
 
 /**
- * Grants settings. The last end counts: exceptions with the same scope and another end lose these settings, and pass on
- * their reason. The settings join the exception with the same scope and end, and the same reason if one is given.
+ * Adds an exception's settings to the list. They are merged into an existing exception if that has the same scope and
+ * end time, and the same mode and reason where those are given. Exceptions with the same scope but another end time
+ * lose these settings, so the end time that was given last applies. Their reason carries over if none is given.
  */
 export function addException(
   exceptions: Exceptions,
@@ -82,7 +83,8 @@ export function addException(
   );
   const added = renewed?.reason === undefined ? given : { reason: renewed.reason, ...given };
   let others = withdrawSettings(exceptions, settings, isReplaced);
-  // Temporary exceptions come last, so their switches would override those of a later command.
+  // Temporary exceptions are applied last, so their on/off settings would override the permanent ones that are being
+  // added. Remove those settings from the temporary exceptions.
   for (const each of isTemporary(given) ? [] : others.filter(isTemporary).filter(isReplaced))
     others = withdrawSettings(others, switchesAmong(each.executables, settings), (one) => one === each);
 
@@ -99,13 +101,13 @@ export function addException(
   return others.with(others.indexOf(previous), { ...previous, executables });
 }
 
-/** The switches of `settings` to which `others` gives any value. */
+/** Returns those on/off settings of `settings` that `others` also sets, to whatever value. */
 function switchesAmong(settings: Settings = {}, others: Settings): Settings {
   const entries = Object.entries(settings);
   return Object.fromEntries(entries.filter(([name, value]) => typeof value === 'string' && name in others));
 }
 
-/** A namespace, or one of its workloads. */
+/** What can be switched to monitor mode for a limited time: a namespace, or one of its workloads. */
 export type OpenedScope = Pick<PolicyException, 'namespace' | 'workload'>;
 
 /** Whether an exception puts its containers into monitor mode for a time, and does nothing else. */
@@ -113,7 +115,10 @@ export function isOpening(exception: PolicyException): boolean {
   return exception.mode === 'monitor' && exception.until !== undefined && hasNoSettings(grantsOf(exception));
 }
 
-/** Replaces the opening of a scope. Without an end, closes it. */
+/**
+ * Switches a scope to monitor mode until `opening.until`, replacing any earlier such exception for the same scope.
+ * Without `until`, it ends the scope's temporary monitor mode.
+ */
 export function setOpening(
   exceptions: Exceptions,
   opening: OpenedScope & Pick<PolicyException, 'since' | 'until' | 'reason'>,
@@ -124,14 +129,18 @@ export function setOpening(
   const others = exceptions.filter((each) => !isCurrent(each));
   if (opening.until === undefined) return others;
   const wanted: PolicyException = { ...opening, mode: 'monitor', temporary: true };
-  // A repeated edit must not change the order.
+  // If the same exception is already there, keep its position, so that repeating a command changes nothing.
   if (isDeepStrictEqual(exceptions.filter(isCurrent), [wanted])) return [...exceptions];
   return append(others, wanted, nowMs);
 }
 
-/** Puts a scope into monitor mode without an end, or with `protect` takes that back. Its other settings stay. */
+/**
+ * With the mode `monitor`, adds an exception that keeps a scope in monitor mode permanently. With `protect`, removes
+ * the mode from such exceptions, and keeps their other settings.
+ */
 export function setExemption(given: Exceptions, scope: ExceptionScope, mode: PolicyMode): PolicyException[] {
-  // An exemption replaces the waiting of its scope, which a later round would end.
+  // First remove any exception that keeps this scope in monitor mode only until it is ready. It must not stand in for a
+  // permanent exception, because a later `protect --ready-after` would remove it.
   const exceptions = endWaiting(given, (each) => isSameScope(each, scope));
   const isExemption = (each: PolicyException) =>
     each.mode === 'monitor' && each.until === undefined && isSameScope(each, scope);
@@ -144,7 +153,10 @@ export function setExemption(given: Exceptions, scope: ExceptionScope, mode: Pol
   });
 }
 
-/** Temporary exceptions stay behind the others. Ended exceptions make room only where there is none. */
+/**
+ * Appends an exception, and keeps temporary exceptions after permanent ones. Exceptions that have ended are dropped
+ * only if the list would otherwise exceed its limits.
+ */
 function append(exceptions: Exceptions, added: PolicyException, nowMs: number): PolicyException[] {
   const isAlike = (each: PolicyException) => isTemporary(each) === isTemporary(added);
   let alike = [...exceptions.filter(isAlike), added];

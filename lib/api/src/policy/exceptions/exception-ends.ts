@@ -1,4 +1,4 @@
-/** Which ends of exceptions matter. The alert and `doctor` announce the same ones. */
+/** Decides for which exceptions users are warned before the end time. The alert and `doctor` both use this file. */
 import type { ClusterWorkloadPolicy } from '../../resources/cluster-workload-policy.ts';
 import type { PolicyMode } from '../../resources/container-rules.ts';
 import type { PolicyException } from '../../resources/policy-exception.ts';
@@ -7,14 +7,15 @@ import type { WorkloadPolicySpec } from '../../resources/workload-policy.ts';
 import { isRestricted, rulesOf } from '../binding.ts';
 import { containsScope, isOpening, grantsOf } from './exception-edits.ts';
 
-/** An end is announced this long in advance. The chart's alert states the same time. */
+/** How long before an exception's end users are warned. The alert rule in the Helm chart has the same value. */
 export const END_NOTICE_MS = 24 * 3_600_000;
 
 export type ExceptedPolicySpec = WorkloadPolicySpec | ClusterWorkloadPolicy['spec'];
 
 /**
- * Whether the end is announced. A user who grants a day or less, or an opening, expects the end.
- * @param since when it was granted. An exception in a spec does not state that itself.
+ * Whether users should be warned before an exception ends. There is no warning for temporary monitor mode or for an
+ * exception that lasts a day or less, because the user expects those to end, nor if the end changes no rule.
+ * @param since when the exception was created. Pass it for an exception in the spec, which does not record that time.
  */
 export function isEndAnnounced(
   exception: PolicyException,
@@ -27,7 +28,10 @@ export function isEndAnnounced(
   return changesRulesAtEnd(exception, spec);
 }
 
-/** False if the policy's own rules, or exceptions that last longer, grant the same to all of its containers. */
+/**
+ * Whether any container's rules change when the exception ends. They do not if the policy's own rules, or exceptions
+ * that last longer, give the same mode and settings to all containers that it covers.
+ */
 export function changesRulesAtEnd(exception: PolicyException, spec: ExceptedPolicySpec): boolean {
   const outlasting = (spec.exceptions ?? []).filter(
     (other) => endMsOf(other) > endMsOf(exception) && containsScope(other, exception),
@@ -51,7 +55,7 @@ function endMsOf({ until }: PolicyException): number {
 /** Stands for every container that the policy does not name. */
 const OTHER_CONTAINER = '';
 
-/** The rules without exceptions, for each container that the exception can apply to. */
+/** Returns the rules, before any exceptions are applied, of each container to which the exception can apply. */
 function writtenRulesFor(
   { container }: PolicyException,
   spec: ExceptedPolicySpec,

@@ -6,16 +6,16 @@ import type { WorkloadPolicy } from '../../resources/workload-policy.ts';
 import { isObject } from '../../schema/validators.ts';
 import { exceptionKey, hasEnded } from './exceptions.ts';
 
-/** An exception with its origin. That of a WorkloadPolicy has the namespace of the policy. */
+/** An exception together with the policy that holds it. For a WorkloadPolicy, `namespace` is the policy's namespace. */
 export interface ListedException extends PolicyException {
   readonly kind: 'ClusterWorkloadPolicy' | 'WorkloadPolicy';
   readonly policy: string;
-  /** It belongs to the rules on trial. */
+  /** Set if the exception belongs to the cluster policy's trial. */
   readonly trial?: true;
-  /** Absent if admission has not recorded it. */
+  /** The user who wrote the exception. It is absent if the admission webhook has not recorded the user. */
   readonly grantedBy?: string;
   readonly hasEnded: boolean;
-  /** Identifies it in its policy. */
+  /** The {@link exceptionKey}, which identifies the exception within its policy. */
   readonly key: string;
 }
 
@@ -46,8 +46,8 @@ export function listExceptions(
 }
 
 /**
- * The value of {@link GRANTED_BY_ANNOTATION} after a user has changed the exceptions; undefined without any. One that is
- * unchanged keeps its user, also when a trial is adopted.
+ * Returns the new value of {@link GRANTED_BY_ANNOTATION} after `user` has changed a policy's exceptions, or undefined
+ * if there is nothing to record. An unchanged exception keeps its recorded user, also when a trial is adopted.
  */
 export function recordGrants(
   before: { readonly exceptions: readonly PolicyException[]; readonly annotation: string | undefined },
@@ -63,7 +63,10 @@ export function recordGrants(
   return byUser.size === 0 ? undefined : JSON.stringify(Object.fromEntries(byUser));
 }
 
-/** The user who granted each exception, by {@link exceptionKey}. */
+/**
+ * Parses {@link GRANTED_BY_ANNOTATION} into a map from each {@link exceptionKey} to the user who wrote the exception.
+ * It also reads the annotation with the times, which has the same format. Invalid JSON yields an empty map.
+ */
 export function readGrantors(annotation = ''): ReadonlyMap<unknown, string> {
   try {
     const byUser: unknown = JSON.parse(annotation);

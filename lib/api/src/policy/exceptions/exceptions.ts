@@ -10,17 +10,20 @@ import { repositoryOf } from '../../schema/image-reference.ts';
 import { isRestricted } from '../binding.ts';
 import { joinInSteps, withoutServerDefault } from '../../resources/rule-settings.ts';
 
-/** A container as exceptions see it. What is not known fits no exception that names it. */
+/**
+ * The facts that decide which exceptions apply to a container. If the workload or the image is unknown, exceptions that
+ * name one do not apply.
+ */
 export interface ExceptionSubject {
   readonly container: string;
   readonly workload?: PodWorkload | undefined;
-  /** As the pod's spec names it. */
+  /** The container's image, as it is written in the pod's spec. */
   readonly image?: string | undefined;
-  /** Without it, no exception with an end counts. */
+  /** The current time in milliseconds since 1970. If it is absent, no exception with an end time applies. */
   readonly nowMs?: number | undefined;
 }
 
-/** Whom an exception covers. */
+/** The fields of an exception that select the containers to which it applies. */
 export type ExceptionScope = Pick<PolicyException, 'namespace' | 'workload' | 'image' | 'container'>;
 
 type ExceptedSpec = Pick<
@@ -28,7 +31,10 @@ type ExceptedSpec = Pick<
   'rulesByContainer' | 'defaultRules' | 'unlistedContainers' | 'exceptions'
 >;
 
-/** The exceptions that apply to a container, in order. They never restrict one that the policy leaves free. */
+/**
+ * Returns the exceptions that apply to a container, in order. None applies if the policy does not restrict the
+ * container.
+ */
 export function exceptionsFor(spec: ExceptedSpec, subject: ExceptionSubject): readonly PolicyException[] {
   if (spec.exceptions === undefined || !isRestricted(spec, subject.container)) return [];
   const repository = subject.image ? repositoryOf(subject.image) : undefined;
@@ -42,12 +48,15 @@ export function exceptionsFor(spec: ExceptedSpec, subject: ExceptionSubject): re
   );
 }
 
-/** Applies exceptions one after the other: lists are joined, and the mode and the switches are replaced. */
+/**
+ * Applies exceptions to a container's rules in order. Lists are joined. For the mode and on/off settings, the last
+ * wins.
+ */
 export function* applyExceptions(
   base: ContainerRules | undefined,
   exceptions: readonly PolicyException[],
 ): Steps<ContainerRules> {
-  // Each list is joined once, so that the time does not grow with the square of the number of exceptions.
+  // Join all lists in one pass. Joining them one exception at a time would take quadratic time.
   const executables = yield* joinInSteps(exceptions.map((each) => withoutServerDefault(each.executables)));
   const mode = exceptions.findLast((each) => each.mode !== undefined)?.mode;
   return extendRules(base, mode === undefined ? { executables } : { executables, mode });
@@ -60,7 +69,7 @@ export type RecordedContainer = Pick<
 > &
   Partial<Pick<ViolationRecord, 'podName'>>;
 
-/** The container of a violation, as far as its record describes it. */
+/** Returns the facts that decide which exceptions apply to the container in which a violation occurred. */
 export function subjectOf(record: RecordedContainer, nowMs: number): ExceptionSubject {
   return { container: record.containerName, workload: workloadOfRecord(record), image: record.image, nowMs };
 }
@@ -76,7 +85,7 @@ export function nextEnd(exceptions: readonly PolicyException[] | undefined, nowM
   );
 }
 
-/** Equal for equal values, in whichever order their fields were written. */
+/** Returns a short hash of a JSON value. Equal values get the same hash, whatever the order of their fields. */
 export function fingerprint(value: unknown): string {
   const text = JSON.stringify(value, (_, each: unknown) =>
     typeof each === 'object' && each !== null && !Array.isArray(each)
@@ -88,7 +97,10 @@ export function fingerprint(value: unknown): string {
 
 const keys = new WeakMap<PolicyException, string>();
 
-/** Identifies an exception before and after the API server has written the default of its settings. */
+/**
+ * Returns a hash that identifies an exception by its content. The hash stays the same when the API server fills in the
+ * default for `otherMountNamespaces`.
+ */
 export function exceptionKey(exception: PolicyException): string {
   const { executables, ...fields } = exception;
   const key =
@@ -98,7 +110,7 @@ export function exceptionKey(exception: PolicyException): string {
   return key;
 }
 
-/** The {@link exceptionKey} of each exception. Later calls for the same objects take no time. */
+/** Computes the {@link exceptionKey} of each exception in steps. The keys are cached, so later calls do not block. */
 export function* listExceptionKeys(exceptions: readonly PolicyException[]): Steps<string[]> {
   const listed: string[] = [];
   for (const exception of exceptions) {
@@ -108,7 +120,10 @@ export function* listExceptionKeys(exceptions: readonly PolicyException[]): Step
   return listed;
 }
 
-/** Whom an exception covers, as a noun phrase. Not escaped. */
+/**
+ * Describes the containers to which an exception applies, such as "every container in namespace shop". Unprintable
+ * characters are not escaped.
+ */
 export function describeScope({ namespace, workload, image, container }: ExceptionScope): string {
   const named =
     container === undefined ? 'every container' : `${workload ? '' : 'every '}container ${container}`;

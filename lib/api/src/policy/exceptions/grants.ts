@@ -1,14 +1,14 @@
-// Who granted an exception, and when. Admission records both in annotations of the policy that holds the exception.
+// Reads who created an exception, and when. The admission webhook records both in annotations of the policy.
 import { GRANTED_AT_ANNOTATION, GRANTED_BY_ANNOTATION } from '../../resources/api-names.ts';
 import type { ObjectMeta } from '../../resources/object-meta.ts';
 import type { PolicyException } from '../../resources/policy-exception.ts';
 import { readGrantors } from './exception-list.ts';
 import { exceptionKey } from './exceptions.ts';
 
-/** What admission has not recorded is undefined. */
+/** Who created an exception, and when. A field is undefined if the admission webhook has not recorded it. */
 export interface Grant {
   readonly user: string | undefined;
-  /** RFC 3339 */
+  /** The time at which the exception was created, in RFC 3339 format. */
   readonly since: string | undefined;
 }
 
@@ -16,13 +16,19 @@ export class Grants {
   readonly #users: ReadonlyMap<unknown, string>;
   readonly #times: ReadonlyMap<unknown, string>;
 
-  /** @param holder the policy in which users wrote the exceptions: for a managed policy, its cluster policy */
+  /**
+   * @param holder the policy in which users wrote the exceptions. For a cluster policy's copy, pass the cluster policy.
+   */
   constructor(holder: { readonly metadata: Pick<ObjectMeta, 'annotations'> } | undefined) {
     this.#users = readGrantors(holder?.metadata.annotations.get(GRANTED_BY_ANNOTATION));
     this.#times = readGrantors(holder?.metadata.annotations.get(GRANTED_AT_ANNOTATION));
   }
 
-  /** @param namespace of the policy that has the exception. The copy in a managed policy does not name it. */
+  /**
+   * Returns who created an exception, and when.
+   * @param namespace the namespace of the policy. A cluster policy's copy omits it from its exceptions, but it is
+   * needed to find the original exception.
+   */
   of(exception: PolicyException, namespace?: string): Grant {
     const keys = [exceptionKey(exception)];
     if (namespace !== undefined) keys.unshift(exceptionKey({ ...exception, namespace }));
@@ -31,13 +37,13 @@ export class Grants {
     return { user: find(this.#users), since: exception.since ?? find(this.#times) };
   }
 
-  /** The time in the record for the exception with this {@link exceptionKey}. */
+  /** Returns the recorded creation time of the exception with this {@link exceptionKey}. */
   timeOf(key: string): string | undefined {
     return this.#times.get(key);
   }
 }
 
-/** The annotations that {@link Grants} reads, for a cache that keeps no others. */
+/** Returns only the annotations that {@link Grants} reads, so that a cache can drop all others. */
 export function pickGrantAnnotations(
   annotations: Readonly<Record<string, string>> = {},
 ): Record<string, string> {

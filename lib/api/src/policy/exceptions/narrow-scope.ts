@@ -1,4 +1,6 @@
-// Whom an exception must name so that it also covers the next pod, run or revision. Grants and waiting share this answer.
+// Decides whether an exception should name a workload or an image, so that it still applies to the next pod. For
+// example, the next Job has another name but the same image. Both the exceptions that allow programs and those of
+// `protect --ready-after` follow this decision.
 import { isDeepStrictEqual } from 'node:util';
 import { isPerRunKind, repositoryOfRecord } from '../../resources/pod-workload.ts';
 import type { PolicyException } from '../../resources/policy-exception.ts';
@@ -9,42 +11,51 @@ import type { WorkloadPolicy } from '../../resources/workload-policy.ts';
 import { isImplicit, managerOf } from '../applied-policies.ts';
 import { rulesOf } from '../binding.ts';
 
-/** Whom an exception covers, besides the container's name. */
+/** The workload or the image that an exception names, in addition to the container's name. */
 export type NarrowScope = Pick<PolicyException, 'workload' | 'image'>;
 
 export type PlacedContainer = Pick<ViolationRecord, 'workloadKind' | 'workloadName' | 'image'> & {
-  /** From {@link findImageReason}. Without it, the kind of the workload decides. */
+  /** The result of {@link findImageReason}. If it is absent, the workload's kind decides whether the image is named. */
   readonly imageReason?: ImageReason | 'none' | undefined;
 };
 
-/** Whether a workload keeps its name, or is one of a family of runs or revisions that share only their images. */
+/**
+ * Whether a workload keeps its name (`lasting`). A `run` is a Job or another one-off workload, and a `revision` is a
+ * Deployment that an operator generates for each version. Their successors share only the image.
+ */
 export type Naming = 'lasting' | 'run' | 'revision';
 
-/** Why an exception for the workload would miss the next pod. `injected`: the pod template lacks the container. */
+/**
+ * The reason why an exception should name the image instead of the workload. `injected` means that the container is not
+ * in the workload's pod template, as with a sidecar that a webhook adds.
+ */
 export type ImageReason = Exclude<Naming, 'lasting'> | 'injected';
 
-/** What the object and the pods of a workload show. A field is missing if nothing shows it. */
+/** What is known about a workload from its object and its pods. A field is absent if it is unknown. */
 export interface WorkloadOrigin {
   readonly kind: string;
-  /** Another object controls the workload's object. */
+  /** True if another object, such as an operator's resource, controls the workload. */
   readonly isControlled?: boolean;
-  /** The containers of its pod template. */
+  /** The names of the containers in the workload's pod template. */
   readonly containers?: readonly string[];
-  /** For a custom kind: each pod belongs to a Job, or has a `restartPolicy` that lets it end. */
+  /** For a custom kind, whether each of its pods belongs to a Job or has a `restartPolicy` that lets it finish. */
   readonly runsOnce?: boolean | undefined;
 }
 
 /**
- * No object states whether its name will return, so this errs towards the image: an operator's Deployment counts as a
- * revision, and its pod that runs once as a run, even if the operator reuses the name. An unknown kind without pods counts
- * as lasting.
+ * Guesses whether a workload will keep its name. Kubernetes does not record that, so an operator's Deployments and
+ * one-off pods are assumed to get new names, even if the operator reuses them. An unknown kind without pods is assumed
+ * to keep its name.
  */
 export function namingOf({ kind, isControlled = false, runsOnce }: WorkloadOrigin): Naming {
   if (kind === 'Deployment' && isControlled) return 'revision';
   return (runsOnce ?? isPerRunKind(kind)) ? 'run' : 'lasting';
 }
 
-/** `none` if the workload's name is the scope that lasts. Undefined for a Job or a bare pod, whose kind is the reason. */
+/**
+ * Returns the reason why an exception for a container should name its image, or `none` if it can name the workload.
+ * Returns undefined for a Job or a bare pod, because their kind already shows the reason.
+ */
 export function findImageReason(origin: WorkloadOrigin, container: string): PlacedContainer['imageReason'] {
   const naming = namingOf(origin);
   if (naming === 'revision') return naming;
@@ -53,7 +64,10 @@ export function findImageReason(origin: WorkloadOrigin, container: string): Plac
   return isCustomKind(origin.kind) ? naming : undefined;
 }
 
-/** The narrowest scope that also covers the next pod: its workload, or else its image. Undefined if neither is known. */
+/**
+ * Returns the narrowest scope for an exception that still covers the container's next pod: the workload, or else the
+ * image. Returns undefined if no suitable workload or image is known.
+ */
 export function narrowestScope(container: PlacedContainer): NarrowScope | undefined {
   const { workloadKind = '', imageReason } = container;
   const image = repositoryOfRecord(container);
@@ -70,7 +84,11 @@ function toWorkloadScope({
   return name && KIND_NAME.test(kind) ? { workload: toExceptedWorkload({ kind, name }) } : undefined;
 }
 
-/** A remedy must not reach the containers of the same name in other workloads, if it edits a cluster policy or opens shells. */
+/**
+ * Returns the workload or image to which a suggested change must be limited, or undefined if it needs no limit or none
+ * is known. A cluster policy needs a limit, and so does a namespace-wide policy that denies shells. Otherwise the
+ * change would also reach containers of the same name in other workloads.
+ */
 export function scopeFor(
   policy: WorkloadPolicy,
   exec: PlacedContainer & { readonly containerName: string },

@@ -6,10 +6,10 @@ import { resolveRules, rulesForRecord, type RuleSubject } from '../effective-rul
 import { isOpening } from './exception-edits.ts';
 
 /**
- * When the first of the opened containers is denied again (RFC 3339). Undefined if none is opened: an opening of one
- * policy does not count while another one denies.
- *
- * @param policies those that apply to the containers
+ * Returns the earliest time at which temporary monitor mode ends for one of the containers, in RFC 3339 format. Returns
+ * undefined if none of them is in temporary monitor mode. A container does not count while any of its policies is in
+ * protect mode.
+ * @param policies the policies that apply to the containers
  */
 export function findOpeningEnd(
   policies: readonly WorkloadPolicy[],
@@ -32,8 +32,9 @@ export function findOpeningEnd(
 }
 
 /**
- * The opening under which a violation was only reported. Of several, the one that lasts longest.
- * @param execMs the time of the exec
+ * Returns the exception for temporary monitor mode that was in force when a violation was reported and not denied. If
+ * there were several, it returns the one that ends last.
+ * @param execMs the time of the exec, in milliseconds since 1970
  */
 export function findOpeningOf(
   spec: WorkloadPolicySpec,

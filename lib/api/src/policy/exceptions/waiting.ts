@@ -1,5 +1,6 @@
-// A workload that is not ready for protect mode waits in monitor mode. Its exception is an ordinary one, which every
-// release enforces alike. Only its reason shows that a later round of `protect --ready-after` may withdraw it.
+// Handles the exceptions with which `protect --ready-after` keeps a workload in monitor mode until it is ready.
+// Identifiers call them "waiting". They are ordinary exceptions, so every release enforces them in the same way. Only
+// their `reason` shows that a later run of that command may remove them.
 import { isDeepStrictEqual } from 'node:util';
 import type { Steps } from '../../base/steps.ts';
 import { clusterException, type PolicyException } from '../../resources/policy-exception.ts';
@@ -10,7 +11,7 @@ import type { WrittenRules } from '../effective-rules.ts';
 import { exceptionKey, type ExceptionScope, listExceptionKeys } from './exceptions.ts';
 import type { Naming } from './narrow-scope.ts';
 
-/** Stored policies have this text, so it never changes. */
+/** The `reason` that identifies these exceptions. Stored policies contain this text, so it must never change. */
 export const WAITING_REASON = 'waits until it is ready for protect mode';
 
 export function isWaiting({ mode, until, reason, workload, image }: PolicyException): boolean {
@@ -22,15 +23,18 @@ interface WaitingWorkload {
   readonly namespace: string;
   readonly workload: WorkloadReference;
   readonly naming: Naming;
-  /** Those that would begin to deny, each with its repository. */
+  /** The containers that would switch to protect mode, each with the repository of its image. */
   readonly containers: readonly (readonly [container: string, image: string])[];
-  /** False if another of its containers denies already, and must continue to. */
+  /**
+   * Whether the exception may cover the whole workload. False if another container is in protect mode and must stay so.
+   */
   readonly isWhole: boolean;
 }
 
 /**
- * A run or a revision waits by image and container, as its grants do. A workload whose name lasts waits by that name, also
- * with its injected sidecars: their image would keep the sidecars of all neighbours in monitor mode.
+ * Returns the scopes of the exceptions that keep a workload in monitor mode until it is ready. A workload whose name
+ * changes, such as a Job, is selected by image and container. Any other workload is selected by name, including its
+ * injected sidecars, because a sidecar's image would also select the sidecars of other workloads.
  */
 export function toWaitingScopes({
   namespace,
@@ -46,7 +50,10 @@ export function toWaitingScopes({
   return isWhole ? [byName] : containers.map(([container]) => ({ ...byName, container }));
 }
 
-/** The new exceptions come first, so that one with `mode: protect` still overrides them. */
+/**
+ * Adds an exception that keeps each scope in monitor mode until it is ready, unless there is one already. The new
+ * exceptions go first in the list, so that an exception with `mode: protect` still overrides them.
+ */
 export function addWaiting(
   exceptions: readonly PolicyException[],
   scopes: readonly ExceptionScope[],
@@ -60,7 +67,10 @@ export function addWaiting(
   return [...added, ...exceptions];
 }
 
-/** Withdraws the mode of the selected waiting exceptions. Settings that were merged into one of them stay. */
+/**
+ * Removes the selected exceptions that keep a workload in monitor mode until it is ready. If such an exception also has
+ * settings, it loses only its mode and reason.
+ */
 export function endWaiting(
   exceptions: readonly PolicyException[],
   isSelected: (exception: PolicyException) => boolean = () => true,
@@ -72,12 +82,13 @@ export function endWaiting(
   });
 }
 
-/** Of a policy or a cluster policy. */
+/** The fields of a policy or a cluster policy that {@link isRoundOfSwitch} compares by name. */
 type SwitchedSpec = Pick<WrittenRules, 'mode'> &
   Partial<Pick<WrittenRules, 'exceptions' | 'defaultRules' | 'rulesByContainer'>>;
 
 /**
- * Whether a change only begins to deny: it ends some waiting, or it switches a policy that has denied nowhere. Such a change
+ * Whether a change is only a step of gradual protection: it moves ready workloads to protect mode, or it switches a
+ * policy that denied nothing to protect mode, with exceptions for the workloads that are not ready. Such a change
  * lowers no protection, however many exceptions it touches.
  */
 export function* isRoundOfSwitch(before: SwitchedSpec, after: SwitchedSpec): Steps<boolean> {
@@ -95,7 +106,7 @@ export function* isRoundOfSwitch(before: SwitchedSpec, after: SwitchedSpec): Ste
   return isDeepStrictEqual(yield* listExceptionKeys(expected), laterKeys);
 }
 
-/** Equal for scopes that are written alike. */
+/** Returns a map key for the scope of an exception. Two scopes get the same key if their fields are identical. */
 export function scopeKey({ namespace, workload, image, container }: ExceptionScope): string {
   return JSON.stringify([namespace, workload?.kind, workload?.name, image, container]);
 }

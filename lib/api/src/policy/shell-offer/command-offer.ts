@@ -1,5 +1,5 @@
-// What is offered for the commands with which one program has started a shell. The offer of a trial, promotion, `explain`
-// and the browser page all get their answer here.
+// Suggests rules for the shell commands that one program was seen to run. Identifiers call a suggestion an "offer".
+// Trials, promotion, `explain` and the browser page all get their suggestions from this file.
 import { redactShellEntry } from '../../credentials/redaction.ts';
 import { findListedTokens, TOKEN_CAVEAT } from '../../credentials/token-shape.ts';
 import { findCommandProblem, uniqueCommands, type AllowedCommand } from '../../resources/allowed-command.ts';
@@ -35,29 +35,32 @@ export interface SeenCommand extends ShellCommand {
   readonly count: number;
 }
 
-/** An entry that fits, at a cost that needs a decision of its own. */
+/** A rule that would match the commands, but has risks (`costs`) that the user must accept explicitly. */
 export interface WiderEntry {
-  /** For display. */
+  /** The rule as it is shown to the user. */
   readonly entry: string;
   readonly settings: Settings;
   readonly costs: readonly string[];
 }
 
-/** `why` and each caveat is a clause. */
+/** The suggestion for a group of shell commands. `why` and each caveat are clauses that are inserted into messages. */
 export type Answer =
-  /** The settings allow the commands, and their successors. `text` is the entry, or the constant command. */
+  /** `settings` allows these commands and later ones like them. `text` is the suggested rule as it is shown. */
   | {
       readonly kind: 'listed';
       readonly settings: Settings;
       readonly text: string;
       readonly caveats: readonly string[];
     }
-  /** The command adds to another one, as an injection does. */
+  /** No rule is suggested, because the command extends another known command, as an injected command would. */
   | { readonly kind: 'leftOut'; readonly why: string }
   /**
-   * No entry can list the commands, and none of them is stored. `varies`: the next one will differ. `openShell`: the
-   * arguments do not show what runs. `tooLong`: the kernel cannot compare them. `credential`: no plain entry
-   * can stand for a redacted value. `chosenCode`: the application can choose what the shell runs.
+   * No rule can safely allow the commands. The `cause` is one of these:
+   * - `varies`: the next command will differ, and no safe placeholder covers the difference.
+   * - `openShell`: the arguments do not show what runs.
+   * - `tooLong`: the kernel cannot compare the command.
+   * - `credential`: no safe placeholder can stand for a redacted value.
+   * - `chosenCode`: the application can choose what the shell runs.
    */
   | {
       readonly kind: 'unlistable';
@@ -69,11 +72,11 @@ export type Answer =
 export type CommandOffer<Seen extends SeenCommand> = Answer & { readonly seen: readonly Seen[] };
 
 export interface Room {
-  /** The policy is too full for the extra entries that let a credential begin with a sign. */
+  /** True if the policy is too full for the extra rules that let a credential begin with `-`, `+`, `@` or `=`. */
   readonly omitsSignedEntries?: boolean;
 }
 
-/** With so many different numbers of arguments, the application passes a list. */
+/** A program that was seen with this many different numbers of arguments is assumed to get a list of any length. */
 const LIST_LENGTHS = 3;
 const ANY_PLACEHOLDER = /(?:-\?)?(?:\{\})+\??/g;
 const RUNS_ANYTHING =
@@ -88,16 +91,17 @@ interface KnownCommand {
 }
 
 interface Evidence {
-  /** An example of each text that the rules list. */
+  /** One example command for each shell command that the rules already allow. */
   readonly listed: readonly KnownCommand[];
-  /** Those, and the commands that were seen. */
+  /** The commands of `listed`, followed by the commands that were seen. */
   readonly all: readonly KnownCommand[];
 }
 
 /**
- * Puts each command into one offer. What is left out comes last.
- * @param seen of one caller. A command may occur several times.
- * @param rules what the container may run already
+ * Groups shell commands and suggests a rule for each group. Each command is in exactly one group, and groups that look
+ * like injections come last.
+ * @param seen the commands that one caller ran. A command may occur several times.
+ * @param rules the rules that the container already has
  */
 export function offerCommands<Seen extends SeenCommand>(
   seen: readonly Seen[],
@@ -112,7 +116,10 @@ export function offerCommands<Seen extends SeenCommand>(
   );
 }
 
-/** The answer of {@link offerCommands} for one of the commands. If that is left out, the answer for its shape alone. */
+/**
+ * Returns the suggestion that {@link offerCommands} makes for one command. If the command looks like an injection into
+ * another one, the suggestion is computed again from only the commands that differ from it in nothing but values.
+ */
 export function answerFor(command: SeenCommand, others: readonly SeenCommand[], rules?: Settings): Answer {
   const { shape } = structureOf(command);
   const similar = [command, ...others.filter((each) => structureOf(each).shape === shape)];
@@ -125,7 +132,7 @@ export function answerFor(command: SeenCommand, others: readonly SeenCommand[], 
   return pick({ listed: [], all: [] }) ?? toConstant([command]);
 }
 
-/** The constant texts and the entries with which the application may start a shell. */
+/** Returns the shell commands that the application may run, from `allowedCommands` and `allowedShellCommands`. */
 export function listedTexts({ allowedCommands = [], allowedShellCommands = [] }: Settings = {}): string[] {
   const constants = allowedCommands
     .filter(({ startedBy }) => startedBy === 'Anyone')
@@ -133,12 +140,12 @@ export function listedTexts({ allowedCommands = [], allowedShellCommands = [] }:
   return [...constants, ...allowedShellCommands];
 }
 
-/** The text of `sh -c TEXT`, or else all arguments. */
+/** Formats a command for display: the string after `sh -c`, or all arguments if the command has another form. */
 export function showCommand({ command }: ShellCommand): string {
   return showMarks(shellTextOf(command) ?? command.join(' '));
 }
 
-/** For each entry, a shell command that fits it. */
+/** Returns an example for each shell command that the rules allow, with `x` in place of each placeholder. */
 export function listEntryExamples(rules: Settings | undefined): Evidence['listed'] {
   return listedTexts(rules)
     .map(redactShellEntry)
@@ -175,8 +182,8 @@ function offerShape<Seen extends SeenCommand>(
   const base = bases.find(({ shown }) => showCommand(first).startsWith(shown)) ?? bases[0];
   if (base !== undefined) {
     const addition = `${findAddition(structure, base.structure)} to \`${base.shown}\``;
-    // A cut inside quotes makes an honest value look like an addition. The command stays left out all the same,
-    // because otherwise an attacker could pad an injection to clear it of suspicion.
+    // A command that was truncated inside quotes can look like an injection although it is harmless. Suggest no rule
+    // for it anyway, because an attacker could otherwise pad an injection until it is truncated.
     const why = first.isCut
       ? `it is too long for a policy to allow (the limit is about ${MAX_SHELL_ENTRY_BYTES} bytes) or is not text, and its recorded part may add ${addition}`
       : `it adds ${addition}`;
@@ -201,7 +208,10 @@ function offerShape<Seen extends SeenCommand>(
     : offerPlaceholders(similar, structures, patterns);
 }
 
-/** Judges each entry by what it permits, together with the others and with those that the rules have. */
+/**
+ * Adds the risks to each suggested rule, and withdraws a suggestion that would let the application run anything. The
+ * other suggestions and the existing rules count too, because one command may write a script that another runs.
+ */
 function withCosts<Seen extends SeenCommand>(
   offers: readonly CommandOffer<Seen>[],
   rules: Settings | undefined,
@@ -226,7 +236,10 @@ function withCosts<Seen extends SeenCommand>(
   });
 }
 
-/** Leaves out the entries for signs that no recorded command needs, where they would crowd out other entries. */
+/**
+ * Drops the extra rules that let a credential begin with `-`, `+`, `@` or `=` if space is short. They are kept if a
+ * recorded command needs them.
+ */
 function withinRoom<Seen extends SeenCommand>(
   offers: readonly CommandOffer<Seen>[],
   rules: Settings | undefined,
@@ -256,7 +269,10 @@ function withinRoom<Seen extends SeenCommand>(
   });
 }
 
-/** The user cannot read a redacted value, so its placeholder needs a decision of its own unless its place shows what it is. */
+/**
+ * Adds the risks of a placeholder that replaces a redacted value. The user cannot see that value, so the rule needs
+ * explicit approval unless the value's position in the command shows that it is only data.
+ */
 function withCostOfRedaction<Seen extends SeenCommand>(offer: CommandOffer<Seen>): CommandOffer<Seen> {
   const { seen } = offer;
   if (offer.kind !== 'listed' || !seen.some(isRedacted)) return offer;
@@ -314,7 +330,10 @@ function toSignedArgument(entry: string, signed: readonly string[]): Answer {
   };
 }
 
-/** For commands that fit no plain entry. @param wide has wide placeholders where a program can run the value */
+/**
+ * Builds the result for commands that no safe rule matches. If `wide` matches them, it is included as a risky choice.
+ * @param wide a rule that uses `{}{}` even where the program may run the value as a command
+ */
 function offerWider<Seen extends SeenCommand>(
   seen: readonly Seen[],
   why: string,
@@ -360,7 +379,9 @@ function offerPrefix<Seen extends SeenCommand>(
   ];
 }
 
-/** @param equal the starts with one text, or with the same arguments */
+/**
+ * Suggests a rule without placeholders. All items of `equal` must have the same shell command or the same arguments.
+ */
 export function toConstant(equal: readonly SeenCommand[]): Answer {
   const [first] = equal;
   if (first === undefined || equal.some(({ isCut, command }) => isCut || findCommandProblem({ command })))
@@ -385,7 +406,10 @@ export function toConstant(equal: readonly SeenCommand[]): Answer {
   return { kind: 'listed', settings: toConstantSettings(equal), text: showCommand(first), caveats };
 }
 
-/** Since glibc 2.38, `system()` puts `--` before the text. An entry of `allowedShellCommands` fits both forms. */
+/**
+ * Returns the settings that allow exactly this command. They must match both `sh -c COMMAND` and `sh -c -- COMMAND`,
+ * which `system()` uses since glibc 2.38. An entry of `allowedShellCommands` matches both, so it is preferred.
+ */
 function toConstantSettings(equal: readonly SeenCommand[]): Settings {
   const commands: AllowedCommand[] = [];
   for (const { executablePath, command } of equal) {
@@ -407,7 +431,10 @@ function toConstantSettings(equal: readonly SeenCommand[]): Settings {
   };
 }
 
-/** Each length of a list needs an entry of its own, so the longest stands for those that have not been seen. */
+/**
+ * Whether the command passes a list of varying length, and is the longest such command that is known. Each length needs
+ * its own rule, so the longest command is used to report that unseen lengths cannot be allowed.
+ */
 function isLongestList(structure: CommandStructure, all: readonly KnownCommand[]): boolean {
   const namesOf = (each: CommandStructure) => each.named.map(({ name }) => name).join(' ');
   const lengthOf = ({ pieces }: CommandStructure) => pieces.filter(({ kind }) => kind === 'operand').length;
@@ -418,7 +445,9 @@ function isLongestList(structure: CommandStructure, all: readonly KnownCommand[]
   return lengths.size >= LIST_LENGTHS && lengthOf(structure) === Math.max(...lengths);
 }
 
-/** A few fixed directories are no reason to let `rm` have any path. */
+/**
+ * Whether a rule with these placeholders could let `rm` delete any path. A few fixed paths do not justify such a rule.
+ */
 function deletesAnywhere(structure: CommandStructure, placeholders: readonly ValuePattern[]): boolean {
   return (
     programsOf(structure).some((program) => toUsualName(program) === 'rm') &&

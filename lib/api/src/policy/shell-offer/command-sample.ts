@@ -1,18 +1,22 @@
-// Which commands of one caller are kept as the evidence for an offer, among violations and in learning.
+// Chooses which shell commands of one caller are kept, so that a rule can later be suggested from them. Both the list
+// of violations and learning use this sample. A command's "shape" is what remains of it without its values.
 import { isDeepStrictEqual } from 'node:util';
 import { type CommandStructure, findAddition, type ShellCommand, structureOf } from './text-structure.ts';
 import { findPatterns } from './value-patterns.ts';
 
-/** So many commands of one shape are always kept. Fewer than that are all that there were. */
+/** The number of commands that differ only in their values which a sample keeps before it skips similar ones. */
 export const SAMPLE_OF_SHAPE = 6;
 
 export interface SampleLimits {
   readonly ofOneShape: number;
-  /** Commands that add to no other one. */
+  /** The most commands to keep that do not extend another kept command. */
   readonly regular: number;
-  /** Commands that add to another one, as those of a scanner do. */
+  /** The most commands to keep that extend another kept command, as the injections of a vulnerability scanner do. */
   readonly additions: number;
-  /** What exceeds the other two is reserved for the command that a scanner has attacked before it was seen itself. */
+  /**
+   * The most commands to keep in total. The room beyond `regular` plus `additions` is reserved for an application's own
+   * command that is first seen after the injections into it.
+   */
   readonly all: number;
 }
 
@@ -25,8 +29,8 @@ export class CommandSample {
   readonly #kept: Kept[] = [];
 
   /**
-   * Keeps a command, unless the kept ones lead to the same entry with and without it (`covered`), or there is no room
-   * (`full`).
+   * Adds a command to the sample. It is not added if it would not change the suggested rule (`covered`), or if there is
+   * no room (`full`).
    */
   admit(command: ShellCommand, limits: SampleLimits): 'kept' | 'covered' | 'full' {
     const structure = structureOf(command);

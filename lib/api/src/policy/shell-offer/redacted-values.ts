@@ -1,4 +1,5 @@
-// What a user must know or change before a placeholder stands for a redacted value. All texts are clauses.
+// Explains what a user must know or change before a placeholder replaces a redacted credential in a shell command. All
+// strings here are clauses that are inserted into messages.
 import { toUsualName } from '../../shell/operand-use.ts';
 import { hasMark, marksOf } from '../../shell/redaction-mark.ts';
 import type { CommandStructure, Piece } from './text-structure.ts';
@@ -11,23 +12,26 @@ const MAY_BE_RUN =
 const UNQUOTED =
   'the credential is not in quotes, so a new credential that contains a space or one of !"#$&\'()*;<>?[\\]^`{|}~ will be denied';
 
-/** In these patterns, NUL is the start of a redaction mark. */
+/** Matches a credential before the host of a URL. In the patterns here, NUL is where a redacted value begins. */
 const BEFORE_HOST = /:\/\/[^/?]*\0/;
 const AFTER_HOST = /^[^\0]*:\/\/[^/?\0 ]+[/?][^ ]*$/;
 const ASSIGNED = /^[\w.-]+=\0/;
-/** As `cd /app && TOKEN=VALUE sync` and `mysqldump -pVALUE shop`. */
+/** Matches a value that is itself a command line, such as `cd /app && TOKEN=VALUE sync` or `mysqldump -pVALUE shop`. */
 const COMMAND_LINE = /^(?:[\w./][\w./-]*|\w+=\S*) (?:.* )?(?:[A-Z][A-Z\d_]*=|-[\w-]+[= ]?)['"]?\0/s;
-/** In the word of an entry. */
+/** Matches a URL in a suggested rule whose host contains no placeholder. */
 const CONSTANT_HOST = /:\/\/[^/?{]+[/?]/;
 const DECLARING_BUILTIN = /^(?:declare|export|readonly|typeset)$/;
 
-/** Why an entry needs a decision of its own, and what it permits. */
+/** Why a suggested rule needs the user's explicit approval, and what the rule would permit. */
 interface HiddenCost {
   readonly why: string;
   readonly cost: string;
 }
 
-/** The caveats of a placeholder for the credentials in a word. @param word as the entry has it */
+/**
+ * Yields the caveats of replacing the credentials in one word of a shell command with placeholders.
+ * @param word the same word as the suggested rule has it
+ */
 export function* describeCredential({ raw, value = '' }: Piece, word: string): Generator<string> {
   if (!hasMark(raw)) return;
   if (!/['"]/.test(raw)) yield UNQUOTED;
@@ -40,14 +44,15 @@ export function* describeCredential({ raw, value = '' }: Piece, word: string): G
 }
 
 /**
- * Undefined if the place of each redacted value shows that it is only data. A redaction mark says that a value needs
- * quotes, and not for which character, so each such value counts as one with a blank.
+ * Returns the risk of replacing a command's redacted values with placeholders, or undefined if the position of each
+ * value shows that it is only data. Redaction records that a value needs quotes, but not for which character, so every
+ * such value is assumed to contain a space.
  */
 export function findHiddenCost(structure: CommandStructure): HiddenCost | undefined {
   for (const { piece, program } of listRedacted(structure)) {
     const { raw, value = raw, setBy } = piece;
     const marks = marksOf(raw);
-    // For curl, `NAME=VALUE` is the field of a form.
+    // An argument `NAME=VALUE` could be a command line, unless it sets a variable or is a form field for curl.
     const mayBeRun = setBy === undefined && program !== 'curl';
     if (mayBeRun && COMMAND_LINE.test(value))
       return {
@@ -70,7 +75,7 @@ export function findHiddenCost(structure: CommandStructure): HiddenCost | undefi
   return undefined;
 }
 
-/** How to change a shell command for whose credential no placeholder can stand. */
+/** Advises how to change a shell command whose credential cannot be replaced with a placeholder. */
 export function adviseOnCredential(structure: CommandStructure): string {
   const changes = new Set<string>();
   for (const { piece, program } of listRedacted(structure)) {
@@ -85,7 +90,7 @@ export function adviseOnCredential(structure: CommandStructure): string {
   return `${[...changes].join(', and ')}; or remove the credential from the shell command, and ${PASS_OTHERWISE}`;
 }
 
-/** The words with a redacted value. `program` is the last one of their simple command, or empty. */
+/** Yields each word that contains a redacted value, with the program that receives it (or '' if there is none). */
 function* listRedacted({ pieces }: CommandStructure): Generator<{ piece: Piece; program: string }> {
   const commands: Piece[][] = [[]];
   for (const piece of pieces) {

@@ -1,5 +1,5 @@
-// No placeholder takes a sign at the start of a value, and a generated password can begin with one. So an offer has
-// further entries with each sign as a constant, as `PGPASSWORD=-{}{}? pg_dump`.
+// A placeholder does not match a value that begins with a sign (`-`, `+`, `@` or `=`), but a generated password can
+// begin with one. This file adds one extra rule for each sign, such as `PGPASSWORD=-{}{}? pg_dump`.
 import { MAX_COMMANDS_PER_CONTAINER } from '../../resources/limits.ts';
 import { MAX_OBJECT_CHARACTERS } from '../../resources/shell-commands.ts';
 import type { LimitedSpec } from '../../resources/table-limits.ts';
@@ -9,9 +9,12 @@ import { MAX_TRANSITIONS } from '../../shell/shell-table.ts';
 import { SIGNS } from '../../shell/symbols.ts';
 import { compileShellCommands } from '../../shell/table-compiler.ts';
 
-/** Of the limits of a container and of a policy. The rest is left for shell commands that have not been seen yet. */
+/**
+ * The share of a container's and a policy's limits up to which extra rules are added. The rest is left for shell
+ * commands that have not been seen yet.
+ */
 const USABLE_SHARE = 0.75;
-/** The entries of a policy with all their repetitions. Kubernetes stores at most 1.5 MiB for an object. */
+/** The limit for all shell commands of a policy, counting repeats. Kubernetes stores at most 1.5 MiB for an object. */
 const MAX_REPEATED_CHARACTERS = 1024 * 1024;
 
 export const SIGN_IS_DENIED = 'a new credential that begins with -, +, @ or = will be denied';
@@ -20,9 +23,9 @@ export const SIGN_FITS =
 export const ONE_SIGN_FITS = `${SIGN_FITS}, but only one of the credentials may do so at a time`;
 
 /**
- * The further entries for credentials that begin with a sign, or none if one of them would be invalid. With more than
- * {@link MAX_SIGNED_VALUES} credentials, each entry has only one sign.
- * @param offsets where the wide placeholders of those credentials stand in the entry
+ * Returns the extra rules that let the credentials in `entry` begin with a sign, or none if one would be invalid. With
+ * more than {@link MAX_SIGNED_VALUES} credentials, each rule lets only one of them begin with a sign.
+ * @param offsets the position in `entry` of each credential's `{}{}`
  */
 export function listSignedEntries(entry: string, offsets: readonly number[]): string[] {
   const signed: string[] = [];
@@ -36,14 +39,16 @@ export function listSignedEntries(entry: string, offsets: readonly number[]): st
   return signed.every((each) => findEntryProblem(each) === undefined) ? signed : [];
 }
 
-/** Whether a container with these entries still has room for others. */
+/** Whether a container with these `allowedShellCommands` still has room for further shell commands. */
 export function leavesRoom(entries: ReadonlySet<string>): boolean {
   if (entries.size > MAX_COMMANDS_PER_CONTAINER * USABLE_SHARE) return false;
   const table = compileShellCommands([...entries]);
   return table !== undefined && table.transitions.length <= MAX_TRANSITIONS * USABLE_SHARE;
 }
 
-/** Whether a policy with these rules still has room for other shell commands. A cluster policy passes its trial too. */
+/**
+ * Whether a policy still has room for further shell commands. For a cluster policy, pass its trial as a second part.
+ */
 export function hasRoomForSignedEntries(...parts: readonly Partial<LimitedSpec>[]): boolean {
   const entries = parts
     .flatMap(({ defaultRules, rulesByContainer, exceptions = [] }) => [

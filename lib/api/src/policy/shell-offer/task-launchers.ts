@@ -6,30 +6,34 @@ import { operandUseOf, toSet } from '../../shell/operand-use.ts';
 const LAUNCHERS = toSet(
   'ace artisan cake craft django django-admin drush flask magento manage.py mix occ rails rake spark wp yarn yii',
 );
-/** These are launchers only as an interpreter's script. */
+/** Names that count as a launcher only when an interpreter runs them, as in `php console`. */
 const LAUNCHER_SCRIPTS = toSet('console manage');
-/** No value looks like these, so they also count after an unknown wrapper. */
+/** Matches launcher paths that no ordinary argument resembles, so they are recognised after an unknown wrapper too. */
 const LAUNCHER_PATH = /(?:^|\/)bin\/(?:console|rails|rake)$|\/(?:artisan|manage\.py)$/;
-/** Their subcommand `run` or `exec` is followed by a program, or by a task of the project. */
+/** Tools whose subcommand `run` or `exec` is followed by a program or a task, as in `npm run build`. */
 const PROJECT_TOOLS = toSet('bundle composer npm pdm pipenv pnpm poetry uv yarn');
 const RUNNING_SUBCOMMANDS = toSet('exec run run-script');
 /** The options of interpreters and launchers whose value is the next word. */
 const VALUED_OPTIONS = toSet(
   '-A -c -C -d -e -W -X --app --cwd --directory --env --prefix --project --pythonpath --root --settings',
 );
-/** `rake` and `rails` run each operand. Others have groups of tasks, as in `wp db export`. */
+/**
+ * The number of words that name the task, for launchers where it is not one. `rake` and `rails` run every operand as a
+ * task, and others group their tasks, as in `wp db export`.
+ */
 const TASK_WORDS: readonly (readonly [start: RegExp, count: number])[] = [
   [/^(?:rake |rails (?!runner$))/, Infinity],
   [/^wp cron$/, 3],
   [/^(?:wp |flask db$|rails runner$)/, 2],
 ];
-/** A single letter is the example value for the placeholder of a listed entry. */
+/** Matches a task name. It needs two characters, because the `x` that replaces a placeholder in examples is no task. */
 const TASK_NAME = /^[a-zA-Z][\w:./!-]+$/;
 
 /**
- * The indexes of the words that choose a task. The operands of a task, or of an application's own script, are values.
- * Launchers are known only by their file name, and a task with arguments in its word, as `mail[7]`, is not found.
- * @param words a simple command, from its program on
+ * Returns the indexes of the words that choose a task, such as `migrate` in `python manage.py migrate`. The task's own
+ * operands are not included. Launchers are recognised only by file name, and a task with attached arguments, such as
+ * `mail[7]`, is not found.
+ * @param words one command, beginning with its program
  */
 export function findTaskWords(words: readonly string[]): number[] {
   const wordAt = (index: number): string => words[index] ?? '';
@@ -48,7 +52,11 @@ export function findTaskWords(words: readonly string[]): number[] {
   return isLauncher ? [...chosen, ...findTasks(words, at)] : chosen;
 }
 
-/** Any program can be a wrapper, as in `ddtrace-run python manage.py`. But `rails` or `yarn` can also be its values. */
+/**
+ * Returns the index at which a launcher's command begins, skipping unknown wrappers as in
+ * `ddtrace-run python manage.py`. Bare names such as `rails` or `yarn` do not count, because they can also be ordinary
+ * arguments.
+ */
 function findStart(words: readonly string[]): number {
   const start = words.findIndex((word, index) => {
     if (LAUNCHER_PATH.test(word) || (word === 'bundle' && words[index + 1] === 'exec')) return true;
@@ -69,7 +77,10 @@ function findTasks(words: readonly string[], launcherAt: number): number[] {
   return tasks;
 }
 
-/** Skips options, settings such as `RAILS_ENV=production`, and sites such as `@prod`. The result can be past the last word. */
+/**
+ * Returns the index of the next operand, which can be past the last word. It skips options, variables such as
+ * `RAILS_ENV=production`, and site aliases such as `@prod`.
+ */
 function findOperandAfter(words: readonly string[], index: number): number {
   let at = index + 1;
   while (/^(?:[-@]|\w+=)/.test(words[at] ?? '')) at += VALUED_OPTIONS.has(words[at] ?? '') ? 2 : 1;

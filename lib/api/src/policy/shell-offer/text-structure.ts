@@ -1,6 +1,7 @@
-// Divides the command of a shell into its structure, which an entry keeps, and its values. The text may be an injection or
-// be cut, and the agent reads every one, so this is one pass that accepts any text. Whether an entry is safe, and
-// whether a text fits it, is decided in shell/.
+// Splits a shell command into its structure, which a suggested rule keeps, and its values, which placeholders may
+// replace. The agent reads every shell command with this code, and a command may be injected or truncated, so it is a
+// single pass that accepts any input. The folder shell/ decides whether a rule is safe and whether a command matches
+// it.
 import { setNewest } from '../../base/bounded-map.ts';
 import { redactCommand } from '../../credentials/redaction.ts';
 import { withoutGeneratedNames } from '../../paths/generated-name.ts';
@@ -10,7 +11,7 @@ import { operandUseOf, toSet, toUsualName } from '../../shell/operand-use.ts';
 import { parseRecordedArgument } from '../../shell/redaction-mark.ts';
 import { findTaskWords } from './task-launchers.ts';
 
-/** A word, an operator, or the blanks between them. */
+/** One token of a shell command: a word, an operator, or the whitespace between them. */
 export interface Piece {
   readonly kind:
     | 'blank'
@@ -22,13 +23,13 @@ export interface Piece {
     | 'expansion'
     | 'option'
     | 'operand';
-  /** As it is written. */
+  /** The token as it is written, including quotes. */
   readonly raw: string;
-  /** The part that belongs to the structure: all of an operator or a program, the name of an option, none of an operand. */
+  /** The part of the token that never varies: all of an operator or program, an option's name, or '' for an operand. */
   readonly name: string;
-  /** What follows the name, after quote removal. Undefined if nothing may vary. */
+  /** The part of the token that may vary, without quotes, such as `5` in `--level=5`. Undefined if nothing may vary. */
   readonly value: string | undefined;
-  /** For `NAME=VALUE` before a program, or without one: who sets that variable. */
+  /** For a `NAME=VALUE` that sets a variable, whether the shell sets it or a wrapper such as `env` does. */
   readonly setBy?: 'shell' | 'wrapper';
 }
 
@@ -36,20 +37,20 @@ export interface Piece {
 export interface ShellCommand {
   readonly executablePath: string;
   readonly command: readonly string[];
-  /** Only its beginning was recorded. */
+  /** True if the command was not recorded in full, because it was too long or an argument was not valid text. */
   readonly isCut: boolean;
 }
 
 export interface CommandStructure {
-  /** The text for the shell and the arguments after it, or else all arguments. */
+  /** The tokens of the string after `-c` and of any later arguments. Without `-c`, the tokens of all arguments. */
   readonly pieces: readonly Piece[];
   /** The pieces without blanks and operands. */
   readonly named: readonly Piece[];
-  /** Which argument is the text. Undefined if the command has none. */
+  /** The index of the argument that holds the shell command, such as 2 in `sh -c ls`. Undefined if there is none. */
   readonly textIndex: number | undefined;
-  /** The command of a second shell, as in `bash -l -c 'rake mail:send'`. Its subcommands belong to the shape. */
+  /** The command of a nested shell, as in `bash -l -c 'rake mail:send'`. Its subcommands are part of `shape`. */
   readonly inner: CommandStructure | undefined;
-  /** Equal for commands that differ only in values. */
+  /** A key that is equal for commands which differ only in their values, such as `gzip a.log` and `gzip b.log`. */
   readonly shape: string;
   readonly isCut: boolean;
 }
@@ -64,9 +65,12 @@ const TOKEN = new RegExp(
 );
 const QUOTATION = new RegExp(QUOTED, 'gs');
 const EXPANSION = /\$\{?\w*|[`*?[]|^~/g;
-/** `--name=`, a letter with its value attached, or a character that no placeholder takes at the start of a word. */
+/**
+ * Matches the start of a word before its value: `--name=`, the `-n` of `-n5`, or a leading `+`, `@` or `=`, which no
+ * placeholder matches at the start of a word.
+ */
 const OPTION_WITH_VALUE = /^(?:--?[\w.-]+=|-[a-zA-Z](?![a-zA-Z-]*$)|[+@=])/;
-/** Their first word chooses what they do, as a program's name does. */
+/** Programs whose first operand chooses what they do, as in `git push`. No placeholder may replace that operand. */
 const WITH_SUBCOMMANDS = toSet(
   'apt-get aws cargo docker gcloud git go helm hg kubectl npm openssl pip podman svn systemctl yarn',
 );
@@ -74,12 +78,13 @@ const CODE_OPTION = /^-[a-zA-Z]*[ceEpr]$/;
 
 const CACHED_COMMANDS = 512;
 const structures = new Map<string, CommandStructure>();
-/** Advice compares each record with all others of its caller. */
+/** Caches the redacted arguments of each record, because every record is compared with all others of its caller. */
 const redactedCommands = new WeakMap<readonly string[], readonly string[]>();
 
 /**
- * Undefined if the arguments were not recorded. One that is not text counts as cut. The credentials that an earlier
- * release has recorded are redacted by their place.
+ * Returns the command of a recorded exec, or undefined if its arguments were not recorded. An argument that is not
+ * valid text makes the command count as truncated. Records of earlier releases can contain credentials, so those that
+ * can be recognised by their position are redacted here.
  */
 export function toShellCommand(
   exec: Pick<ExecFacts, 'arguments' | 'argumentsTruncated'> & { readonly executablePath: string },
@@ -105,7 +110,7 @@ function readCommand(path: string, command: readonly string[], isCut: boolean): 
   const textIndex = findTextIndex(path, command);
   const words = command.map((argument, index) => (index === textIndex ? argument : quoteWord(argument)));
   const pieces = readText(words.slice(textIndex).join(' '));
-  // C libraries differ in the name of the shell, and in `--`.
+  // Ignore `argv[0]` and `--`, because C libraries differ in both when they start a shell.
   const options = command.slice(1, textIndex ?? 0).filter((argument) => argument !== '--');
   const layout = pieces.map(({ name, value }) => (value === undefined ? name : [name]));
   const further = command.length - (textIndex ?? 0);
@@ -116,7 +121,10 @@ function readCommand(path: string, command: readonly string[], isCut: boolean): 
   return { pieces, named, textIndex, inner, isCut, shape };
 }
 
-/** Each level needs more quoting than the previous one, so the length of a command bounds the depth. */
+/**
+ * Parses the command of a nested `sh -c`, if there is one. Each level of nesting needs more quoting than the previous
+ * one, so the length of the command bounds the recursion.
+ */
 function readInner(pieces: readonly Piece[]): CommandStructure | undefined {
   const shellAt = pieces.findIndex(({ kind, raw }) => kind === 'program' && isShell(removeQuotes(raw)));
   if (shellAt < 0) return undefined;
@@ -142,7 +150,7 @@ export function quoteWord(word: string): string {
 
 function readText(text: string): Piece[] {
   const pieces: Piece[] = [];
-  /** The places in `pieces` of the words of each simple command. */
+  /** For each command between separators such as `;` and `|`, the indexes in `pieces` of its words. */
   const commands: number[][] = [[]];
   let isTarget = false;
   for (const { 0: raw, groups = {} } of text.matchAll(TOKEN)) {
@@ -184,7 +192,10 @@ function readWord(raw: string): Piece {
   return { kind: 'operand', raw, name: '', value: word };
 }
 
-/** A program with a generated name has a value, for which no placeholder may stand. */
+/**
+ * Builds the token for a program's name. A generated name, such as that of a temporary script, counts as a varying
+ * value, although no placeholder may replace it.
+ */
 function toProgram(raw: string): Piece {
   const word = removeQuotes(raw);
   const isGenerated = withoutGeneratedNames(word, '') !== word.replace('*', '');
@@ -199,7 +210,7 @@ function removeQuotes(raw: string): string {
   });
 }
 
-/** The words of a simple command that choose what runs: the program, that of a wrapper, a script or a subcommand. */
+/** Yields the words of one command that choose what runs: wrappers, the program, its script and its subcommands. */
 function* findPrograms(words: readonly string[]): Generator<[index: number, kind: 'program' | 'subcommand']> {
   const programs = findProgramWords(words);
   for (const at of programs) yield [at, 'program'];
@@ -234,8 +245,9 @@ export function programsOf({ pieces }: CommandStructure): string[] {
 }
 
 /**
- * What a command adds to another one, if it has all of that one's structure: an injection has this form. A comment can
- * cut off the rest of the structure.
+ * Describes what a command adds to `base`, such as "a command" for `ping a; id` compared with `ping b`. An injection
+ * has this form. Returns undefined unless the command contains all programs, options and operators of `base`, or adds a
+ * comment, which can hide the rest of them.
  */
 export function findAddition(structure: CommandStructure, base: CommandStructure): string | undefined {
   if (base.isCut || !beginsAlike(structure, base) || structure.shape === base.shape) return undefined;
@@ -253,13 +265,16 @@ export function findAddition(structure: CommandStructure, base: CommandStructure
   }
   if (found < wanted.length && !added.some(({ kind }) => kind === 'comment')) return undefined;
   if (added.length === 0) return structure.inner && base.inner && findAddition(structure.inner, base.inner);
-  // If the base has all of the addition within its values, then the base is the injection.
+  // If the values of `base` contain every added word, then `base` is the injected one of the two commands.
   const swallowed = base.pieces.flatMap(wordsIn);
   if (added.every(({ raw }) => swallowed.includes(raw))) return undefined;
   return describeAddition(added);
 }
 
-/** A substitution in the value of a leading variable changes the name of the first piece. */
+/**
+ * Whether two commands begin with the same token. Assignments to the same variable count as the same, because a
+ * substitution that is injected into the value changes the token's `name`.
+ */
 function beginsAlike({ pieces: [first] }: CommandStructure, { pieces: [ofBase] }: CommandStructure): boolean {
   const [assignment] = /^\w+=/.exec(ofBase?.raw ?? '') ?? [];
   return (
@@ -267,7 +282,7 @@ function beginsAlike({ pieces: [first] }: CommandStructure, { pieces: [ofBase] }
   );
 }
 
-/** An injected quotation mark can turn the structure that follows it into a part of a value. */
+/** Splits a value at its spaces. An injected quote can turn the rest of a command into part of one value. */
 function wordsIn({ value = '' }: Piece): string[] {
   return value.includes(' ') ? value.split(' ') : [];
 }

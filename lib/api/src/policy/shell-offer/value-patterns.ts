@@ -1,53 +1,70 @@
-// What an entry keeps of the values in one place of a text. A trial cannot show that a month, a process ID or a customer
-// stays, so an argument that varies, or that holds a date or a generated name, becomes one placeholder.
+// Decides which words of similar shell commands get a placeholder, and which part of each word stays fixed. A word gets
+// one if it varies, or if it holds a date, a process ID or a generated name, because a limited time of monitoring
+// cannot show that such a value will stay the same.
 import { withoutGeneratedNames } from '../../paths/generated-name.ts';
 import { toSet, toUsualName } from '../../shell/operand-use.ts';
 import { hasMark, marksOf, mayStandFor, replaceMarks } from '../../shell/redaction-mark.ts';
 import { type CommandStructure, NUMBER, type Piece, PLAIN_WORD, programsOf } from './text-structure.ts';
 
-/** The place of a placeholder. */
+/** Describes the values of one word of a shell command that needs a placeholder. */
 export interface ValuePattern {
-  /** The start of the word that all texts share, and that is worth keeping. Only a `?` needs quotes. NUL stands for a credential. */
+  /**
+   * The fixed start of the word, such as `--out=` or `/data/`. NUL stands for a credential in it. Among its characters,
+   * only `?` needs quoting.
+   */
   readonly prefix: string;
-  /** If the word varies only in its credentials: the constant parts around them, after quote removal. */
+  /** If the word varies only in its credentials, the fixed parts around those credentials, without quotes. */
   readonly aroundCredentials: readonly string[] | undefined;
-  /** A value holds a date or a generated name, so it will not come again. */
+  /** True if a value holds a date, a process ID or a generated name, so the same value will not occur again. */
   readonly isGenerated: boolean;
   readonly mayBeEmpty: boolean;
   readonly mayBeNegative: boolean;
-  /** What the values have that not every placeholder takes. A sample keeps a text that adds to it. */
+  /** The features of the values that not every placeholder matches. A sample keeps any command that adds a feature. */
   readonly seen: {
     readonly empty: boolean;
     readonly negative: boolean;
-    /** One stands for all quoting, and one for all beyond ASCII. */
+    /** The unusual characters in the values. `'` stands for all quoted parts, and `é` for all non-ASCII characters. */
     readonly characters: readonly string[];
   };
 }
 
 const MONTHS =
   'Jan(?:uary)?|Feb(?:ruary)?|Mar(?:ch)?|Apr(?:il)?|May|June?|July?|Aug(?:ust)?|Sep(?:tember)?|Oct(?:ober)?|Nov(?:ember)?|Dec(?:ember)?';
-/** A year, also at the start of a time stamp; a date with a short year; a time of day; the name of a month. */
+/**
+ * Matches a year (also at the start of a timestamp), a date with a two-digit year, a time of day, or a month's name.
+ */
 const DATE = new RegExp(
   String.raw`(?<![\dx])20[23]\d(?![\dx])|(?<!\d)(?:20)?[23]\d(?:0[1-9]|1[0-2])(?:[0-3]\d|(?<=\d{6})(?!\d))|` +
     String.raw`(?<![\d./-])\d\d([./-])\d\d\1\d\d(?![\d./-]\d)|(?<![\d:])[0-2]\d:[0-5]\d(?!\d)|(?<![a-zA-Z])(?:${MONTHS})(?![a-z])`,
 );
-/** A process ID stays for the life of a pod. */
+/**
+ * Matches a path that may contain a process ID. The ID can stay the same while a pod lives, and change in the next pod.
+ */
 const PROCESS_FILE = /^\/proc\/\d+|\/(?:te?mp|run|shm)\/\S*(?<![a-z\d])\d+(?![a-z\d])/;
 const PROCESS_TOOLS = toSet('jcmd jmap jstack jstat kill lsof pgrep pkill pmap ps renice taskset top');
 
-/** Each may follow the previous ones: a setting's name, then a URL's scheme and host, or a host and a first directory. */
+/**
+ * The parts of a value's start that a rule keeps if all values share them. They are tried in order: `name=`, then
+ * `https://` or `host:`, and then a host or a first directory up to its `/`.
+ */
 const PREFIXES = [
   /^[a-zA-Z_][\w.]*=/,
   /^(?:[a-z][a-z\d+]*:\/\/|(?![\da-f]{1,4}:)[\w.@-]+:(?=\S))/,
   /^(?:\.{0,2}\/)?[\w.:@-]+\//,
 ];
-/** As `https://app:PASSWORD@host/`, `jdbc:mysql://a,b/` and `https://host?`, with NUL for each credential. */
+/**
+ * Matches a URL up to its path or query, such as `https://app:PASSWORD@host/`, `jdbc:mysql://a,b/` or `https://host?`.
+ * NUL stands for each credential.
+ */
 const UP_TO_PATH = /^(?:[\w.]+=)?[a-z][a-z\d+:]*:\/\/(?:[\w.:%+@\0-]+@)?[\w.:,-]+[/?]/;
 
-/** A sample asks about its kept texts again for each new one. */
+/** Caches whether a token holds a generated name, because a sample checks its commands again for each new command. */
 const generatedPieces = new WeakMap<Piece, boolean>();
 
-/** @param similar commands of one shape. Returns a pattern for each piece that needs a placeholder. */
+/**
+ * Returns, for each token of the commands, the description of its placeholder, or undefined if the token stays fixed.
+ * @param similar commands that differ only in their values
+ */
 export function findPatterns(similar: readonly CommandStructure[]): (ValuePattern | undefined)[] {
   const [first] = similar;
   if (first === undefined) return [];
@@ -64,11 +81,12 @@ export function findPatterns(similar: readonly CommandStructure[]): (ValuePatter
     const kept = findHostWithCredential(values) ?? findSharedPrefix(values);
     const rests = values.map((value) => replaceMarks(value, 'x').slice(kept.length));
     const isNumber = values.every((value) => NUMBER.test(value));
-    // The text of a field can mention a date or a link.
+    // Free text may be empty in a later command. After `name=`, one value with a space or with plain text is enough to
+    // assume free text, because the other values may just mention a date or a link.
     const isFreeText = (piece.name + kept).endsWith('=')
       ? !isNumber && pieces.some((each) => isText(each) || each.value?.includes(' '))
       : kept === '' && !isNumber && pieces.every(isText);
-    // After an option, a negative number is that option's value and no further option.
+    // A number after an option may later be negative, as in `-n -5`, and is then a value and not another option.
     const isOfOption = isNumber && !isGenerated && first.pieces[index - 2]?.kind === 'option';
     const isWholeWord = piece.kind === 'operand' && kept === '';
     const seen = {
@@ -108,13 +126,16 @@ export function holdsGeneratedName(value: string): boolean {
   return DATE.test(name) || PROCESS_FILE.test(name) || withoutGeneratedNames(name, '') !== name;
 }
 
-/** The start of URLs up to their path, if they share it and have a credential. A listed entry's example has `x` for that. */
+/**
+ * Returns the URL up to its path, if all values share that start and one has a redacted credential. A credential counts
+ * as equal to `x`, which replaces the placeholders in the example commands of existing rules.
+ */
 function findHostWithCredential(values: readonly string[]): string | undefined {
   if (!values.some(hasMark)) return undefined;
   const starts = values.map((value) => UP_TO_PATH.exec(replaceMarks(value, '\0'))?.[0] ?? '');
   const isShared = new Set(starts.map((start) => start.replaceAll('\0', 'x'))).size === 1;
   const start = starts[values.findIndex(hasMark)] ?? '';
-  // A generated host will not come again.
+  // Do not keep a generated host name in the rule, because the next command will have another one.
   return isShared && start !== '' && !holdsGeneratedName(start.replace(/^.*[\0@]/, '')) ? start : undefined;
 }
 
@@ -130,7 +151,10 @@ function findSharedPrefix(values: readonly string[]): string {
   return prefix;
 }
 
-/** For example, `a'b c'!` has `'` and `!`. A redaction mark counts as one character. */
+/**
+ * Returns the characters of a token that are not in {@link PLAIN_WORD}. A quoted part counts as `'`, so `a'b c'!`
+ * yields `'` and `!`. Each redacted value adds one item that describes it.
+ */
 function unusualCharactersOf(piece: Piece): string[] {
   const raw = replaceMarks(piece.raw, 'x');
   const unquoted = raw.replaceAll(/'[^']*'|"(?:[^"\\]|\\.)*"|\\./gs, "'").replaceAll(/\P{ASCII}/gu, 'é');

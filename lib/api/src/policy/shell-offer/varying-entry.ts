@@ -1,4 +1,4 @@
-// The one entry for commands of one shape whose values vary, or why there is none.
+// Builds one rule with placeholders for shell commands that differ only in their values, or explains why none is safe.
 import { type AllowedCommand } from '../../resources/allowed-command.ts';
 import { MAX_PREFIX_ARGUMENTS } from '../../resources/limits.ts';
 import { escapeUnprintable } from '../../schema/printable-text.ts';
@@ -16,24 +16,26 @@ import { listSignedEntries, ONE_SIGN_FITS, SIGN_FITS, SIGN_IS_DENIED } from './s
 import { type CommandStructure, type Piece, PLAIN_WORD, quoteWord } from './text-structure.ts';
 import { holdsGeneratedName, type ValuePattern } from './value-patterns.ts';
 
-/** All texts are clauses. */
+/**
+ * A suggested rule, or the reason why there is none. `why` and the caveats are clauses that are inserted into messages.
+ */
 export type VaryingEntry<Entry> =
   | {
       readonly ok: true;
       readonly entry: Entry;
       readonly caveats: readonly string[];
-      /** With wide placeholders also where a program can run the value. No command applies it. */
+      /** The rule with `{}{}` even where a program may run the value. The plugin never applies it on its own. */
       readonly widerEntry?: WideEntry;
-      /** The further entries for a variable's credential that begins with a sign. */
+      /** The extra rules that let a credential in a variable begin with `-`, `+`, `@` or `=`. */
       readonly signedVariables?: readonly string[];
-      /** The same for every credential, also one that a program could then take for an option. */
+      /** Such extra rules for all credentials, including those that a program could then mistake for an option. */
       readonly signedWords?: readonly string[];
     }
   | { readonly ok: false; readonly why: string; readonly widerEntry?: WideEntry };
 
 export interface WideEntry {
   readonly entry: string;
-  /** The further entries for credentials that begin with a sign. */
+  /** The extra rules that let a credential begin with `-`, `+`, `@` or `=`. */
   readonly signed: readonly string[];
 }
 
@@ -41,13 +43,16 @@ const PLAIN_ONLY =
   'the placeholder {} matches only letters, digits and _./:,=+@%-, so a value with quotes or any other character will be denied';
 const UNCONFINED =
   'a value can contain ../, so a placeholder after a directory or a redirection can name any file';
-/** A path below a variable, as in `"$PGDATA/log/a.log"`. */
+/** Matches a path that begins with a variable, such as `"$PGDATA/log/a.log"`. */
 const BELOW_VARIABLE = /^("?\$\{?\w+\}?"?\/)[\w./:,=+@%-]+("?)$/;
-/** A value that begins with a program and continues with its arguments is meant for a second shell. */
+/** Matches a value that looks like a program with arguments. Such a value is probably meant for a second shell. */
 const COMMAND_LINE = /^(?:'[\w./-]+' '|\/\S*bin\/\S+ \S)/;
 const POSITIONAL_PARAMETER = /\$(?:[\d@*]|\{\d\})/g;
 
-/** An entry of `allowedShellCommands`. Each placeholder is the wide one, unless its program can run the value. */
+/**
+ * Builds an entry of `allowedShellCommands` for commands that differ only in their values. Each varying value becomes
+ * `{}{}`, or the stricter `{}` if the program could run the value or the word contains a shell variable.
+ */
 export function toShellEntry(
   similar: readonly CommandStructure[],
   patterns: readonly (ValuePattern | undefined)[],
@@ -104,7 +109,10 @@ export function toShellEntry(
   return { ok: true, entry, caveats, ...signed, ...wider };
 }
 
-/** The further entries for credentials that begin a value, and their caveats. @param words of the entry, one for each piece */
+/**
+ * Returns the extra rules that let credentials begin with `-`, `+`, `@` or `=`, and the caveats to show with them.
+ * @param words the parts of the suggested rule, one for each item of `pieces`
+ */
 function provideForSigns(
   pieces: readonly Piece[],
   words: readonly string[],
@@ -134,7 +142,7 @@ function provideForSigns(
 function toWideWord({ prefix, aroundCredentials, mayBeEmpty, mayBeNegative }: ValuePattern): string {
   if (aroundCredentials !== undefined) {
     const word = aroundCredentials.join(WIDE_PLACEHOLDER);
-    // With quotes around its name, a word is no assignment.
+    // Keep `NAME=` outside the quotes, because the shell does not treat a word with a quoted name as an assignment.
     const [name = ''] = /^[\w-]+=/.exec(word) ?? [];
     return PLAIN_WORD.test(aroundCredentials.join('x')) ? word : name + quoteWord(word.slice(name.length));
   }
@@ -154,8 +162,9 @@ function keepsShellClosed(entry: string): boolean {
 }
 
 /**
- * For a call that is not `sh -c TEXT`: its first arguments with `moreArguments`, if no further argument can choose what
- * runs. That is judged like a placeholder in the same place.
+ * Builds an entry of `allowedCommands` with `moreArguments`, for varying commands that are not `sh -c COMMAND`. The
+ * entry lists the first arguments that all commands share. It is refused if a further argument could choose what runs,
+ * which is checked as for a placeholder in that position.
  */
 export function toPrefixEntry(
   commands: readonly (readonly string[])[],
