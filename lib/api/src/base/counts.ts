@@ -1,11 +1,11 @@
-/** How often each value occurs, in the order of first occurrence. */
+/** Counts how often each value occurs. The map is in the order of first occurrence. */
 export function countEach<Value>(values: readonly Value[]): Map<Value, number> {
   const counts = new Map<Value, number>();
   for (const value of values) counts.set(value, (counts.get(value) ?? 0) + 1);
   return counts;
 }
 
-/** How often each of the keys occurs among the values, zeros included. */
+/** Counts how often each of `keys` occurs among the values. A key that never occurs gets 0. */
 export function countKeys<Key extends string>(
   values: readonly string[],
   keys: readonly Key[],

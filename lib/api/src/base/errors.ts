@@ -1,7 +1,7 @@
-/** Longest chain of causes in the text. */
+/** The most errors in a chain of causes that {@link describeError} includes. */
 const MAX_CAUSES = 8;
 
-/** The command line is invalid; the message names what is expected. */
+/** An error in the command line that the user typed. The message says what was expected. */
 export class UsageError extends Error {
   override readonly name = 'UsageError';
   /** What to do, unless the message implies it. */
@@ -13,13 +13,13 @@ export class UsageError extends Error {
   }
 }
 
-/** An error and its causes in one sentence, without stacks. */
+/** Joins the messages of an error and its causes with colons, without stack traces. */
 export function describeError(error: unknown): string {
   const messages: string[] = [];
   let each = error;
   for (let depth = 0; each !== undefined && depth < MAX_CAUSES; depth++) {
     const message = each instanceof Error ? each.message : describeValue(each);
-    // Many errors contain the message of their cause, or its first line.
+    // Many errors already quote the message of their cause, or its first line, so do not repeat it.
     const [firstLine = ''] = message.trimStart().split('\n', 1);
     if (!messages.some((known) => known.includes(firstLine))) messages.push(message);
     each = each instanceof Error ? each.cause : undefined;
@@ -27,7 +27,9 @@ export function describeError(error: unknown): string {
   return messages.join(': ');
 }
 
-/** The browser page uses this module, and has no `util.inspect`. */
+/**
+ * Formats a thrown value that is not an Error. It avoids `util.inspect`, because this module also runs in the browser.
+ */
 function describeValue(value: unknown): string {
   try {
     return typeof value === 'string' ? `'${value}'` : JSON.stringify(value);

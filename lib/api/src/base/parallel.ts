@@ -1,4 +1,7 @@
-/** Maps `limit` items at a time, in order. After a failure it starts no further item, and throws when the others have ended. */
+/**
+ * Maps items with at most `limit` calls running at once, and returns the results in the order of the items. After a
+ * failure it starts no further call, and throws the first error once the running calls have ended.
+ */
 export async function mapInParallel<T, U>(
   items: readonly T[],
   limit: number,

@@ -1,6 +1,6 @@
 /**
- * Work whose size a tenant decides. It yields wherever it may be interrupted, so that a program can answer others in
- * between. A command-line tool calls {@link finishSteps}.
+ * A computation that can be paused, for work whose size a tenant controls. It yields wherever it may be interrupted, so
+ * that a server can answer other requests in between. A command-line tool runs it at once with {@link finishSteps}.
  */
 export type Steps<Result = void> = Generator<undefined, Result, undefined>;
 

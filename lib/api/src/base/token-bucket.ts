@@ -14,7 +14,7 @@ export interface TokenBucket {
   take(nowMs: number): boolean;
 }
 
-/** The bucket starts full. */
+/** Creates a token bucket that starts full. */
 export function createTokenBucket({ burst, refillMs }: Rate): TokenBucket {
   /** When the next token is available. */
   let nextMs = -Infinity;
@@ -29,8 +29,8 @@ export function createTokenBucket({ burst, refillMs }: Rate): TokenBucket {
 }
 
 /**
- * One bucket for each key. A bucket is forgotten when it is full again. Beyond `maxKeys`, a new key replaces the least
- * recently used one.
+ * Returns a function that looks up the token bucket for a key, and creates it if needed. A bucket is dropped once it is
+ * full again. Beyond `maxKeys`, a new key replaces the least recently used one.
  */
 export function createTokenBuckets(rate: Rate, maxKeys: number): (key: string, nowMs: number) => TokenBucket {
   const buckets = new Map<string, { readonly bucket: TokenBucket; readonly usedMs: number }>();

@@ -1,15 +1,18 @@
 import { type ExecutablePath, parseExecutablePath } from './executable-path.ts';
 
 /**
- * Kubelet keeps the files of a ConfigMap, Secret, projected or downward API volume in a directory named by the time of
- * writing and a random 32-bit number. Users reach them by links beside it.
+ * Matches a path that contains a directory such as `..2026_01_02_03_04_05.123456`. The kubelet keeps the files of a
+ * ConfigMap, Secret, projected or downward API volume in such a directory, which is named after the time of writing and
+ * a random 32-bit number. Programs reach the files through links next to that directory.
  */
 const DATED_DIRECTORY = /^(.*)\/\.\.\d{4}(?:_\d{2}){5}\.\d{1,10}(\/.*)$/;
 
 /** A path as the kernel program looks it up. */
 export interface LookedUpPath {
   readonly path: ExecutablePath;
-  /** The program left out the dated directory. It does so only on read-only mounts. */
+  /**
+   * True if the kernel removed the kubelet's timestamped directory from the path. It does so only on read-only mounts.
+   */
   readonly shortened: boolean;
 }
 
@@ -27,7 +30,10 @@ export function lookedUpInVolume(path: ExecutablePath): LookedUpPath {
   return { path: withoutDatedDirectory(path) ?? path, shortened: true };
 }
 
-/** Whether a list allows the path. An entry with a dated directory allows the same file of every later volume. */
+/**
+ * Whether a list allows the path. An entry with the kubelet's timestamped directory allows that file under any
+ * timestamp.
+ */
 export function isListed(allowed: readonly ExecutablePath[], { path, shortened }: LookedUpPath): boolean {
   if (allowed.includes(path)) return true;
   return shortened && allowed.some((listed) => withoutDatedDirectory(listed) === path);

@@ -1,4 +1,4 @@
-// Converts between the bytes of a path, which the kernel compares, and the text that resources and users have.
+// Converts paths between the bytes that the kernel compares and the text that appears in resources and messages.
 import { fieldError, quote, type Parsed, type PathSegment } from '../schema/field-error.ts';
 
 declare const executablePath: unique symbol;
@@ -10,14 +10,14 @@ declare const executablePath: unique symbol;
 export type ExecutablePath = string & { readonly [executablePath]: true };
 
 /**
- * Only a `file` can be allowed. A `deleted` file has lost its name, a `memfd` never had one, and a `foreignMount` is outside
- * the task's mount namespace and can imitate any path.
+ * What kind of file was executed. Only a `file` can be allowed. A `deleted` file has lost its name, and a `memfd` never
+ * had one. A `foreignMount` is outside the task's mount namespace, and can imitate any path.
  */
 export type ExecutableKind = 'file' | 'deleted' | 'memfd' | 'foreignMount';
 
 /** PATH_MAX of Linux without the terminating NUL. */
 export const MAX_PATH_BYTES = 4095;
-/** Longest text form: an escaped byte takes four characters. */
+/** The longest text form of a path. An escaped byte takes four characters, as in `\xff`. */
 export const MAX_PATH_TEXT_CHARACTERS = 4 * MAX_PATH_BYTES;
 /** Display prefix of a file that exists only in memory. */
 const MEMFD_PREFIX = '/memfd:';
@@ -25,7 +25,7 @@ const MEMFD_PREFIX = '/memfd:';
 const DELETED_SUFFIX = ' (deleted)';
 
 const EXPECTED = 'an absolute path of 2 to 4,095 bytes, as the kernel resolves it';
-/** One or more components, each after a slash, none of them `.` or `..`. */
+/** Matches an absolute path whose components are neither empty nor `.` or `..`. */
 const WELL_FORMED = /^(?:\/(?!\.{1,2}(?:\/|$))[^/]+)+$/;
 /** Matches most paths, and only valid ones. These need no further checks. */
 const ORDINARY = /^(?:\/[\w+-][\w.+-]*)+$/;
@@ -39,7 +39,7 @@ const HEX_DIGITS = Array.from({ length: 128 }, (_, byte) => {
   const value = Number.parseInt(String.fromCharCode(byte), 16);
   return Number.isNaN(value) ? undefined : value;
 });
-/** The text of each byte that is not part of a longer character. */
+/** The text form of each single byte: the character itself if it is printable ASCII, and otherwise an escape. */
 const BYTE_TEXTS = Array.from({ length: 256 }, (_, byte) => {
   if (byte === BACKSLASH) return '\\\\';
   return isPrintableAscii(byte) ? String.fromCharCode(byte) : escapeByte(byte);
@@ -50,8 +50,9 @@ const encoder = new TextEncoder();
 const decoder = new TextDecoder('utf-8', { ignoreBOM: true });
 
 /**
- * Parses a path of a user or resource. Bytes that are not printable UTF-8 are written `\xHH`, a backslash `\\`. Printable
- * ASCII must not be escaped, so that an escape cannot hide a `/` or `.`. `at` is the field path for errors.
+ * Parses a path that a user or a resource gives. Bytes that are not printable UTF-8 are written `\xHH`, and a backslash
+ * is written `\\`. Printable ASCII must not be escaped, so that an escape cannot hide a `/` or `.`.
+ * @param at the field to name in errors
  */
 export function parseExecutablePath(text: string, at: readonly PathSegment[] = []): Parsed<ExecutablePath> {
   if (text.length <= MAX_PATH_BYTES && ORDINARY.test(text))
@@ -75,7 +76,7 @@ export function executablePathFromBytes(
   return checkRules(encode(bytes), bytes.length, at);
 }
 
-/** The bytes that the kernel compares. */
+/** Decodes the escapes of a path, and returns the bytes that the kernel compares. */
 export function executablePathBytes(path: ExecutablePath): Uint8Array {
   if (PLAIN_ASCII.test(path)) return encoder.encode(path);
   const bytes = decode(path);
@@ -83,7 +84,9 @@ export function executablePathBytes(path: ExecutablePath): Uint8Array {
   throw new Error(`invalid ExecutablePath: ${bytes.message}`);
 }
 
-/** Display text for any bytes of any length: `/memfd:NAME` for a memfd, `PATH (deleted)` for an unlinked file. */
+/**
+ * Formats any bytes as a path for display. A memory file is shown as `/memfd:NAME`, a deleted one as `PATH (deleted)`.
+ */
 export function displayExecutable(bytes: Uint8Array, kind: ExecutableKind): string {
   const text = encode(bytes);
   switch (kind) {
@@ -97,17 +100,16 @@ export function displayExecutable(bytes: Uint8Array, kind: ExecutableKind): stri
   }
 }
 
-/** Reverses {@link displayExecutable} for an unlinked file. Undefined for any other text. */
+/** Returns `PATH` for the text `PATH (deleted)`, and undefined for any other text. */
 export function pathOfDeleted(display: string): string | undefined {
   return display.endsWith(DELETED_SUFFIX) ? display.slice(0, -DELETED_SUFFIX.length) : undefined;
 }
 
-/** The part after the last slash. */
 export function fileNameOf(path: string): string {
   return path.slice(path.lastIndexOf('/') + 1);
 }
 
-/** Escapes an argument of a command like a path. */
+/** Escapes a command's argument as paths are escaped: `\xHH` for an unprintable byte, and `\\` for a backslash. */
 export function escapeArgument(argument: string): string {
   return encode(encoder.encode(argument));
 }
@@ -177,7 +179,10 @@ function brokenRule(text: string, byteLength: number): Refusal | undefined {
   };
 }
 
-/** The reversible text form of any bytes: runs of valid UTF-8 as text, every other byte escaped. */
+/**
+ * Converts any bytes to text, reversibly. Printable UTF-8 stays as it is, and backslashes and all other bytes are
+ * escaped.
+ */
 function encode(bytes: Uint8Array): string {
   if (bytes.every((byte) => isPrintableAscii(byte) && byte !== BACKSLASH)) return decoder.decode(bytes);
   const parts: string[] = [];
@@ -185,7 +190,7 @@ function encode(bytes: Uint8Array): string {
     const length = sequenceLength(bytes, at);
     const character = length > 1 ? characterAt(bytes, at, length) : undefined;
     if (character === undefined || UNPRINTABLE.test(character)) {
-      // The further bytes of an unprintable character start no sequence, so they are escaped too.
+      // Escape only this byte. The other bytes of the character begin no valid sequence, so the loop escapes them next.
       parts.push(BYTE_TEXTS[bytes[at++] ?? 0] ?? '');
     } else {
       parts.push(character);
@@ -195,7 +200,9 @@ function encode(bytes: Uint8Array): string {
   return parts.join('');
 }
 
-/** A call of a `TextDecoder` for each character would take ten times as long. */
+/**
+ * Decodes one valid UTF-8 sequence by hand, because calling `TextDecoder` for each character takes ten times as long.
+ */
 function characterAt(bytes: Uint8Array, start: number, length: number): string {
   let codePoint = (bytes[start] ?? 0) & (0xff >> (length + 1));
   for (let index = 1; index < length; index++)
@@ -240,7 +247,7 @@ function decode(text: string): Uint8Array | Refusal {
   const unprintable = UNPRINTABLE.exec(text);
   const printable = text.slice(0, unprintable?.index);
   const bytes = encoder.encode(printable);
-  // An escape is longer than its byte, so the bytes are replaced in place.
+  // Decode within the same array. That is safe because an escape is always longer than the byte that it stands for.
   let length = 0;
   for (let at = 0; at < bytes.length; length++) {
     if (bytes[at] !== BACKSLASH) {
@@ -261,7 +268,10 @@ function decode(text: string): Uint8Array | Refusal {
   return unprintable === null ? bytes.slice(0, length) : describeUnprintable(unprintable[0]);
 }
 
-/** The byte of `\xHH` at `start`. A policy can have 400,000 escapes, which is too many for a regular expression. */
+/**
+ * Returns the byte for the `\xHH` at `start`, or undefined if there is no such escape. It avoids regular expressions,
+ * because a policy can have 400,000 escapes.
+ */
 function readHexEscape(bytes: Uint8Array, start: number): number | undefined {
   const high = HEX_DIGITS[bytes[start + 2] ?? 0];
   const low = HEX_DIGITS[bytes[start + 3] ?? 0];
@@ -269,7 +279,7 @@ function readHexEscape(bytes: Uint8Array, start: number): number | undefined {
   return 16 * high + low;
 }
 
-/** @param byte what the refused escape stands for, if it is one */
+/** Describes a backslash sequence that a path may not contain. `byte` is its value, if it is a well-formed `\xHH`. */
 function describeEscape(escape: string, byte: number | undefined): Refusal {
   if (byte === undefined) {
     return {

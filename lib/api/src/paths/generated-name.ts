@@ -5,41 +5,52 @@ import { isBroad } from './pattern-suggestion.ts';
 
 const TEMPORARY_DIRECTORY = /\/(?:\.?te?mp|\.?cache|shm)\//;
 
-/** Generated wherever it is: PyInstaller's directory, a UUID, a long hash, a random or time-based number. */
+/**
+ * Matches the parts of a name that count as generated in any directory: the suffix of PyInstaller's `_MEI…`, a UUID, a
+ * long hash, or a number of ten or more digits.
+ */
 const RANDOM =
   /(?<=^_MEI)\w{6,}|[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}|(?<![a-z0-9])[0-9a-f]{24,}(?![a-z0-9])|\d{10,}/gi;
-/** Generated among temporary files: also a hash, a shorter number, and the names of Python's `tempfile` and of libffi. */
+/**
+ * Matches the parts of a name that count as generated in a temporary file. Besides {@link RANDOM}, these are shorter
+ * hashes and numbers, and the names that Python's `tempfile` and libffi create.
+ */
 const TEMPORARY = new RegExp(
   `${RANDOM.source}|(?<![a-z0-9])(?=[a-f]*\\d)[0-9a-f]{8,}(?![a-z0-9])|\\d{5,}|(?<=^tmp)[a-z0-9_]{8}(?=\\.|$)|(?<=^ffi)[a-z0-9]{6}$`,
   'gi',
 );
 /**
- * The end of `mktemp -d NAME.XXXXXX`. One name in ten looks like a word, so the form alone decides. A wrong guess costs
- * little, because the container can write to the listed directory too.
+ * Matches the random end of a directory from `mktemp -d NAME.XXXXXX`. One such name in ten looks like a word, so only
+ * the length is checked. A wrong guess costs little, because the container can write to the exact directory too.
  */
 const TEMPLATE_SUFFIX = /(?<=[^.]\.)(?:[A-Za-z0-9]{6}|[A-Za-z0-9]{10})$/;
-/** Words in camel case, possibly with an acronym or a number at the end. */
+/** Matches ordinary words in camel case, which may end with an acronym or a number, and so are not random. */
 const WORDS = /^[A-Z]?[a-z]+(?:[A-Z][a-z]{2,})*(?:[A-Z]{3,}|\d{1,3})?$/;
-/** A git server writes the same hooks into each bare repository, and keeps the repositories in a directory per owner. */
+/**
+ * Matches a hook in a bare git repository, such as `/data/OWNER/NAME.git/hooks/update`. A git server writes the same
+ * hooks into every repository.
+ */
 const GIT_HOOK = /^(?<root>(?:\/[^/]+)+?)(?<owner>\/[^/]+)?\/[^/]+\.git(?<hook>\/hooks\/.+)$/;
 
 /**
- * A pattern that also matches the next name, if a part of the path is generated at each start or for each repository.
- * @param file `isCreated`: the container wrote it. `hasSiblings`: a generated directory holds more files that are needed.
- * `isOnWritableVolume`: its directories are then judged like those of temporary files.
+ * Suggests a pattern for a path in which a part is generated, such as `/tmp/build123456/run`, so that the next name
+ * matches too. Returns undefined if no part looks generated, or if no valid and narrow pattern exists.
+ * @param file `isCreated` means that the container wrote the file. `hasSiblings` means that other files in its
+ * generated directory are needed too. With `isOnWritableVolume`, its directories are treated as temporary ones.
  */
 export function generatedPattern(
   path: ExecutablePath,
   file: { readonly isCreated: boolean; readonly hasSiblings: boolean; readonly isOnWritableVolume?: boolean },
 ): PathPattern | undefined {
-  // A tenant's file name must not become a wildcard, and an escape must not be cut.
+  // Skip paths with `*`, because a tenant's file name must not become a wildcard. Skip paths with a backslash too,
+  // because inserting a wildcard could cut an escape sequence in two.
   if (/[*\\]/.test(path)) return undefined;
   const seen = lookedUpInVolume(path).path;
   const forHook = file.isOnWritableVolume === true ? gitHookPattern(seen) : undefined;
   if (forHook !== undefined) return forHook;
   let directory = '';
   const names = seen.split('/').map((name, index, all) => {
-    // The first directory is at or above the volume's mount point.
+    // The top-level directory is the volume's mount point or lies above it, so the container did not create it.
     const isWritten =
       index === all.length - 1 ? file.isCreated : file.isOnWritableVolume === true && index > 1;
     const isTemporary = isWritten || TEMPORARY_DIRECTORY.test(directory);
@@ -64,7 +75,7 @@ function gitHookPattern(path: ExecutablePath): PathPattern | undefined {
   return pattern.ok ? pattern.value : undefined;
 }
 
-/** Replaces each generated part of a name or a path that has no star. Nothing else is known of the file. */
+/** Replaces the generated part of each component of a path with `replacement`. The path must not contain `*`. */
 export function withoutGeneratedNames(path: string, replacement: string): string {
   let directory = '';
   const names = path.split('/').map((name) => {
@@ -75,12 +86,15 @@ export function withoutGeneratedNames(path: string, replacement: string): string
   return names.join('/');
 }
 
-/** The name of a file or directory that a container has made, with a star for its generated parts. */
+/**
+ * Replaces the generated part of a temporary file's or directory's name with `*`, so `jna123456.tmp` becomes
+ * `jna*.tmp`.
+ */
 export function withTemporaryWildcard(name: string, kind: 'file' | 'directory'): string {
   return withWildcard(kind === 'directory' ? name.replace(TEMPLATE_SUFFIX, '*') : name, true);
 }
 
-/** Replaces everything from the first generated part to the last. */
+/** Replaces the generated parts of a name, and everything between them, with a single `*`. */
 function withWildcard(name: string, isTemporary: boolean): string {
   const marked = name.replaceAll(isTemporary ? TEMPORARY : RANDOM, '*');
   const starred = isTemporary ? marked.replaceAll(/[A-Za-z0-9]{6,}/g, withoutRandomSuffix) : marked;
@@ -90,7 +104,7 @@ function withWildcard(name: string, isTemporary: boolean): string {
   return `${prefix.slice(0, affixBytes)}*${(rest.at(-1) ?? '').slice(-affixBytes)}`;
 }
 
-/** `mkstemp` and `mktemp` end a name with 6 to 10 random letters and digits. */
+/** Replaces the end of a word with `*` if it looks like the 6 to 10 random characters of `mkstemp` or `mktemp`. */
 function withoutRandomSuffix(run: string, offset: number): string {
   if (WORDS.test(run) || !/.[A-Z]/.test(run.slice(-10)) || /^[A-Z]+$/.test(run)) return run;
   const isOwnWord = offset > 0 && run.length <= 10;

@@ -1,4 +1,4 @@
-// Patterns of paths: their syntax, their limits in the BPF program, and a matcher that agrees with that program.
+// Parses path patterns, checks them against the kernel program's limits, and matches them exactly as that program does.
 import { executablePathBytes, parseExecutablePath, type ExecutablePath } from './executable-path.ts';
 import { fieldError, quote, type Parsed, type PathSegment } from '../schema/field-error.ts';
 
@@ -13,11 +13,11 @@ export type PathPattern = string & { readonly [pathPattern]: true };
 /** The limits of the BPF program. A test compares them with bpf/abi.h. */
 export const PATTERN_LIMITS = {
   bytes: 505,
-  /** Before the component of the first wildcard. */
+  /** The most bytes of the directory that precedes the first wildcard. */
   directoryBytes: 248,
-  /** Before, and after, a `*` in its component. */
+  /** The most bytes before a `*`, and the most bytes after it, within its path component. */
   affixBytes: 63,
-  /** Components from the first wildcard to the second. */
+  /** The most path components from the first wildcard to the second. */
   distance: 31,
   shapesPerDirectory: 16,
 } as const;
@@ -30,10 +30,10 @@ const EXPECTED = 'a path with one or two wildcards: "*" within a component, or a
 
 /** Where the wildcards of a pattern are. Patterns that differ only in their literal bytes have the same shape. */
 export interface PatternShape {
-  /** The bytes before and after each `*` in its component. */
+  /** For each `*`, the number of bytes before it and after it within its path component. */
   readonly stars: readonly (readonly [prefix: number, suffix: number])[];
   readonly subtree: boolean;
-  /** Components from the first wildcard to the last. */
+  /** The number of path components from the first wildcard to the last. */
   readonly distance: number;
 }
 
@@ -70,8 +70,9 @@ function problemOf(pattern: PathPattern): string | undefined {
 }
 
 /**
- * Returns the shape, and the directory before the first wildcard with its final slash.
- * @param bytes a pattern after {@link toByteString}
+ * Splits a pattern into the directory before its first wildcard (with the final slash) and the positions of its
+ * wildcards.
+ * @param bytes the pattern, converted with {@link toByteString}
  */
 export function splitPattern(bytes: string): {
   readonly directory: string;
@@ -86,7 +87,7 @@ export function splitPattern(bytes: string): {
   return { directory, shape: { stars, subtree: components.at(-1) === SUBTREE, distance } };
 }
 
-/** Returns the first pattern that exceeds the limit of shapes in its directory. */
+/** Returns the first pattern that gives its directory more different wildcard positions than the kernel can store. */
 export function findExcessShape(patterns: readonly PathPattern[]): PathPattern | undefined {
   if (patterns.length <= PATTERN_LIMITS.shapesPerDirectory) return undefined;
   const byDirectory = new Map<string, Set<string>>();
@@ -99,7 +100,7 @@ export function findExcessShape(patterns: readonly PathPattern[]): PathPattern |
   });
 }
 
-/** An allow-list is matched against many paths. */
+/** Caches each list of patterns split into components, because one list is matched against many paths. */
 const splitLists = new WeakMap<readonly PathPattern[], readonly (readonly string[])[]>();
 
 /** Returns the first pattern that matches a path. Compares bytes, like the BPF program. */
@@ -119,7 +120,7 @@ export function findPattern(
   });
 }
 
-/** Whether the pattern can match the path itself, or a file below it. */
+/** Whether the pattern can match the directory itself, or a file below it. */
 export function reachesInto(pattern: PathPattern, directory: string): boolean {
   const names = toByteString(Buffer.from(directory.replace(/\/$/, ''))).split('/');
   const components = toByteString(pattern).split('/');
@@ -142,7 +143,9 @@ function startsAlike(components: readonly string[], names: readonly string[]): b
   });
 }
 
-/** One character per byte (Latin-1). */
+/**
+ * Converts a path into a string with one character per byte (Latin-1), so that lengths and comparisons are in bytes.
+ */
 export function toByteString(path: ExecutablePath | PathPattern | Uint8Array): string {
   if (typeof path !== 'string') return Buffer.from(path).toString('latin1');
   return PLAIN_ASCII.test(path) ? path : toByteString(executablePathBytes(path as ExecutablePath));

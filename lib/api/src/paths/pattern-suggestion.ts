@@ -4,11 +4,14 @@ import { findPattern, parsePathPattern, type PathPattern } from './path-pattern.
 
 export interface PatternSuggestion {
   readonly pattern: PathPattern;
-  /** The paths that it replaces. */
+  /** The allowed paths that the pattern would replace. */
   readonly paths: readonly ExecutablePath[];
 }
 
-/** Text that will change, even if only one value was seen. A version that follows letters keeps its major number. */
+/**
+ * Matches parts of a name that are expected to change, even if only one value was seen: UUIDs, hashes, dates, versions
+ * and long numbers. In a name such as `python3.11`, the major version is not matched.
+ */
 const CHANGING = new RegExp(
   [
     /[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}/,
@@ -23,12 +26,15 @@ const CHANGING = new RegExp(
     .join('|'),
   'gi',
 );
-/** Also numbers that count as generated only where they differ. Those in `base64` and `sha256sum` never do. */
+/**
+ * Matches what {@link CHANGING} matches, and also smaller numbers, which count as generated only if they differ between
+ * paths. The digits in `base64` and `sha256sum` never match.
+ */
 const GENERATED = new RegExp(`${CHANGING.source}|(?<![a-z0-9])\\d+(?![a-z0-9])|\\d{4,}`, 'gi');
 
 const PROGRAM_DIRECTORIES = ['/bin', '/sbin', '/usr/bin', '/usr/sbin', '/usr/local/bin', '/usr/local/sbin'];
 
-/** Whether a pattern allows any file of a system directory for programs. */
+/** Whether a pattern matches every file in a system directory for programs, as `/usr/bin/*` does. */
 export function isBroad(pattern: PathPattern): boolean {
   return PROGRAM_DIRECTORIES.some(
     (directory) => findPattern([pattern], Buffer.from(`${directory}/\x01`)) !== undefined,
@@ -37,7 +43,8 @@ export function isBroad(pattern: PathPattern): boolean {
 
 /** Suggests patterns for paths that differ only in generated text, and for single paths with a version, date or hash. */
 export function suggestPatterns(allowed: readonly ExecutablePath[]): readonly PatternSuggestion[] {
-  // A tenant's file name must not become a wildcard, and an escape must not be cut.
+  // Skip paths with `*`, because a tenant's file name must not become a wildcard. Skip paths with a backslash too,
+  // because inserting a wildcard could cut an escape sequence in two.
   const candidates = allowed.filter((path) => !/[*\\]/.test(path));
   const groups = Map.groupBy(candidates, (path) =>
     namesOf(path)
@@ -66,7 +73,7 @@ function namesOf(path: ExecutablePath): readonly string[] {
   return lookedUpInVolume(path).path.split('/');
 }
 
-/** Replaces everything from the first match to the last. */
+/** Replaces all matches of `generated` in a name, and everything between them, with a single `*`. */
 function withStar(name: string, generated: RegExp): string {
   return name.replaceAll(generated, '*').replace(/\*.*\*/, '*');
 }

@@ -1,17 +1,21 @@
-// Patterns for names that vary without looking generated, such as those of repositories or customers. Other paths are
-// the evidence.
+// Suggests patterns for names that vary but do not look generated, such as the names of repositories or customers. The
+// varying part is found by comparing a path with similar paths.
 import { lookedUpInVolume } from './dated-directory.ts';
 import type { ExecutablePath } from './executable-path.ts';
 import { parsePathPattern, type PathPattern } from './path-pattern.ts';
 import { isBroad } from './pattern-suggestion.ts';
 
-/** The index of the first component that may vary. The first directory is at or above a volume's mount point. */
+/**
+ * The index of the first path component that may get a wildcard. The top-level directory never does, because it is a
+ * volume's mount point or lies above it.
+ */
 const FIRST_VARYING = 2;
 
 /**
- * A pattern for a path and those others that differ from it only in one or two directories. It keeps the file's name.
- * @param entry a path without a star of its own, or a pattern
- * @param others paths and patterns. One that would need a third wildcard is left out.
+ * Suggests a pattern that covers `entry` and those of `others` that differ from it in only one or two directories, such
+ * as `/data/a/run` and `/data/b/run`. The file name stays fixed.
+ * @param entry a pattern, or a path that contains no literal `*`
+ * @param others paths and patterns. One that would need a third wildcard is ignored.
  */
 export function directoryPattern(
   entry: ExecutablePath | PathPattern,
@@ -33,8 +37,8 @@ export function directoryPattern(
 }
 
 /**
- * A pattern for a file and a listed one of the same directory. Two programs of one directory are no such pair, unless
- * their names have the same length and the same start up to a separator.
+ * Suggests a pattern such as `/data/jobs/run-*` for a file and an allowed file in the same directory. Their names must
+ * have the same length, and the same start up to a `.`, `_` or `-`, so that unrelated programs are not combined.
  */
 export function fileNamePattern(path: ExecutablePath, listed: readonly string[]): PathPattern | undefined {
   if (/[*\\]/.test(path)) return undefined;
@@ -52,7 +56,9 @@ export function fileNamePattern(path: ExecutablePath, listed: readonly string[])
   return undefined;
 }
 
-/** Keeps what two names share up to a separator, and a common extension. Each name may have a star. */
+/**
+ * Combines two names, which may contain `*`, into one that matches both. `app-a.git` and `app-b.git` yield `app-*.git`.
+ */
 function joinNames(one: string, other: string): string {
   if (coversName(one, other)) return one;
   if (coversName(other, one)) return other;
@@ -69,7 +75,7 @@ function coversName(name: string, other: string): boolean {
   return other.startsWith(start) && other.slice(start.length).endsWith(end);
 }
 
-/** Up to the last separator that both names share before any star. */
+/** Returns the common start of two names, up to and including its last `.`, `_` or `-`. It never contains a `*`. */
 function commonStart(one: string, other: string): string {
   let end = 0;
   while (end < one.length && one[end] === other[end] && one[end] !== '*') end++;

@@ -1,7 +1,7 @@
 export interface ContainerRuntime {
-  /** `containerd`, `cri-o` or another. */
+  /** The runtime's name, such as `containerd` or `cri-o`. */
   readonly name: string;
-  /** Such as `2.1.9`; undefined where it is not known. */
+  /** The runtime's version, such as `2.1.9`, or undefined if it is not known. */
   readonly version: string | undefined;
 }
 
@@ -12,7 +12,7 @@ export interface RuntimeSetting {
 }
 
 const NRI_SINCE = { containerd: [2, 0], 'cri-o': [1, 30] } as const;
-/** The first versions with a validator, see {@link hasValidator}. */
+/** The first version of each runtime that has NRI's default validator. See {@link hasValidator}. */
 export const VALIDATOR_SINCE = { containerd: [2, 2], 'cri-o': [1, 35] } as const;
 
 const NRI_SETTINGS = {
@@ -45,7 +45,9 @@ export function nriSetting({ name }: ContainerRuntime): RuntimeSetting | undefin
   return isRuntime(name) ? NRI_SETTINGS[name] : undefined;
 }
 
-/** The setting that enables the validator; undefined for an unknown runtime. */
+/**
+ * Returns the setting that makes a runtime refuse containers while a required NRI plugin is missing, if it is known.
+ */
 export function validatorSetting({ name }: ContainerRuntime): RuntimeSetting | undefined {
   return isRuntime(name) ? VALIDATOR_SETTINGS[name] : undefined;
 }

@@ -1,8 +1,8 @@
 const CSI_DRIVER = 'csi.cert-manager.io';
-/** Kubernetes sets these taints for conditions that pass. */
+/** The prefix of the taints that Kubernetes itself sets for temporary conditions of a node, such as `not-ready`. */
 const CONDITION_TAINTS = 'node.kubernetes.io/';
 
-/** The fields that are read. The API server has validated them. */
+/** The fields of the Kubernetes objects that this file reads. The API server has already validated them. */
 interface Pod {
   readonly spec?: { readonly volumes?: readonly { readonly csi?: { readonly driver: string } }[] };
   readonly status?: { readonly phase?: string };
@@ -25,7 +25,10 @@ export interface MissingDriver {
   readonly isTainted: boolean;
 }
 
-/** Explains why a pod waits, if it mounts a certificate from cert-manager's CSI driver and its node has no driver. */
+/**
+ * Explains why a pod is pending, if it mounts a certificate from cert-manager's CSI driver and its node lacks that
+ * driver.
+ */
 export function findMissingDriver(
   objects: Record<'pod' | 'node' | 'csiNode', object>,
 ): MissingDriver | undefined {

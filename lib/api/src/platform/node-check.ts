@@ -1,8 +1,8 @@
 import { list, object, oneOf, text, tolerant, type ValueOf } from '../schema/validators.ts';
 
 /**
- * With the value `json`, `agent check` prints a {@link NodeCheckReport}. It is a variable because earlier agents refuse
- * an unknown flag.
+ * If this environment variable is `json`, `agent check` prints a {@link NodeCheckReport}. It is not a flag, because
+ * older agents reject flags that they do not know.
  */
 export const CHECK_FORMAT_VARIABLE = 'CHECK_FORMAT';
 
@@ -17,6 +17,6 @@ const checkedProperty = object(
 
 export const nodeCheckReport = tolerant(object({ checks: list(checkedProperty, { max: 100 }) }, {}));
 
-/** One property of a node. The agent cannot run while one is `missing`. */
+/** The result of one check of a node. The agent cannot run on the node while any check has the state `missing`. */
 export type CheckedProperty = ValueOf<typeof checkedProperty>;
 export type NodeCheckReport = ValueOf<typeof nodeCheckReport>;

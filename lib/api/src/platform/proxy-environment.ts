@@ -29,7 +29,10 @@ function isLoopback(host: string): boolean {
   return host === 'localhost' || host === '::1' || (isIP(host) === 4 && host.startsWith('127.'));
 }
 
-/** A NO_PROXY entry is `*`, a CIDR range, or an address or domain suffix with an optional port. */
+/**
+ * Whether a host matches one entry of NO_PROXY, which is `*`, a CIDR range, or an address or domain with an optional
+ * port.
+ */
 function isMatch({ host, port }: Record<'host' | 'port', string>, entry: string): boolean {
   if (entry === '') return false;
   if (entry === '*') return true;

@@ -1,20 +1,23 @@
 import { isScalar, isSeq, parseAllDocuments } from 'yaml';
 
 /**
- * Pod annotation: the NRI plugins without which the container runtime's validator refuses a container, as a YAML list.
- * The suffix `/pod` means the same; with `/container.NAME` it is for that container alone.
+ * The pod annotation that lists, in YAML, the NRI plugins without which the container runtime refuses to start a
+ * container. The key can have the suffix `/pod`, which means the same, or `/container.NAME` for a single container.
  */
 export const REQUIRED_PLUGINS_ANNOTATION = 'required-plugins.noderesource.dev';
 /** The name by which the agent registers with the container runtime. */
 export const AGENT_PLUGIN = 'runtime-enforcer-agent';
-/** Far more than any list of plugins; deep nesting takes the parser seconds. */
+/** The longest annotation that is parsed. No real list is that long, and deep nesting would take the parser seconds. */
 const MAX_CHARACTERS = 10_000;
 
-/** What the validator reads for one container. */
+/** The NRI plugins that a pod's annotations require for one container. */
 export interface PluginRequirement {
-  /** The annotation that applies. */
+  /** The key of the annotation that applies to the container. */
   readonly annotation: string;
-  /** Undefined where the value cannot be read as a list of names: the validator then refuses the container. */
+  /**
+   * The names of the plugins. Undefined if the value is not a list of names, in which case the runtime refuses the
+   * container.
+   */
   readonly plugins: readonly string[] | undefined;
 }
 
@@ -31,7 +34,7 @@ export function pluginRequirement(
   return undefined;
 }
 
-/** The validator reads the first document, and every scalar as text. */
+/** Parses the annotation's value as the runtime does: only the first YAML document, with every scalar read as text. */
 function pluginNames(value: string): readonly string[] | undefined {
   if (value.length > MAX_CHARACTERS) return undefined;
   let contents: unknown;
@@ -42,7 +45,7 @@ function pluginNames(value: string): readonly string[] | undefined {
     if (document.errors.length > 0) return undefined;
     ({ contents } = document);
   } catch {
-    // Nested too deeply for the parser.
+    // The parser throws if the value is nested too deeply.
     return undefined;
   }
   if (contents === null || (isScalar(contents) && contents.value === null)) return [];

@@ -78,7 +78,7 @@ export interface Span {
   readonly untilMs: number;
 }
 
-/** The times that the kernel needs in order to tell which files a pod's init containers have written. */
+/** The times that the kernel needs in order to decide which files a pod's init containers have written. */
 export interface InitTimes {
   /** For each volume name, the spans in which only init containers could write it: one per run, the earliest first. */
   readonly spans: ReadonlyMap<string, readonly Span[]>;
@@ -254,7 +254,9 @@ export function findSpan({ initContainers }: InitLayout, volume: InitVolume, run
   return { fromMs, untilMs: Math.max(fromMs, Math.min(firstOther, whole.untilMs)) };
 }
 
-/** Tells from a file's change time whether an init container left the file. Mirrors `date_file` in bpf/init_file.h. */
+/**
+ * Decides from a file's change time whether an init container left the file. Mirrors `date_file` in bpf/init_file.h.
+ */
 export function dateFile(spans: readonly Span[], { isCurrent }: InitTimes, changedMs: number): InitFile {
   if (spans.some(({ fromMs, untilMs }) => changedMs >= fromMs && changedMs < untilMs)) return 'Left';
   const [first] = spans;

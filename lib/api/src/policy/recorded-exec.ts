@@ -129,7 +129,7 @@ function toRecordedAttempt(exec: RecordedExec): ExecAttempt {
   const { reason } = exec;
   const facts: Writable<FileFacts> = isUnderstood(exec) ? toFileFacts(exec) : {};
   if (reason === 'Changed') facts.fileState ??= 'Modified';
-  // Build the exec even without a usable path, because the matcher still tells whether the container is restricted.
+  // Build the exec even without a usable path, because the matcher still decides whether the container is restricted.
   return toAttempt(isOpaque(exec) ? undefined : listablePath(exec), {
     ...facts,
     ...toCallFacts(exec),

@@ -4,17 +4,26 @@ import { flag, list, object, oneOf, report, text, type Check } from '../schema/v
 import { MAX_COMMAND_ARGUMENTS, MAX_COMMAND_BYTES, MAX_PREFIX_ARGUMENTS } from './limits.ts';
 import type { Writable } from '../base/writable.ts';
 
-/** Arguments with which a program may be started although its caller violates a condition. */
+/**
+ * An entry of `allowedCommands`: the arguments with which a program may be started although a rule on callers or
+ * arguments, such as `shells: Deny`, would deny it.
+ */
 export interface AllowedCommand {
-  /** The whole argument vector, as in a pod's spec. */
+  /** The program and all of its arguments, as in the `command` of a pod's spec. */
   readonly command: readonly string[];
-  /** Absent means `Runtime`: probes, hooks and `kubectl exec`. `Anyone` adds the programs of the container. */
+  /**
+   * Who may run the command. The default `Runtime` means probes, hooks and `kubectl exec`. `Anyone` also includes the
+   * programs of the container.
+   */
   readonly startedBy?: 'Runtime' | 'Anyone';
-  /** Further arguments may follow. */
+  /** If true, `command` is only the beginning, and any further arguments may follow. */
   readonly moreArguments?: boolean;
 }
 
-/** The bytes around the arguments of a command in the allow-list of the kernel. */
+/**
+ * The bytes that enclose a command in the kernel's allow-list. The first byte says who may start the command, and the
+ * last byte says whether further arguments may follow.
+ */
 export const COMMAND_MARKS = { runtime: 'R', program: 'P', exact: '.', more: '+' } as const;
 
 const fields = object(
@@ -37,7 +46,7 @@ export const allowedCommand: Check<AllowedCommand> = (input, at, findings) => {
   return problem === undefined ? entry : report(findings, [...at, 'command'], problem);
 };
 
-/** Why the kernel cannot compare a command, if it cannot. */
+/** Returns why the kernel cannot compare a command (it is empty or too long), or undefined if the kernel can. */
 export function findCommandProblem({ command, moreArguments }: AllowedCommand) {
   if (command.length === 0)
     return { message: 'the command is empty', expected: 'a program and its arguments' };
@@ -57,17 +66,17 @@ export function findCommandProblem({ command, moreArguments }: AllowedCommand) {
   };
 }
 
-/** The size of the arguments in the kernel, each with its NUL. */
+/** Returns the size of a command in bytes as the kernel counts it, with a NUL after each argument. */
 export function commandBytes(command: readonly string[]): number {
   return command.reduce((sum, argument) => sum + Buffer.byteLength(argument) + 1, 0);
 }
 
-/** Equal exactly for entries that allow the same. */
+/** Returns a map key that is equal for two entries exactly if they are equal apart from written-out defaults. */
 export function commandKey(entry: AllowedCommand): string {
   return JSON.stringify(withoutCommandDefaults(entry));
 }
 
-/** The entry without the fields that have their default. */
+/** Returns the entry without the fields that have their default value. */
 export function withoutCommandDefaults({
   command,
   startedBy,
@@ -79,18 +88,24 @@ export function withoutCommandDefaults({
   return entry;
 }
 
-/** One line of JSON, which `policy set` reads: only the arguments if the other fields have their defaults. */
+/**
+ * Formats an entry as one line of JSON that `policy set` accepts. If all other fields have their defaults, the result
+ * is just the list of arguments, such as `["ls","-l"]`.
+ */
 export function formatCommand(entry: AllowedCommand): string {
   const plain = withoutCommandDefaults(entry);
   return escapeInQuotes(JSON.stringify(Object.keys(plain).length === 1 ? plain.command : plain));
 }
 
-/** Keeps the first of equal entries. */
+/** Removes repeated entries, and keeps the first of each. */
 export function uniqueCommands(commands: readonly AllowedCommand[]): AllowedCommand[] {
   return [...Map.groupBy(commands, commandKey).values()].flatMap((equal) => equal.slice(0, 1));
 }
 
-/** The entries of a command in the allow-list of the kernel, escaped like paths: a mark, each argument with its NUL, an end. */
+/**
+ * Encodes a command for the kernel's allow-list, escaped like a path. `ls -l` becomes `Rls\x00-l\x00.`, enclosed in
+ * {@link COMMAND_MARKS}. With `startedBy: Anyone`, a second entry begins with `P`.
+ */
 export function toCommandEntries({ command, startedBy, moreArguments }: AllowedCommand): string[] {
   const { runtime, program, exact, more } = COMMAND_MARKS;
   const vector = escapeArgument(`${command.join('\0')}\0`);

@@ -16,43 +16,68 @@ export const POLICY_LABEL = `${GROUP}/policy`;
 export const MODE_LABEL = `${GROUP}/mode`;
 /** Proposal annotation: the name of the policy that promotion creates. */
 export const POLICY_NAME_ANNOTATION = `${GROUP}/policy-name`;
-/** Proposal label: `monitor` or `protect` asks for a policy made from the proposal. */
+/**
+ * Proposal label: with the value `monitor` or `protect`, it asks the controller to promote the proposal in that mode.
+ */
 export const PROMOTE_LABEL = `${GROUP}/promote`;
-/** Policy label: the `shortName` of the proposal that it was made from. */
+/** Policy label: the proposal from which the policy was promoted, shortened with `shortName` to fit a label. */
 export const PROMOTED_FROM_LABEL = `${GROUP}/promoted-from`;
-/** Policy label: the ClusterWorkloadPolicy that manages it. */
+/** Policy label: marks a WorkloadPolicy as the copy of a cluster policy. The value is the cluster policy's name. */
 export const CLUSTER_POLICY_LABEL = `${GROUP}/cluster-policy`;
-/** Policy annotation: a JSON summary of the observations of the promoted proposal. */
+/** Policy annotation: a JSON summary of what learning had observed when the policy was promoted from its proposal. */
 export const EVIDENCE_ANNOTATION = `${GROUP}/evidence`;
 /** Namespace label: `warn` or `deny` requires new pods to name a policy. Pod label: `exempt` opts out. */
 export const REQUIRE_POLICY_LABEL = `${GROUP}/require-policy`;
-/** Pod annotation, set at admission where a policy is required: the default that covered the pod when it was created. */
+/**
+ * Pod annotation: the namespace's default policy that covered the pod when it was created. The admission webhook sets
+ * it in namespaces that require a policy.
+ */
 export const NAMESPACE_DEFAULT_ANNOTATION = `${GROUP}/namespace-default`;
-/** Pod annotation, set at admission: the managed policy that existed when the pod was created. Agents wait for it. */
+/**
+ * Pod annotation, set by the admission webhook: the name of the cluster policy's copy that existed in the namespace
+ * when the pod was created. An agent that has not received that policy yet waits for it.
+ */
 export const MANAGED_POLICY_ANNOTATION = `${GROUP}/managed-policy`;
-/** Policy annotation prefix, followed by a violation's id; the value is the reason. */
+/**
+ * Prefix of the policy annotation that acknowledges a violation. The violation's ID follows; the value is the reason.
+ */
 export const ACKNOWLEDGE_ANNOTATION_PREFIX = `${GROUP}/acknowledge-`;
-/** Policy annotation prefix, followed by a violation's id. Admission sets it to the user who asks for the acknowledgement. */
+/**
+ * Prefix of the policy annotation in which the admission webhook records who acknowledged a violation. The violation's
+ * ID follows the prefix.
+ */
 export const ACKNOWLEDGED_BY_ANNOTATION_PREFIX = `${GROUP}/acknowledged-by-`;
 /** Policy annotation, set at admission: the user, time and generation of the last change of the spec, as JSON. */
 export const CHANGED_BY_ANNOTATION = `${GROUP}/changed-by`;
 
-/** Policy annotation, set at admission: the fingerprints of the exceptions that each user has written, as JSON. */
+/** Policy annotation, set by the admission webhook: JSON that maps each user to hashes of the exceptions they wrote. */
 export const GRANTED_BY_ANNOTATION = `${GROUP}/granted-by`;
-/** Policy annotation, set at admission: the fingerprints of the spec's exceptions with an end, by the time of their grant. */
+/**
+ * Policy annotation, set by the admission webhook: JSON that maps a time to the hashes of the exceptions that were
+ * written then. It covers only the exceptions in the spec that have an end time.
+ */
 export const GRANTED_AT_ANNOTATION = `${GROUP}/granted-at`;
 
-/** Policy annotation: the exceptions that a command has given an end, as JSON. Policy label: its digest. */
+/**
+ * The key of both a policy annotation, which holds the temporary exceptions as JSON, and a policy label, which holds a
+ * digest of that annotation. See temporary-exceptions.ts.
+ */
 export const TEMPORARY_EXCEPTIONS_KEY = `${GROUP}/temporary-exceptions`;
-/** The field manager of the plugin's other writes. */
+/** The field manager with which the plugin writes everything except temporary exceptions. */
 export const PLUGIN_MANAGER = 'kubectl-runtime_enforcer';
-/** Writes that label and annotation. Flux removes what a field manager named `kubectl…` has written. */
+/**
+ * The field manager with which temporary exceptions are written. It differs from {@link PLUGIN_MANAGER} because Flux
+ * removes whatever a field manager named `kubectl…` has written.
+ */
 export const TEMPORARY_EXCEPTIONS_MANAGER = 'runtime-enforcer-exceptions';
-/** On the chart's objects, unless the chart is a dependency of another. */
+/** Annotation on the Helm chart's objects. It is absent if the chart was installed as a dependency of another chart. */
 export const ROOT_CHART_ANNOTATION = `${GROUP}/root-chart`;
 
 export const DEFAULT_NAMESPACE = 'default';
 
-/** The label of every pod of the product. It counts only in the product's namespace. */
+/**
+ * The label that every pod of Runtime Enforcer has. Tenants can set it too, so it counts only in the product's
+ * namespace.
+ */
 export const PRODUCT_LABEL = 'app.kubernetes.io/part-of';
 export const PRODUCT = 'runtime-enforcer';

@@ -6,7 +6,7 @@ import {
   WORKLOAD_POLICY_PROPOSAL_PLURAL,
 } from './api-names.ts';
 
-/** The product's own kinds, as the API's paths name them. */
+/** The group, version and plural of the product's three resources, from which their API paths are built. */
 export const WORKLOAD_POLICIES = { group: GROUP, version: VERSION, plural: WORKLOAD_POLICY_PLURAL } as const;
 export const WORKLOAD_POLICY_PROPOSALS = {
   group: GROUP,

@@ -9,7 +9,7 @@ import type { ObjectMeta } from './object-meta.ts';
 /** Who wrote one generation of a spec. */
 export interface SpecChange {
   readonly user: string;
-  /** RFC 3339 */
+  /** The time of the change, in RFC 3339 format. */
   readonly time: string;
   readonly generation: number;
 }
@@ -24,7 +24,9 @@ export function toUserName(name: string): string {
   return truncate(escapeUnprintable(name.slice(0, 2 * MAX_USER_CHARACTERS)), MAX_USER_CHARACTERS);
 }
 
-/** Who last changed the spec. Undefined if admission has not recorded the current generation. */
+/**
+ * Returns who last changed a policy's spec, or undefined if the admission webhook has not recorded the latest change.
+ */
 export function lastChangeOf({
   annotations,
   generation,

@@ -4,10 +4,13 @@ import { POLICY_PHASES, usage } from './workload-policy-status.ts';
 import { dnsLabel } from '../schema/kubernetes-name.ts';
 import { list, object, oneOf, text, wholeNumber, type ValueOf, withDefaults } from '../schema/validators.ts';
 
-/** Entries of each list of namespaces in a status. */
+/** The most entries in each list of namespaces in a cluster policy's status. */
 export const MAX_STATUS_NAMESPACES = 20;
 
-/** The sum over the managed policies of a cluster policy. The four states add up to `selectedNamespaces`. */
+/**
+ * The status of a cluster policy, which sums up its copies in all namespaces. The counts of ready, transitioning,
+ * failed and overridden namespaces add up to `selectedNamespaces`.
+ */
 export type ClusterPolicyStatus = ValueOf<typeof clusterPolicyStatus>;
 export type NamespaceIssue = ValueOf<typeof issue>;
 export type NamespaceViolations = ValueOf<typeof violations>;
@@ -43,7 +46,9 @@ export const clusterPolicyStatus = withDefaults(
     {},
     {
       observedGeneration: count,
-      /** The digest of the temporary exceptions that the status describes. They change no generation. */
+      /**
+       * The digest of the temporary exceptions that this status reflects. Editing them does not change the generation.
+       */
       observedTemporaryExceptions: text({ max: 63 }),
       phase: oneOf(POLICY_PHASES),
       ...usage,
@@ -52,7 +57,7 @@ export const clusterPolicyStatus = withDefaults(
       transitioningNamespaces: count,
       failedNamespaces: count,
       overriddenNamespaces: count,
-      /** Failed namespaces, then overridden ones, each sorted by name. */
+      /** The failed namespaces, and then those in which another cluster policy wins. Each group is sorted by name. */
       namespacesWithIssues: list(issue, { max: MAX_STATUS_NAMESPACES }),
       ...counts,
       /** The namespaces with the most active violations. */

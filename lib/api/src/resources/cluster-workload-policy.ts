@@ -33,14 +33,16 @@ const MAX_PRIORITY = 1000;
 const MAX_SELECTOR_TERMS = 64;
 const MAX_SELECTOR_VALUES = 1000;
 
-/** Rules for every container in the namespaces that it selects. Absent fields have their defaults. */
+/**
+ * A parsed cluster policy, with defaults filled in. It has rules for all containers in the namespaces that it selects.
+ */
 export interface ClusterWorkloadPolicy {
   readonly metadata: Omit<ObjectMeta, 'namespace'>;
   readonly spec: ClusterWorkloadPolicySpec;
   readonly status?: ClusterPolicyStatus;
-  /** Why temporary exceptions of the stored policy have no effect. */
+  /** Set if the stored policy has temporary exceptions that are being ignored. The text says why. */
   readonly exceptionProblem?: string;
-  /** Set if this is only the outline of the stored policy. See policy-outline.ts. */
+  /** Set if the stored spec could not be parsed, so that the rules here are empty stand-ins. See policy-outline.ts. */
   readonly unreadable?: { readonly cause: string };
 }
 
@@ -94,10 +96,10 @@ const spec = withDefaults(
     { mode: oneOf(POLICY_MODES), executables },
     {
       namespaceSelector,
-      /** Of several policies that select a namespace, the highest applies, then the first by name. */
+      /** If several cluster policies select a namespace, the highest priority applies, and then the first by name. */
       priority: wholeNumber({ min: -MAX_PRIORITY, max: MAX_PRIORITY }),
       exceptions: clusterExceptions,
-      /** Additions to the rules that only report, beside the enforced ones. */
+      /** Further rules that are being tested. They only report violations, while the other rules stay enforced. */
       trial: object({ executables }, { exceptions: clusterExceptions }),
     },
   ),
@@ -109,7 +111,7 @@ const clusterWorkloadPolicy: Check<ClusterWorkloadPolicy> = mapped(
     {
       apiVersion: oneOf([API_VERSION]),
       kind: oneOf([CLUSTER_WORKLOAD_POLICY_KIND]),
-      // Managed policies carry the name in a label.
+      // The name must fit into a label, because each copy of the policy in a namespace has it as a label value.
       metadata: objectMeta(MAX_LABEL_CHARACTERS),
       spec,
     },
@@ -130,12 +132,12 @@ function* withTemporaryExceptions(
   return { ok: true, value: { ...policy, spec: whole } };
 }
 
-/** Reads a ClusterWorkloadPolicy from what JSON or YAML yields. Every unknown field of the spec is an error. */
+/** Validates a ClusterWorkloadPolicy that was parsed from JSON or YAML. An unknown field in the spec is an error. */
 export function parseClusterWorkloadPolicy(input: unknown): Parsed<ClusterWorkloadPolicy> {
   return finishSteps(withTemporaryExceptions(parseWith(clusterWorkloadPolicy, input)));
 }
 
-/** {@link parseClusterWorkloadPolicy} for a program that must answer others meanwhile. */
+/** Does the same as {@link parseClusterWorkloadPolicy}, but in steps, so that a server can answer others in between. */
 export function* parseClusterInSteps(input: unknown): Steps<Parsed<ClusterWorkloadPolicy>> {
   return yield* withTemporaryExceptions(yield* parseInSteps(clusterWorkloadPolicy, input));
 }

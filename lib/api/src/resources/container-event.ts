@@ -1,10 +1,12 @@
 /** Source of the Events that agents write. */
 export const AGENT_COMPONENT = 'runtime-enforcer-agent';
 
-/** Reasons of the Events about a container. The newest Event reflects its current state. */
+/**
+ * The reasons of the Events that agents write about a container. The newest Event shows the container's current state.
+ */
 export const CONTAINER_EVENT = {
   refused: 'ContainerRefused',
-  /** Starts after it was refused, or is enforceable again. */
+  /** The container started after it had been refused, or its policy can be enforced again. */
   bound: 'ContainerBound',
   boundLate: 'ContainerBoundLate',
   unenforced: 'ContainerUnenforced',
@@ -12,7 +14,10 @@ export const CONTAINER_EVENT = {
   notEnforceable: 'ContainerNotEnforceable',
 } as const;
 
-/** Part of every error with which an agent refuses a container. The runtime passes on nothing but that text. */
+/**
+ * Every error with which an agent refuses a container contains this text. Other programs recognise a refusal by it,
+ * because the container runtime passes on only the error's text.
+ */
 export const REFUSAL_MARK = 'was prevented from starting by runtime-enforcer';
 
 /** The `fieldPath` of a container in an Event about its pod. */
@@ -20,24 +25,30 @@ export function containerFieldPath(containerName: string): string {
   return `spec.containers{${containerName}}`;
 }
 
-/** The time in which a container ran without a policy that already existed at its start. */
+/** A period in which a container ran without its policy, although the policy existed when the container started. */
 export interface UncheckedStart {
   readonly policyName: string;
-  /** Milliseconds since 1970. */
+  /** The start of the period. Both times are in milliseconds since 1970. */
   readonly fromMs: number;
   readonly untilMs: number;
 }
 
 const UNCHECKED_START = /ran unchecked from (\S{20}) to (\S{20}), although policy ([a-z0-9.-]+) existed/;
 
-/** Continues the name of a container in the message of `ContainerBoundLate`. Later plugins parse it, so it must not change. */
+/**
+ * Returns the part of a `ContainerBoundLate` Event's message that follows the container's name. The plugin parses this
+ * text, also in later releases, so it must not change.
+ */
 export function describeUncheckedStart({ policyName, fromMs, untilMs }: UncheckedStart): string {
   const format = (seconds: number): string => new Date(seconds * 1_000).toISOString().replace('.000', '');
   const [from, until] = [format(Math.floor(fromMs / 1_000)), format(Math.ceil(untilMs / 1_000))];
   return `ran unchecked from ${from} to ${until}, although policy ${policyName} existed`;
 }
 
-/** Undefined for any other Event, such as that of a new policy or of an agent up to 0.6.0. */
+/**
+ * Reads from a `ContainerBoundLate` Event when the container ran without its policy. Returns undefined if the Event
+ * does not say, for example because the policy was newer than the container, or an agent up to 0.6.0 wrote it.
+ */
 export function parseUncheckedStart(
   event: Readonly<Record<'reason' | 'message', string>>,
 ): UncheckedStart | undefined {

@@ -18,18 +18,20 @@ export const POLICY_MODES = ['monitor', 'protect'] as const;
 export interface ContainerRules {
   /** Overrides the mode of the policy. */
   readonly mode?: PolicyMode;
-  /** The entry only adds to `defaultRules`. `rulesOf` returns the result. */
+  /** If true, these rules add to `defaultRules` instead of replacing them. `rulesOf` returns the merged result. */
   readonly extendsDefault?: boolean;
   readonly executables: ExecutableRules;
 }
 
-/** The settings of rule-settings.ts, of which two always have a value. */
+/** A container's `executables` (see rule-settings.ts), with `allowed` and `otherMountNamespaces` always filled in. */
 export type ExecutableRules = Settings & Required<Pick<Settings, 'allowed' | 'otherMountNamespaces'>>;
 
-/** By container name: init, sidecar, main and ephemeral containers alike. */
+/** The rules for each container name. Init, sidecar, main and ephemeral containers are all treated alike. */
 export type RulesByContainer = ReadonlyMap<string, ContainerRules>;
 
-/** Changes some fields of a container's rules. Without `rules`, starts from an empty allow-list. */
+/**
+ * Returns a container's rules with some fields of `executables` replaced. Without `rules`, the allow-list starts empty.
+ */
 export function withExecutables(
   rules: Partial<ContainerRules> | undefined,
   changes: Settings,
@@ -39,8 +41,8 @@ export function withExecutables(
 }
 
 /**
- * The rules of an entry that extends `defaults`: the entries of both lists, and the entry's mode and switches where it
- * has them.
+ * Merges a container's own rules into `defaults`. Lists are joined. The container's mode and on/off settings win where
+ * it sets them.
  */
 export function extendRules(
   defaults: ContainerRules | undefined,

@@ -2,23 +2,25 @@ import { parseExecutablePath } from '../paths/executable-path.ts';
 import { report, type Check } from '../schema/validators.ts';
 
 /**
- * Where an exec came from: the container's own process tree; a command run in the container from outside
- * (`kubectl exec`, a probe or a lifecycle hook); found running. Only learning has `probe`: it compares the program with the
- * commands in the pod's spec.
+ * Where an exec came from:
+ * - `entrypoint`: the container's own process tree.
+ * - `exec`: a command that was run from outside, by `kubectl exec`, a probe or a lifecycle hook.
+ * - `probe`: such a command whose program the pod's spec names. Only learning distinguishes it from `exec`.
+ * - `snapshot`: no exec was seen, but the process was found running.
  */
 export type ExecOrigin = (typeof EXEC_ORIGINS)[number];
 
 export const EXEC_ORIGINS = ['entrypoint', 'exec', 'probe', 'snapshot', 'unknown'] as const;
 
-/** The container runtime starts the container's first program. */
+/** The caller that is recorded when the container runtime starts a container's first program. */
 export const FIRST_PROGRAM = 'FirstProgram';
-/** The container runtime starts a later program: a probe, a hook or `kubectl exec`. */
+/** The caller that is recorded when the container runtime starts a probe, a hook or the command of `kubectl exec`. */
 export const RUNTIME = 'Runtime';
 
-/** Who called `execve`: {@link FIRST_PROGRAM}, {@link RUNTIME}, or the display path of the file that the calling process runs. */
+/** Who made an exec: {@link FIRST_PROGRAM}, {@link RUNTIME}, or the path of the program that called `execve`. */
 export type ExecCaller = string;
 
-/** A caller that a user names. */
+/** Validates a caller that a user has written, which is a program's path, `FirstProgram` or `Runtime`. */
 export const execCaller: Check<ExecCaller> = (input, at, findings) => {
   if (input === FIRST_PROGRAM || input === RUNTIME) return input;
   const path = typeof input === 'string' ? parseExecutablePath(input) : undefined;
@@ -29,7 +31,7 @@ export const execCaller: Check<ExecCaller> = (input, at, findings) => {
   });
 };
 
-/** The caller as a noun phrase. */
+/** Describes a caller for use in a sentence, such as "the runtime" or "/usr/bin/bash". */
 export function describeCaller(caller: ExecCaller): string {
   if (caller === FIRST_PROGRAM) return 'the runtime as the first program';
   return caller === RUNTIME ? 'the runtime' : caller;

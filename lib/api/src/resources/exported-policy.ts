@@ -27,7 +27,7 @@ interface StoredPolicy {
   readonly spec?: unknown;
 }
 
-/** The starts of the annotations that record what happened to one stored object. */
+/** Prefixes of the annotations that record the history of one stored object. An export leaves them out. */
 const HISTORY = [
   'kubectl.kubernetes.io/last-applied-configuration',
   ACKNOWLEDGE_ANNOTATION_PREFIX,
@@ -37,7 +37,7 @@ const HISTORY = [
   GRANTED_AT_ANNOTATION,
   GRANTED_BY_ANNOTATION,
 ];
-/** The API server sets these again. */
+/** Default values that an export leaves out, because the API server fills them in again. */
 const DEFAULTS = new Map<string, unknown>([
   ['autoBind', false],
   ['unlistedContainers', 'allow'],
@@ -46,8 +46,9 @@ const DEFAULTS = new Map<string, unknown>([
 ]);
 
 /**
- * A policy as a repository keeps it: without status, defaults, temporary exceptions and the metadata of the server. Lists keep their order,
- * because applying another one would be a change. Fields that this version does not know are kept.
+ * Converts a stored policy into the form to keep in a git repository, without status, defaults, temporary exceptions
+ * and server-set metadata. Fields that this release does not know are kept. Lists keep their order, because applying a
+ * reordered list would count as a change.
  */
 export function toExported({ kind = '', metadata, spec }: StoredPolicy): PlainObject {
   const { name, namespace, labels = {}, annotations = {} } = withStoredExceptions(metadata, undefined);
@@ -69,7 +70,7 @@ function withoutDefaults(value: unknown): unknown {
   if (Array.isArray(value)) return value.map(withoutDefaults);
   if (typeof value !== 'object' || value === null) return value;
   const kept = Object.entries(value).filter(([key, each]) => DEFAULTS.get(key) !== each);
-  // The keys of a selector are labels, which can have any name.
+  // Leave `matchLabels` untouched, because its keys are labels, which may be named like a field with a default.
   return sorted(kept.map(([key, each]) => [key, key === 'matchLabels' ? each : withoutDefaults(each)]));
 }
 
@@ -77,13 +78,18 @@ function sorted<Value>(entries: readonly (readonly [string, Value])[]): Record<s
   return Object.fromEntries(entries.toSorted(([one], [other]) => compareText(one, other)));
 }
 
-/** The YAML of a serialized policy's spec. Equal for specs that differ only in defaults, or in an order without effect. */
+/**
+ * Returns a policy's spec as YAML for comparing. Specs that differ only in defaults or irrelevant order yield equal
+ * text.
+ */
 export function toComparableText({ spec }: PlainObject): string {
   const { mode, ...others } = asSets(withoutDefaults(spec)) as PlainObject;
   return yamlText({ spec: { mode, ...others } });
 }
 
-/** Sorts lists, and drops repeated entries and what is empty. Exceptions and the words of a command keep their order. */
+/**
+ * Sorts all lists, and drops repeated entries and empty fields. Exceptions and a command's arguments keep their order.
+ */
 function asSets(value: unknown, field = ''): unknown {
   if (Array.isArray(value)) {
     const items = value.map((each) =>
@@ -95,7 +101,7 @@ function asSets(value: unknown, field = ''): unknown {
   }
   if (typeof value !== 'object' || value === null || field === 'matchLabels') return value;
   const fields = Object.entries(value).map(([name, each]) => [name, asSets(each, name)] as const);
-  // Empty rules allow nothing, which differs from no rules.
+  // Keep the empty rules of a container and empty `defaultRules`. They allow nothing, which differs from no rules.
   const isAbsent = (name: string, each: unknown): boolean =>
     field !== 'rulesByContainer' && name !== 'defaultRules' && /^(?:\[\]|\{\})$/.test(JSON.stringify(each));
   return Object.fromEntries(fields.filter(([name, each]) => !isAbsent(name, each)));

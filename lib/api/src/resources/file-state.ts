@@ -12,7 +12,10 @@ import type { Writable } from '../base/writable.ts';
 export type FileState = (typeof FILE_STATES)[number];
 export const FILE_STATES = ['Image', 'Volume', 'Created', 'Modified', 'Metadata'] as const;
 
-/** How a file was executed: by exec, from a script's first line, as a mapping, or as an interpreter's argument. */
+/**
+ * How a file was run: by exec (`Program`), through the `#!` line of a script (`Interpreter`), mapped into memory as
+ * code (`Library`), or as an interpreter's argument (`Script`).
+ */
 export type FileUse = (typeof FILE_USES)[number];
 export const FILE_USES = ['Program', 'Interpreter', 'Library', 'Script'] as const;
 
@@ -25,21 +28,23 @@ export const FILE_USES = ['Program', 'Interpreter', 'Library', 'Script'] as cons
 export type InitFile = (typeof INIT_FILES)[number];
 export const INIT_FILES = ['Left', 'Changed', 'Unknown'] as const;
 
-/** Each continues "on a volume, ". */
+/** The description of each {@link InitFile}, worded to follow "on a volume, " in a message. */
 export const INIT_FILE_WORDS: Readonly<Record<InitFile, string>> = {
   Left: 'left by an init container',
   Changed: 'written after the init containers had finished',
   Unknown: 'and the node cannot determine whether an init container wrote it',
 };
 
-/** Reported only under rules that compare files with the image. */
+/** Facts about a file that was run. The kernel reports them only if the rules compare files with the image. */
 export interface FileFacts {
   readonly fileState?: FileState;
   readonly loadedAs?: FileUse;
   /** The file is on a volume that the container cannot write, which `readOnlyVolumes: Allow` would allow. */
   readonly readOnlyVolume?: boolean;
   readonly initFile?: InitFile;
-  /** A memory file is mapped with `MAP_SHARED`, as by a compiler. A loader maps it privately. */
+  /**
+   * True if a memory file is mapped with `MAP_SHARED`, as a JIT compiler does. A library loader maps files privately.
+   */
   readonly sharedMapping?: boolean;
 }
 
@@ -55,7 +60,7 @@ export function isChanged(state: FileState | undefined): boolean {
   return state !== undefined && state !== 'Image' && state !== 'Volume';
 }
 
-/** The facts of a file as names, for a table: `Volume`, `InitLeft`. */
+/** Returns short names for the facts of a file, such as `Volume` and `InitLeft`, to show in a table. */
 export function nameFileFacts({ fileState, readOnlyVolume, initFile, sharedMapping }: FileFacts): string[] {
   const names = [
     readOnlyVolume === true ? 'ReadOnlyVolume' : fileState,
@@ -65,7 +70,7 @@ export function nameFileFacts({ fileState, readOnlyVolume, initFile, sharedMappi
   return names.filter((name) => name !== undefined);
 }
 
-/** Copies the fields that have a known value. */
+/** Copies the {@link FileFacts} from an object, and leaves out values that this release does not know. */
 export function toFileFacts(source: Readonly<Partial<Record<keyof FileFacts, unknown>>>): FileFacts {
   const fileState = FILE_STATES.find((known) => known === source.fileState);
   const loadedAs = FILE_USES.find((known) => known === source.loadedAs);

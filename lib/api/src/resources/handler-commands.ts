@@ -1,7 +1,7 @@
 import { isObject } from '../schema/validators.ts';
 
 export const PROBES = ['startupProbe', 'readinessProbe', 'livenessProbe'] as const;
-/** Annotations of a pod. Velero runs their commands through the exec API. */
+/** The pod annotations that define Velero's backup and restore hooks. Velero runs them like `kubectl exec`. */
 const BACKUP_HOOKS = [
   'hook.backup.velero.io/command',
   'pre.hook.backup.velero.io/command',
@@ -9,15 +9,18 @@ const BACKUP_HOOKS = [
   'post.hook.restore.velero.io/command',
 ] as const;
 export const HOOKS = ['postStart', 'preStop', ...BACKUP_HOOKS] as const;
-/** Linux starts no program with a longer argument. Repeated references could otherwise exhaust the memory. */
+/**
+ * The most characters that `$(NAME)` references in a container's probes may expand to. Linux starts no program with a
+ * longer argument, and repeated references could otherwise exhaust the memory.
+ */
 const MAX_EXPANDED_CHARACTERS = 131_072;
 
-/** The field of a container or of its `lifecycle`, or the annotation, that has a probe or hook. */
+/** The name of a probe or hook: a field of the container or of its `lifecycle`, or a Velero annotation. */
 export type HandlerName = (typeof PROBES)[number] | (typeof HOOKS)[number];
 
 /**
- * The arguments with which the kubelet starts the exec probes and hooks of an untrusted container. It expands nothing
- * in hooks. In probes it uses only `value` of `env`, as it is written.
+ * Returns the command of each exec probe and hook in a container's spec, which is untrusted input. Like the kubelet, it
+ * expands `$(NAME)` in probes from the literal `value` fields of `env`, and expands nothing in hooks.
  */
 export function handlerCommandsOf(container: unknown): ReadonlyMap<HandlerName, readonly string[]> {
   const values = new Map(
@@ -40,8 +43,8 @@ export function handlerCommandsOf(container: unknown): ReadonlyMap<HandlerName, 
 }
 
 /**
- * The spec of an untrusted pod or pod template, with the backup hooks of its annotations among the `lifecycle` hooks of
- * their containers. A hook that names no container runs in the first.
+ * Returns the spec of a pod or pod template, with the Velero hooks from its annotations added to the `lifecycle` of
+ * their containers. A hook that names no container belongs to the first one. The input is untrusted.
  */
 export function specWithHooks<Spec>(pod: {
   readonly metadata?: unknown;
@@ -63,7 +66,7 @@ export function specWithHooks<Spec>(pod: {
   return { ...pod.spec, containers };
 }
 
-/** A JSON array, or else the name of a program. */
+/** Parses the annotation of a Velero hook, which is either a JSON array of arguments or the name of a program. */
 function parseHook(text: string): unknown {
   try {
     return text.startsWith('[') ? JSON.parse(text) : [text];
@@ -72,7 +75,7 @@ function parseHook(text: string): unknown {
   }
 }
 
-/** Kubernetes replaces `$(NAME)` if the pod defines the variable, and `$$` by `$`. */
+/** Expands a text as Kubernetes does: `$(NAME)` becomes the variable's value if it is defined, and `$$` becomes `$`. */
 export function expandReferences(text: string, lookUp: (name: string) => string | undefined): string {
   return text.replaceAll(/\$\$|\$\(([\w.-]+)\)/g, (whole, name?: string) =>
     name === undefined ? '$' : (lookUp(name) ?? whole),
@@ -91,7 +94,7 @@ function itemsOf(json: unknown): readonly unknown[] {
   return Array.isArray(json) ? json.filter((item) => item !== null) : [];
 }
 
-/** YAML reads an unquoted `true` or `5` as another type. */
+/** Converts a scalar to a string, because YAML parses an unquoted `true` or `5` as a boolean or a number. */
 function textOf(json: unknown): string {
   return typeof json === 'string' || typeof json === 'number' || typeof json === 'boolean'
     ? String(json)

@@ -1,57 +1,80 @@
-/** Bounds of what tenants may put into the resources. The CRDs state the same numbers; a test compares them. */
+/**
+ * This file holds the limits on what the resources may contain. The CRDs state the same numbers, and a test compares
+ * them.
+ */
 
 export const MAX_CONTAINERS = 64;
 export const MAX_PATHS_PER_CONTAINER = 1000;
 export const MAX_COMMANDS_PER_CONTAINER = 100;
-/** Arguments of a command or a violation, including the program, and of a command with `moreArguments`. */
+/**
+ * The most arguments of an allowed command or a violation, including the program. The next limit is for
+ * `moreArguments`.
+ */
 export const MAX_COMMAND_ARGUMENTS = 32;
 export const MAX_PREFIX_ARGUMENTS = 4;
-/** Their size, each with its NUL. With its marks and the number of its allow-list, a command fits a key of 1 KiB. */
+/**
+ * The most bytes of a command, with a NUL after each argument. The kernel's key of 1 KiB also holds the ID of the
+ * allow-list and one byte at each end of the command.
+ */
 export const MAX_COMMAND_BYTES = 1018;
-/** The lists of all entries that extend `defaultRules`, each with its copy: what one object could hold written out. */
+/**
+ * The most characters in the lists of all containers with `extendsDefault`, where each counts its own copy of
+ * `defaultRules`. It equals what one Kubernetes object could hold if the lists were written out.
+ */
 export const MAX_MERGED_CHARACTERS = 1536 * 1024;
-/** Paths that learning collects in one proposal, all containers together. */
+/** The most paths that learning collects in one proposal, for all containers together. */
 export const MAX_LEARNED_PATHS = 100;
-/** Their total UTF-8 size. Each is stored up to four times: allow-list, observation, and `managedFields` of both. */
+/**
+ * The most bytes of all learned paths in one proposal. Each path is stored up to four times: in the allow-list, in the
+ * status, and in the `managedFields` of both.
+ */
 export const MAX_LEARNED_BYTES = 16 * 1024;
-/** Pod names, and node names, in one observation. */
+/** The most pod names, and the most node names, that a proposal records for one learned program. */
 export const MAX_OBSERVED_NAMES = 10;
-/** Nodes listed in a policy's status; the last entry marks truncation. */
+/** The most nodes in each list of a policy's status. If there are more, the last entry says that the list was cut. */
 export const MAX_STATUS_NODES = 20;
-/** The excluded nodes that a status names. On Fargate, each pod has a node of its own. */
+/**
+ * The most nodes that a status names as unable to run an agent. There can be many: on Fargate, each pod has its own.
+ */
 export const MAX_EXCLUDED_NODES = 250;
-/** The nodes in `status.podNodes`: the largest cluster that Kubernetes supports, and a tenth more. */
+/** The most nodes in `status.podNodes`. That is the largest cluster that Kubernetes supports, plus a tenth. */
 export const MAX_POD_NODES = 5_500;
 export const MAX_VIOLATION_RECORDS = 100;
-/** JSON size of each of the two violation lists in a status. An object is limited to 1.5 MiB. */
+/** The most bytes of JSON in each of a status's two lists of violations. Kubernetes limits an object to 1.5 MiB. */
 export const MAX_VIOLATION_RECORD_BYTES = 192 * 1024;
-/** Log positions of agents in one status. */
+/** The most entries in `status.mergedFrom`, which records how far each agent's log has been counted. */
 export const MAX_MERGE_POSITIONS = 5_000;
 export const MAX_INCARNATION_CHARACTERS = 128;
-/** Length of the name of a Kubernetes user, and the users in one violation. */
+/** The longest user name that is stored. The next limit is the most users that one violation records. */
 export const MAX_USER_CHARACTERS = 253;
 export const MAX_MATCHED_USERS = 3;
 export const MAX_CONDITIONS = 16;
-/** Length of a message in a status, in characters. */
+/** The longest message in a status, in characters. */
 export const MAX_MESSAGE_CHARACTERS = 1024;
-/** Images in one observation. */
+/** The most images that a proposal records for one learned program. */
 export const MAX_OBSERVED_IMAGES = 3;
 export const MAX_IMAGE_CHARACTERS = 512;
-/** Callers in one observation, the shell texts of one caller, and the files that kept running. */
+/**
+ * The most callers that a proposal records for one learned program. The next two limits are for the shell commands of
+ * one caller, and for the programs that kept running in a container.
+ */
 export const MAX_OBSERVED_CALLERS = 16;
 export const MAX_OBSERVED_TEXTS = 8;
 export const MAX_OBSERVED_PROCESSES = 16;
-/** Texts and callers of one shell that are kept with their counts. */
+/** The most combinations of caller and shell command that a proposal records, with their counts, for one shell. */
 export const MAX_OBSERVED_SHELL_STARTS = 64;
-/** Scripts from which one interpreter has started a program. */
+/** The most scripts that a proposal records for one interpreter that started a program. */
 export const MAX_OBSERVED_SCRIPTS = 4;
-/** Libraries and interpreters of one container that are not from its image. Generated names count once. */
+/**
+ * The most libraries and interpreters from outside the image that a proposal records for one container. Files that
+ * differ only in a generated part of their name count once.
+ */
 export const MAX_OBSERVED_LOADS = 32;
-/** Size of a recorded command, as every supported kernel can compare it. */
+/** The largest command that learning records, in bytes. Every supported kernel can compare a command of this size. */
 export const MAX_OBSERVED_TEXT_BYTES = 506;
-/** Host files of one container that are kept as evidence. */
+/** The most files of the host that a proposal records for one container. */
 export const MAX_OBSERVED_HOST_FILES = 5;
-/** Programs of the probes and hooks of one container. */
+/** The most programs of probes and hooks that a proposal records for one container. */
 export const MAX_HOOK_COMMANDS = 16;
-/** Length of such a program's name, and of its path. */
+/** The longest name, and the longest path, that a proposal records for the program of a probe or hook. */
 export const MAX_HOOK_COMMAND_CHARACTERS = 256;

@@ -1,10 +1,13 @@
 import { MAX_INCARNATION_CHARACTERS, MAX_MERGE_POSITIONS } from './limits.ts';
 import { list, object, text, wholeNumber, type Check, type ValueOf } from '../schema/validators.ts';
 
-/** Incarnations kept per node: during a handover, both agents are read. */
+/** The most logs per node whose position is kept. While a new agent takes over from an old one, both logs are read. */
 export const MAX_INCARNATIONS = 2;
 
-/** The last entry of an agent's log that a status counts. Written together with the counts. */
+/**
+ * How far a status has counted one agent's log. `incarnation` is the ID of that log, and `sequence` numbers the last
+ * counted entry. The position is written in the same update as the counts.
+ */
 export type MergePosition = ValueOf<typeof position>;
 
 const position = object(
@@ -18,12 +21,12 @@ const position = object(
 
 export const mergePositions: Check<MergePosition[]> = list(position, { max: MAX_MERGE_POSITIONS });
 
-/** Equal for positions in the same sequence. */
+/** Returns a map key that identifies one log of one node. */
 export function sequenceKey({ nodeName, incarnation }: Omit<MergePosition, 'sequence'>): string {
   return JSON.stringify([nodeName, incarnation]);
 }
 
-/** The highest sequence number by {@link sequenceKey}. */
+/** Returns the highest counted entry of each log, by {@link sequenceKey}. */
 export function positionsByKey(positions: readonly MergePosition[]): Map<string, number> {
   const byKey = new Map<string, number>();
   for (const each of positions) {
@@ -34,8 +37,8 @@ export function positionsByKey(positions: readonly MergePosition[]): Map<string,
 }
 
 /**
- * Advances positions; they never decrease. The result is ordered by last update and keeps two incarnations per node. At the
- * limit, the least recently updated positions are dropped.
+ * Merges new positions into those of a status. A position never moves backwards. The result has the most recently
+ * updated positions last, and drops the oldest beyond two per node or {@link MAX_MERGE_POSITIONS} in total.
  */
 export function advancePositions(
   positions: readonly MergePosition[],

@@ -1,15 +1,18 @@
 import type { Observation, HookCommand } from './workload-policy-proposal.ts';
 
 /**
- * The cumulative observation of one executable in one container on one node; a newer one replaces the older. Agents report
- * it, and only the controller writes it to the proposal's status.
+ * What one node has learned so far about one program in one container. A newer report replaces the older one. Agents
+ * send these reports, and only the controller writes them into the proposal's status.
  */
 export interface NodeObservation extends Observation {
   readonly namespace: string;
-  /** Name of the proposal, in that namespace. */
+  /** The name of the proposal in `namespace`. */
   readonly proposal: string;
-  /** A later proposal of the same name does not count it. Absent if the agent is older, or has not read the proposal. */
+  /**
+   * The proposal's UID, which keeps a later proposal of the same name from counting this report. It is absent if the
+   * agent has not read the proposal, or is of an older release.
+   */
   readonly proposalUid?: string;
-  /** Of the whole container. One of its observations carries them. */
+  /** The programs of the container's probes and hooks. Only one of the container's reports includes them. */
   readonly hookCommands?: readonly HookCommand[];
 }

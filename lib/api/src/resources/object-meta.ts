@@ -28,7 +28,9 @@ export interface ObjectMeta {
   readonly ownerReferences: readonly OwnerReference[];
 }
 
-/** An agent writes kind and name only; admission completes the rest. */
+/**
+ * A Kubernetes owner reference. An agent writes only the kind and the name, and the admission webhook adds the rest.
+ */
 export type OwnerReference = ValueOf<typeof ownerReference>;
 
 /** The API server's limit for all annotations of an object together. */
@@ -37,7 +39,7 @@ const MAX_ENTRIES = 1000;
 
 const short = text({ max: 253 });
 const textMap = mapOf(text({ max: 317 }), text({ max: MAX_VALUE_CHARACTERS }), { max: MAX_ENTRIES });
-/** Fields that the product neither reads nor writes. */
+/** Accepts any value and drops it. It is used for the fields that the product neither reads nor writes. */
 const ignored: Check<never> = () => null;
 
 const ownerReference = object(
@@ -45,7 +47,7 @@ const ownerReference = object(
   { apiVersion: short, uid: short, controller: flag, blockOwnerDeletion: flag },
 );
 
-/** @param maxName longest name of the kind, in characters */
+/** Creates the validator for an object's `metadata`. `maxName` is the longest allowed name, in characters. */
 export function objectMeta(maxName?: number): Check<ObjectMeta> {
   const check = object(
     { name: objectName(maxName) },
@@ -77,7 +79,10 @@ export function objectMeta(maxName?: number): Check<ObjectMeta> {
   }));
 }
 
-/** Templates leave `labels:` or `namespace: ""` behind, and tools print `creationTimestamp: null`. */
+/**
+ * Whether a metadata field has a real value. Templates leave `labels:` or `namespace: ""` behind, and tools print
+ * `creationTimestamp: null`, so such fields are treated as absent.
+ */
 function isSet([field, value]: readonly [string, unknown]): boolean {
   return value !== null && (field !== 'namespace' || value !== '');
 }

@@ -8,7 +8,7 @@ import type { WorkloadPolicyStatus } from './workload-policy-status.ts';
 import type { WorkloadPolicyProposal } from './workload-policy-proposal.ts';
 import { lastingExceptions, toStoredExceptions, withStoredExceptions } from './temporary-exceptions.ts';
 
-/** A plain object for JSON or YAML, its fields in the order in which people read them. */
+/** An object that is ready to be written as JSON or YAML, with its fields in the order in which people read them. */
 export type PlainObject = Readonly<Fields>;
 type Fields = Record<string, unknown>;
 
@@ -33,7 +33,7 @@ function specObject(
   const object: Fields = { mode };
   if (unlistedContainers !== DEFAULT_UNLISTED_CONTAINERS) object['unlistedContainers'] = unlistedContainers;
   if (allowPodMonitorUntil !== undefined) object['allowPodMonitorUntil'] = allowPodMonitorUntil;
-  // A parsed binding always has `autoBind`.
+  // A parsed `binding` always has `autoBind`, so a single key means that nothing else is set.
   const isDefaultBinding = !binding.autoBind && Object.keys(binding).length <= 1;
   if (!isDefaultBinding) object['binding'] = binding;
   if (defaultRules !== undefined) object['defaultRules'] = containerRulesObject(defaultRules);
@@ -78,7 +78,7 @@ function containerRulesObject({ mode, extendsDefault, executables }: ContainerRu
   return object;
 }
 
-/** The lists of paths come first. */
+/** Serializes `executables` with sorted lists, and with the lists of paths before all other fields. */
 function executablesObject(executables: ContainerRules['executables']): PlainObject {
   const { otherMountNamespaces, ...settings } = executables;
   const object: Fields = {};

@@ -1,5 +1,5 @@
-// Names the workload of a pod. The agent, the controller and the plugin all call `workloadOfPod`, so that a name in
-// one of them is valid in the others.
+// Finds the workload to which a pod belongs. The agent, the controller and the plugin all call `workloadOfPod`, so that
+// they agree on the workload's name.
 import { repositoryOf } from '../schema/image-reference.ts';
 import { isDnsSubdomain } from '../schema/kubernetes-name.ts';
 import { isObject } from '../schema/validators.ts';
@@ -21,15 +21,17 @@ import {
 /** The label that the Deployment controller puts on its ReplicaSets and their pods. */
 export const TEMPLATE_HASH_LABEL = 'pod-template-hash';
 
-/** From these lengths on, the names of a workload's pods do not show where its own name ends. */
+/**
+ * The length of a workload's name from which Kubernetes truncates its pods' names so far that they no longer show it.
+ */
 const HIDDEN_FROM_CHARACTERS: ReadonlyMap<string, number> = new Map([
   ['Deployment', 54],
   ['DaemonSet', 58],
 ]);
-/** The end of a generated pod name. */
+/** Matches the five random characters at the end of a generated pod name. */
 const RANDOM_SUFFIX = /-?[a-z0-9]{5}$/;
 
-/** The kinds that are known to have one object for each run. */
+/** The kinds that are known to get a new object, with a new name, each time that they run. */
 const PER_RUN_KINDS: ReadonlySet<string> = new Set([
   'Job',
   'Pod',
@@ -40,7 +42,7 @@ const PER_RUN_KINDS: ReadonlySet<string> = new Set([
   'Backup', // K8up
   'PerconaXtraDBClusterBackup',
 ]);
-/** An image without a name is reported by its ID. */
+/** Matches an image ID, which the runtime reports instead of a name if the image has none. */
 const IMAGE_ID = /^(?:sha256:)?[0-9a-f]{64}$/;
 
 /** The owner reference that has `controller: true`. */
@@ -49,26 +51,26 @@ export interface Controller extends WorkloadReference {
   readonly uid: string;
 }
 
-/** What the workload of a pod depends on. All of it is tenant input. */
+/** The facts of a pod that determine its workload. A tenant can choose all of them. */
 export interface OwnedPod {
   readonly name: string;
   readonly labels: ReadonlyMap<string, string>;
   readonly controller: Controller | undefined;
 }
 
-/** A ReplicaSet or a Job that has been read. */
+/** What is needed from the ReplicaSet or Job that owns a pod: that object's own controller. */
 export interface ReadOwner {
   readonly controller: WorkloadReference | undefined;
 }
 
-/** A ReplicaSet or a Job whose own controller decides the workload of a pod. */
+/** Identifies a ReplicaSet or Job that must be fetched, because its own controller is the pod's workload. */
 export interface OwnerToRead {
   readonly resource: WorkloadType;
   readonly name: string;
   readonly uid: string;
 }
 
-/** The controller in an object's metadata. A kind or a name that no object can have counts as none. */
+/** Returns the controlling owner from an object's metadata. A reference with an invalid kind or name is ignored. */
 export function readController(metadata: object): Controller | undefined {
   const references = 'ownerReferences' in metadata ? metadata.ownerReferences : undefined;
   if (!Array.isArray(references)) return undefined;
@@ -91,35 +93,44 @@ export function toOwnedPod(metadata: {
   return { name: metadata.name, labels, controller: readController(metadata) };
 }
 
-/** The owner that {@link workloadOfPod} needs; undefined if the pod alone shows its workload. */
+/**
+ * Returns the ReplicaSet or Job to fetch for {@link workloadOfPod}, or undefined if the pod alone shows its workload.
+ */
 export function findOwnerToRead(pod: OwnedPod): OwnerToRead | undefined {
   const { controller } = pod;
   if (controller === undefined) return undefined;
   const { apiVersion, kind, name, uid } = controller;
   if (kind !== 'Job' && kind !== 'ReplicaSet') return undefined;
-  // The group of a custom resource has a dot, and its kind may have any name.
+  // A custom resource can also be called Job or ReplicaSet. Unlike the built-in kinds, it has a dot in its API group.
   if (apiVersion.includes('.')) return undefined;
-  // Kubernetes cuts the name of a Deployment that would make that of its ReplicaSet too long.
+  // The ReplicaSet's name shows the Deployment's name, unless it has the maximum length. In that case Kubernetes may
+  // have truncated the Deployment's name, so the ReplicaSet must be fetched.
   if (deploymentOf(pod) !== undefined && name.length < MAX_NAME_CHARACTERS) return undefined;
   return { resource: builtInType(kind), name, uid };
 }
 
 /**
- * The workload of a pod: its controller, or the controller of its ReplicaSet or Job, or else the pod itself.
- *
- * @param owner the one that {@link findOwnerToRead} names. If it is missing or could not be read, its name decides.
+ * Returns the workload of a pod: its controller, or the controller of its ReplicaSet or Job, or else the pod itself.
+ * @param owner the object that {@link findOwnerToRead} names. Without it, the workload is guessed from the owner's
+ * name.
  */
 export function workloadOfPod(pod: OwnedPod, owner?: ReadOwner): PodWorkload {
   return withAlias(findWorkload(pod, owner), workloadFromPod(pod.name, pod.labels));
 }
 
-/** The workload of a pod whose owners are not known yet. A name that Kubernetes has cut is not guessed. */
+/**
+ * Guesses a pod's workload from its name and labels, while its owners are not known yet. If Kubernetes has truncated
+ * the name, the pod itself counts as the workload.
+ */
 export function provisionalWorkload(podName: string, labels: ReadonlyMap<string, string>): PodWorkload {
   const derived = workloadFromPod(podName, labels);
   return withAlias(derived.truncated ? { kind: 'Pod', name: podName } : derived, derived);
 }
 
-/** The workload of a violation. A record has no labels, so the alias follows from the pod's name alone. */
+/**
+ * Returns the workload in which a violation occurred. A violation has no labels, so the `alias` is derived from the
+ * pod's name alone.
+ */
 export function workloadOfRecord(
   record: Pick<ViolationRecord, 'workloadKind' | 'workloadName'> & { readonly podName?: string | undefined },
 ): PodWorkload | undefined {
@@ -136,21 +147,21 @@ export function workloadOfRecord(
 }
 
 /**
- * Whether the next run of such a workload is known to have another name, so that only its image identifies it. This serves
- * where only a record is at hand. `namingOf` also recognises the runs of other operators, by their pods.
+ * Whether workloads of this kind get a new name each time that they run, as Jobs do, so that only the image identifies
+ * them. If the pods are available, prefer `namingOf`, which also recognises unknown kinds.
  */
 export function isPerRunKind(kind: string): boolean {
   return PER_RUN_KINDS.has(kind);
 }
 
-/** The image of a violation without tag and digest. Undefined if its name is not known. */
+/** Returns a violation's image without tag and digest, or undefined if the image's name is not known. */
 export function repositoryOfRecord({ image }: Pick<ViolationRecord, 'image'>): string | undefined {
   return !image || IMAGE_ID.test(image) ? undefined : repositoryOf(image);
 }
 
 function findWorkload(pod: OwnedPod, owner: ReadOwner | undefined): WorkloadReference {
   const { controller } = pod;
-  // The node is the controller of a static pod.
+  // A static pod names its node as its controller, but the node is not a workload.
   if (controller === undefined || controller.kind === 'Node') return { kind: 'Pod', name: pod.name };
   if (findOwnerToRead(pod) === undefined) return deploymentOf(pod) ?? controller;
   if (owner !== undefined) return owner.controller ?? controller;
@@ -158,7 +169,7 @@ function findWorkload(pod: OwnedPod, owner: ReadOwner | undefined): WorkloadRefe
   return deploymentOf(pod) ?? controller;
 }
 
-/** A Deployment names each ReplicaSet after itself and the hash of the pod template. */
+/** Derives a pod's Deployment from the name of its ReplicaSet, which is `DEPLOYMENT-HASH`. */
 function deploymentOf({ controller, labels }: OwnedPod): WorkloadReference | undefined {
   const hash = labels.get(TEMPLATE_HASH_LABEL);
   if (controller?.kind !== 'ReplicaSet' || hash === undefined) return undefined;

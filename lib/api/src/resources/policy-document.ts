@@ -12,7 +12,7 @@ export interface SourceFile {
 
 export interface DocumentError extends YamlError {
   readonly file: string;
-  /** Such as `spec.mode`; empty for an error of the file or a whole document. */
+  /** The path of the field, such as `spec.mode`. It is empty if the error concerns the whole file or document. */
   readonly field: string;
 }
 
@@ -20,13 +20,13 @@ export type Documents<T> =
   | { readonly ok: true; readonly values: readonly T[] }
   | { readonly ok: false; readonly errors: readonly DocumentError[] };
 
-/** One resource of a file. */
+/** One Kubernetes resource in a YAML file, which is a whole document or an item of a `List`. */
 export interface ResourceDocument extends YamlDocument {
-  /** Its path in the YAML document; not empty within a `List`. */
+  /** The path to the resource within its YAML document, such as `['items', 0]`. It is empty outside a `List`. */
   readonly at: readonly PathSegment[];
 }
 
-/** The resources of YAML documents in order, with lists flattened as kubectl does. */
+/** Returns the resources in YAML documents, in order. A `List` is replaced by its items, as kubectl does. */
 export function resourceDocuments(documents: readonly YamlDocument[]): readonly ResourceDocument[] {
   return documents.flatMap((document) => withItems({ ...document, at: [] }));
 }
@@ -50,17 +50,17 @@ function listItems(data: unknown): readonly unknown[] | undefined {
   return typeof kind === 'string' && kind.endsWith('List') && Array.isArray(items) ? items : undefined;
 }
 
-/** Reads the WorkloadPolicies of a file: at least one, no two of the same name and namespace. All or nothing. */
+/** Parses the WorkloadPolicies of a file. It fails as a whole if any is invalid, a name repeats, or there is none. */
 export function parsePolicyDocuments(source: SourceFile): Documents<WorkloadPolicy> {
   return parseDocuments(source, parseWorkloadPolicy);
 }
 
-/** Reads the WorkloadPolicyProposals of a file in the same way. */
+/** Parses the proposals of a file. It fails as a whole if any is invalid, a name repeats, or there is none. */
 export function parseProposalDocuments(source: SourceFile): Documents<WorkloadPolicyProposal> {
   return parseDocuments(source, parseWorkloadPolicyProposal);
 }
 
-/** The same text for equal policies: fields in reading order, containers and paths sorted, one path a line. */
+/** Formats a policy as YAML. Containers and paths are sorted, so equal policies yield the same text. */
 export function formatPolicy(policy: WorkloadPolicy): string {
   return yamlText(workloadPolicyObject(policy));
 }
@@ -69,7 +69,7 @@ export function formatProposal(proposal: WorkloadPolicyProposal): string {
   return yamlText(workloadPolicyProposalObject(proposal));
 }
 
-/** One line: `web.yaml:12:7: spec.mode: "blok" is not known; expected one of monitor, protect`. */
+/** Formats an error on one line: `web.yaml:12:7: spec.mode: "blok" is not known; expected one of monitor, protect`. */
 export function formatDocumentError(error: DocumentError): string {
   const field = error.field === '' ? '' : ` ${error.field}:`;
   const remedy = error.remedy === undefined ? '' : `; ${error.remedy}`;
@@ -92,9 +92,9 @@ function parseDocuments<T extends Named>(
 }
 
 /**
- * Validates resources of one kind: at least one, no two of the same name and namespace. All or nothing.
- *
- * @param source names the files if they hold no resource
+ * Validates resources of one kind. It fails as a whole if any is invalid, if two have the same namespace and name, or
+ * if there is none.
+ * @param source the file name to show in the error if there is no resource
  */
 export function parseResources<T extends Named>(
   documents: readonly (ResourceDocument & { readonly file: string })[],
@@ -133,7 +133,7 @@ export function parseResources<T extends Named>(
   return { ok: false, errors: [{ file: source, line: 1, column: 1, field: '', ...empty }] };
 }
 
-/** For a different kind, omits the errors about unknown fields. */
+/** If `kind` or `apiVersion` is wrong, returns only those errors, because all others would just follow from them. */
 function ofOneKind(errors: readonly FieldError[]): readonly FieldError[] {
   const kindErrors = errors.filter(({ path }) => path === 'apiVersion' || path === 'kind');
   return kindErrors.length > 0 ? kindErrors : errors;

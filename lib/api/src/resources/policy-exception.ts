@@ -21,7 +21,7 @@ const FIELDS = {
     expected: 'a repository without tag or digest, such as docker.io/istio/proxyv2',
   }),
   container: dnsLabel,
-  /** From this time on (RFC 3339), it has no effect. */
+  /** The time at which the exception ends, in RFC 3339 format. */
   until: timestamp,
   reason: text({ max: MAX_MESSAGE_CHARACTERS }),
   mode: oneOf(POLICY_MODES),
@@ -30,11 +30,14 @@ const FIELDS = {
 
 const clusterFields = object({}, { namespace: dnsLabel, ...FIELDS });
 
-/** Adds to the rules of the containers that fit all of its fields. Only that of a cluster policy has a namespace. */
+/**
+ * An exception changes the mode or the rules of the containers that match all of its `namespace`, `workload`, `image`
+ * and `container`. Only the exceptions of a cluster policy can have a `namespace`.
+ */
 export type PolicyException = ValueOf<typeof clusterFields> & {
-  /** It is stored beside the spec, and has an end. See temporary-exceptions.ts. */
+  /** Set if the exception is stored in an annotation and not in the spec. See temporary-exceptions.ts. */
   readonly temporary?: true;
-  /** When a temporary exception was granted (RFC 3339). */
+  /** The time at which a temporary exception was created, in RFC 3339 format. */
   readonly since?: string;
 };
 

@@ -1,6 +1,6 @@
-// The outline of a policy is what a client can rely on if it cannot parse the spec, as with a field of a later release.
-// Nodes of that release enforce the policy, so it must not count as absent. An outline says where the policy may apply,
-// and has its temporary exceptions. Its rules are empty, and stand for rules that are not known.
+// Builds an "outline" of a policy whose spec cannot be parsed, for example because it has a field of a later release.
+// Agents of that release enforce the policy, so a client must not treat it as absent. The outline says where the policy
+// may apply, and has its temporary exceptions. Its rules are empty, and only stand in for the unknown rules.
 import { isObject, parseWith, preserving, tolerant, type Check } from '../schema/validators.ts';
 import type { ClusterWorkloadPolicy } from './cluster-workload-policy.ts';
 import { withExecutables } from './container-rules.ts';
@@ -14,7 +14,7 @@ interface StoredPolicy {
   readonly spec?: unknown;
 }
 
-/** Undefined if not even the metadata can be parsed. */
+/** Builds the outline of a WorkloadPolicy. Returns undefined if even the metadata cannot be parsed. */
 export function toPolicyOutline(stored: StoredPolicy, cause: string): WorkloadPolicy | undefined {
   const common = readCommonParts(stored, policyException);
   if (common === undefined) return undefined;
@@ -35,7 +35,7 @@ export function toPolicyOutline(stored: StoredPolicy, cause: string): WorkloadPo
   };
 }
 
-/** Like {@link toPolicyOutline}. The namespaces that it applies to are those with a managed policy. */
+/** Builds the outline of a cluster policy. Its selector is unknown, so look for its copies to find its namespaces. */
 export function toClusterPolicyOutline(
   stored: StoredPolicy,
   cause: string,
@@ -51,7 +51,7 @@ export function toClusterPolicyOutline(
 interface CommonParts {
   readonly metadata: ObjectMeta;
   readonly mode: WorkloadPolicy['spec']['mode'];
-  /** With the fields that this version does not know, so that an edit of the list keeps them. */
+  /** The temporary exceptions, including fields that this release does not know, so that an edit preserves them. */
   readonly exceptions: PolicyException[];
   readonly exceptionProblem?: string;
 }
@@ -60,7 +60,7 @@ function readCommonParts(stored: StoredPolicy, entry: Check<PolicyException>): C
   const parsed = parseWith(tolerant(objectMeta()), stored.metadata);
   if (!parsed.ok) return undefined;
   const { exceptions, problem } = readTemporaryExceptions(parsed.value, preserving(entry));
-  // An unknown mode may deny.
+  // Treat an unknown mode as protect mode, because it may deny execs.
   const mode = fieldOf(stored, 'mode') === 'monitor' ? 'monitor' : 'protect';
   const parts: CommonParts = { metadata: parsed.value, mode, exceptions: [...exceptions] };
   return problem === undefined ? parts : { ...parts, exceptionProblem: problem };
@@ -70,12 +70,12 @@ function fieldOf({ spec }: StoredPolicy, name: string): unknown {
   return isObject(spec) ? spec[name] : undefined;
 }
 
-/** Whether a policy is more than an outline. */
+/** Whether the policy's spec was parsed. If not, the object is only an outline with empty rules. */
 export function isReadable({ unreadable }: { readonly unreadable?: object }): boolean {
   return unreadable === undefined;
 }
 
-/** Whether it is unknown which pods of its namespace a policy applies to. */
+/** Whether the policy's `binding` could not be parsed, so that the policy may apply to any pod of its namespace. */
 export function mayBindAnyPod({ unreadable }: WorkloadPolicy): boolean {
   return unreadable?.mayBindAnyPod === true;
 }

@@ -18,8 +18,10 @@ import { findExcessiveTable, type LimitedSpec } from './table-limits.ts';
 type Problem = Parameters<typeof report>[2];
 
 /**
- * Finds the first limit that is exceeded only by several lists together, or after an entry extends `defaultRules`.
- * @param tables `fit`: another reader has compiled the shell commands of this very spec, and found them within the limits
+ * Checks the limits that span several lists, such as a container's rules together with `defaultRules` or with all
+ * exceptions. Returns the first error.
+ * @param tables `fit` skips compiling the shell commands. Pass it only if they are already known to be within the
+ * limits.
  */
 export function* findLimitError(
   spec: LimitedSpec,
@@ -34,7 +36,7 @@ export function* findLimitError(
   return excessive && fieldError(['spec', ...excessive.at], excessive.problem);
 }
 
-/** A pod's author can make one container fit every exception. */
+/** Checks the limits of each container with all exceptions added, because a pod's author could make them all apply. */
 function* exceptionProblem({
   rulesByContainer,
   defaultRules,
@@ -112,7 +114,10 @@ function hasRestrictingList({ executables }: ContainerRules): boolean {
   return executables.denied !== undefined || executables.allowedInScripts !== undefined;
 }
 
-/** The kernel knows a directory by its length and last bytes, so the patterns of different lists can share one. */
+/**
+ * Checks the kernel's limit on the different wildcard positions below one directory. The kernel identifies a directory
+ * only by its length and last bytes, so patterns of different lists can count towards the same limit.
+ */
 function shapeProblem({ executables }: ContainerRules) {
   const lists = LIST_NAMES.map((name) => toListEntries({ [name]: executables[name] }).patterns);
   const groups = hasRestrictingList({ executables }) ? [lists.flat()] : lists;

@@ -1,5 +1,6 @@
-// The table of all settings under `executables`. Validation, the kernel's flags, the digest and `explain` are derived
-// from it, and so are the join and the split that all edits of rules and exceptions use.
+// Defines every setting under `executables` in one table. Validation, the kernel's flags, the policy's digest and
+// `explain` are derived from that table, and so are the functions here that merge and split settings. A "switch" is a
+// setting with two values, such as `drift`. A "mark" is a letter that the kernel stores before the entries of a list.
 import { finishSteps, type Steps } from '../base/steps.ts';
 import { lookedUpInVolume, withoutDatedDirectory } from '../paths/dated-directory.ts';
 import { executablePathBytes, parseExecutablePath, type ExecutablePath } from '../paths/executable-path.ts';
@@ -22,7 +23,10 @@ import {
 import { MAX_COMMANDS_PER_CONTAINER, MAX_PATHS_PER_CONTAINER } from './limits.ts';
 import { shellCommands, formatShellCommand } from './shell-commands.ts';
 
-/** Below every limit of a pattern, with room for the mark of the entry in the BPF maps. */
+/**
+ * The longest entry in lists such as `denied`, whose entries the kernel stores with a prefix letter. With that letter,
+ * an entry still stays within the kernel's limits for patterns.
+ */
 export const MAX_MARKED_BYTES = 240;
 
 export type ListEntry = ExecutablePath | PathPattern;
@@ -31,27 +35,31 @@ export const executablePath: Check<ExecutablePath> = pathText(parseExecutablePat
 
 interface Setting {
   readonly check: Check<unknown>;
-  /** Whether switching it on, or adding an entry, lets more or less run, or only adds to reports. */
+  /**
+   * Whether turning the setting on, or adding an entry, allows more, allows less, or only adds detail to violations.
+   */
   readonly effect: 'permits' | 'restricts' | 'reports';
-  /** The `policy_flag` of bpf/abi.h that is set while it is on, or has entries. Such settings are in the digest. */
+  /**
+   * The `policy_flag` in bpf/abi.h that is set while the setting is on or has entries. The digest covers these flags.
+   */
   readonly flag?: `POLICY_${string}`;
-  /** Its step in `explain`. `PATH` stands for the file. */
+  /** The question that `explain` prints when it consults this setting. `PATH` is replaced with the file's path. */
   readonly question: string;
 }
 
 interface ListSetting extends Setting {
-  /** Precedes its entries in the allow-list of the kernel, and in the digest. */
+  /** The prefix of this list's entries in the kernel, where all lists share one allow-list, and in the digest. */
   readonly mark: string;
 }
 
 interface SwitchSetting extends Setting {
   readonly off: string;
   readonly on: string;
-  /** What its weaker value means, as a clause. */
+  /** What the less strict value of the setting permits, as a clause for warnings. */
   readonly opens: string;
-  /** An earlier switch whose state it has when absent. Otherwise absent means off. */
+  /** The name of another setting whose on/off state this one takes if it is absent. By default, absent means off. */
   readonly follows?: string;
-  /** It needs a root on an overlay. */
+  /** Set if the setting compares files with the image, which requires the container's root to be an overlay mount. */
   readonly comparesWithImage?: true;
 }
 
@@ -103,7 +111,7 @@ export const LISTS = {
   },
 } as const satisfies Record<string, ListSetting>;
 
-/** The switches of `executables`. The digest depends on their order, so new ones go last. */
+/** The on/off settings of `executables`. The digest depends on their order, so add new ones at the end. */
 export const SWITCHES = {
   otherMountNamespaces: {
     ...values('deny', 'unchecked'),
@@ -241,7 +249,7 @@ export const SETTING_CHECKS = Object.fromEntries(
   Object.entries(SETTINGS).map(([name, { check }]) => [name, check]),
 ) as { readonly [N in SettingName]: (typeof SETTINGS)[N]['check'] };
 
-/** Whether a switch is on, also by its default, or a list has entries. */
+/** Whether an on/off setting is on (possibly because it follows another setting), or a list has entries. */
 export function isEnabled(settings: Settings | undefined, name: SettingName): boolean {
   const value = settings?.[name];
   const setting = SETTINGS[name];
@@ -251,19 +259,22 @@ export function isEnabled(settings: Settings | undefined, name: SettingName): bo
 }
 
 /**
- * Whether memory files are denied except for shared mappings, in which a compiler such as .NET's keeps its output. That
- * is so where `memoryFiles` follows `libraries`. A written `memoryFiles: Deny` denies every mapping.
+ * Whether memory files are denied except for shared mappings, in which a JIT compiler such as .NET's keeps its code.
+ * That is the case if `memoryFiles` is absent and inherits `Deny` from `libraries`. An explicit `memoryFiles: Deny`
+ * denies every mapping.
  */
 export function allowsSharedMappings(settings: Settings | undefined): boolean {
   return settings?.memoryFiles === undefined && isEnabled(settings, 'memoryFiles');
 }
 
-/** The value of a switch, or its default. */
+/** Returns the value that an on/off setting has, such as `Deny`, or its default if it is absent. */
 export function switchValue(settings: Settings | undefined, name: SwitchName): string {
   return SWITCHES[name][isEnabled(settings, name) ? 'on' : 'off'];
 }
 
-/** Empty if a list with a mark cannot hold the text. */
+/**
+ * Parses a path or pattern for a list such as `denied`. Returns one entry, or none if the text is invalid or too long.
+ */
 export function toMarked(text: string): ListEntry[] {
   const entry = parseMarkedEntry(text);
   return entry.ok ? [entry.value] : [];
@@ -273,7 +284,7 @@ export function entriesOf(settings: Settings | undefined, name: ListName): reado
   return settings?.[name] ?? [];
 }
 
-/** The entries of a list, each on one line as `policy set` reads it. */
+/** Formats each entry of a list on one line, in the form that `policy set` accepts. */
 export function formatEntries(settings: Settings, name: AnyListName): readonly string[] {
   if (name === 'allowedCommands') return settings[name]?.map(formatCommand) ?? [];
   if (name === 'allowedShellCommands') return settings[name]?.map(formatShellCommand) ?? [];
@@ -283,14 +294,15 @@ export function formatEntries(settings: Settings, name: AnyListName): readonly s
 type AnyEntry = string | AllowedCommand;
 
 /**
- * Joins each list in one pass, and keeps the first of equal entries. The last value of a switch counts. Two forms of a
- * volume's file both stay, because the kernel's allow-list and its digest are made from the result.
+ * Merges settings. Lists are joined without repeats, and the last value of an on/off setting wins. A volume path with
+ * and without the kubelet's timestamped directory stays as two entries, because the kernel's allow-list and its digest
+ * are built from the result.
  */
 export function joinSettings(base: Settings, ...added: readonly Settings[]): Settings {
   return finishSteps(joinInSteps(added, base));
 }
 
-/** {@link joinSettings}, with a step for each list. */
+/** Does the same as {@link joinSettings}, but yields after each list, so that a server can do other work in between. */
 export function* joinInSteps(added: readonly Settings[], base: Settings = {}): Steps<Settings> {
   const joined: Record<string, unknown> = { ...base };
   for (const settings of added) Object.assign(joined, settings);
@@ -312,9 +324,9 @@ export function* joinInSteps(added: readonly Settings[], base: Settings = {}): S
 }
 
 /**
- * Splits settings into the entries and values of switches that `others` has too, and the rest. In `allowed`, a volume's
- * file is the same entry with any dated directory, and without one. Both parts keep the order. Neither has an empty
- * list, because previous agents reject the fields that they do not know.
+ * Splits settings into the part that `others` also has, and the rest, keeping the order. In `allowed`, paths that
+ * differ only in the kubelet's timestamped directory count as equal. Neither part contains an empty list, because older
+ * agents reject fields that they do not know.
  */
 export function splitSettings(
   settings: Settings,
@@ -338,11 +350,12 @@ export function splitSettings(
   return { common, rest };
 }
 
-/** What `wanted` would add to `present`. */
+/** Returns the entries and on/off values of `wanted` that `present` does not have yet. */
 export function findMissing(present: Settings | undefined, wanted: Settings): Settings {
   const { common, rest } = splitSettings(wanted, present);
   if (common.allowed === undefined) return rest;
-  // The kernel applies an entry with a dated directory only in a volume, so the plain path still allows more.
+  // A path with the kubelet's timestamped directory is allowed only in a volume. The same path without that directory
+  // allows more, so it still counts as missing.
   const listed = new Set(present?.allowed);
   const plain = common.allowed.filter(
     (path) => !listed.has(path) && withoutDatedDirectory(path) === undefined,
@@ -360,8 +373,8 @@ export function hasNoSettings(settings: Settings): boolean {
 }
 
 /**
- * What an exception, or an entry that extends the default rules, changes. The API server writes
- * `otherMountNamespaces: deny` into each of them, so that value counts as absent.
+ * Removes `otherMountNamespaces: deny`. The API server writes that default into every exception and every container's
+ * rules, so it must not override what they inherit.
  */
 export function withoutServerDefault(settings: Settings = {}): Settings {
   const { otherMountNamespaces, ...others } = settings;
@@ -380,20 +393,21 @@ function toFileKey(entry: AnyEntry): string {
   return lookedUpInVolume(entry as ExecutablePath).path;
 }
 
-/** Whether the decision can depend on the caller of an exec. Listed commands are no condition: they only exempt from one. */
+/** Whether the settings have a rule on callers or arguments. `allowedCommands` alone only exempts from such rules. */
 export function hasConditions(settings: Settings | undefined): boolean {
   return CONDITIONS.some((name) => isEnabled(settings, name));
 }
 
-/** All lists as the kernel stores them. Commands are among the paths. */
+/** Returns the entries of all lists as the kernel stores them. The entries of `allowedCommands` are among the paths. */
 export function toListEntries(settings: Settings): { paths: ExecutablePath[]; patterns: PathPattern[] } {
-  // The kernel treats a path with a plain entry as unrestricted, so a path of `allowedInScripts` must not get one.
+  // Leave a path out of `allowed` if it is also in `allowedInScripts`. The kernel would otherwise allow it to any
+  // caller.
   const restricted = new Set(settings.allowedInScripts);
   const paths = (settings.allowed ?? []).filter((path) => !restricted.has(path));
   const entries = { paths, patterns: [...(settings.allowedPatterns ?? [])] };
   for (const name of LIST_NAMES) {
     const { mark } = LISTS[name];
-    // The lists without a mark were added above.
+    // `allowed` and `allowedPatterns` have no prefix, and were added above.
     if (mark === '') continue;
     for (const entry of entriesOf(settings, name)) {
       if (isPattern(entry)) entries.patterns.push(withMark(mark, entry));
@@ -404,7 +418,7 @@ export function toListEntries(settings: Settings): { paths: ExecutablePath[]; pa
   return entries;
 }
 
-/** With a mark, an entry matches no plain lookup. */
+/** Prefixes an entry with its list's letter, such as `D` for `denied`, so that the kernel can keep the lists apart. */
 export function withMark<T extends ListEntry>(mark: string, entry: T): T {
   return `${mark}${entry}` as T;
 }
@@ -433,7 +447,10 @@ function pathText<T>(parse: (text: string, at: readonly PathSegment[]) => Parsed
   };
 }
 
-/** Like the API server, rejects only equal texts. Two spellings of one path are accepted, and merged. */
+/**
+ * Validates a list of paths. Like the API server, it rejects only identical strings. Two spellings of one path are
+ * merged.
+ */
 function pathSet<T>(item: Check<T>): Check<T[]> {
   const texts = list(item, { max: MAX_PATHS_PER_CONTAINER, key: (_, text) => String(text) });
   return mapped(texts, (paths) => [...new Set(paths)]);

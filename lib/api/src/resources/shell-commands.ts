@@ -1,4 +1,4 @@
-// The field allowedShellCommands, and the limits of the tables that its lists compile to.
+// Validates and formats the field `allowedShellCommands`, and limits the lookup tables that it is compiled into.
 import { setNewest } from '../base/bounded-map.ts';
 import type { Steps } from '../base/steps.ts';
 import type { PathSegment } from '../schema/field-error.ts';
@@ -9,21 +9,29 @@ import { MAX_TRANSITIONS } from '../shell/shell-table.ts';
 import { compileInSteps, MAX_SHELL_TABLE_COST } from '../shell/table-compiler.ts';
 import { MAX_COMMANDS_PER_CONTAINER } from './limits.ts';
 
-/** All different tables of a policy together, so that one policy cannot keep an agent or the webhook busy. */
+/**
+ * The limit on the work of compiling all tables of a policy, so that one policy cannot keep an agent or the webhook
+ * busy.
+ */
 const MAX_POLICY_COST = 6 * MAX_SHELL_TABLE_COST;
-/** What it costs to find the table of a list that is compiled already, for each of its entries. */
+/** The work that is counted for each entry of a list whose table has already been compiled. */
 const LOOKUP_COST = 20;
-/** A list counts as compiled until this many others have followed it. All releases must agree on what is valid. */
+/**
+ * A repeated list counts as already compiled if it is among this many recent lists. The number affects which policies
+ * are valid, so it must be the same in all releases.
+ */
 const REMEMBERED_LISTS = 128;
 
-/** The different entries of one object, which are counted before the parser reads them. */
+/** The most characters in all distinct shell commands of one object. It is checked before a command is parsed. */
 export const MAX_OBJECT_CHARACTERS = 128 * 1024;
 
 const JSON_STRING = /^"(?:[^"\\\p{Cc}]|\\["\\/bfnrt]|\\u[\da-fA-F]{4})*"$/u;
 
 const entriesSeen = new WeakMap<Findings, { readonly texts: Set<string>; characters: number }>();
 
-/** Counts an entry for the object whose findings these are. */
+/**
+ * Adds a shell command to the total of the object being validated, and returns whether the total is within the limit.
+ */
 function isWithinObjectLimit(text: string, findings: Findings): boolean {
   const seen = entriesSeen.get(findings) ?? { texts: new Set<string>(), characters: 0 };
   entriesSeen.set(findings, seen);
@@ -41,7 +49,8 @@ const entry: Check<string> = (input, at, findings) => {
         : 'a shell command in quotation marks, such as "ping -c1 {}"',
     });
   }
-  // A newer version may accept more. Such an entry fits no text here.
+  // A tolerant reader accepts any string, because a newer release may allow more syntax. An entry that this release
+  // considers invalid matches no command here.
   if (findings.isTolerant) return input;
   if (!isWithinObjectLimit(input, findings)) {
     return report(findings, at, {
@@ -63,26 +72,26 @@ export const shellCommands = postponedList(
   MAX_COMMANDS_PER_CONTAINER,
 );
 
-/** An entry or a text on one line, as JSON and YAML read it. */
+/** Formats a shell command as a quoted string on one line, which is valid in both JSON and YAML. */
 export function formatShellCommand(text: string): string {
   return escapeInQuotes(JSON.stringify(text));
 }
 
-/** An entry as `policy set` reads it: as it is, or as a string of JSON if it has a line break or an invisible character. */
+/** Formats a shell command for `policy set`: unchanged, or as a JSON string if it has an unprintable character. */
 export function toOperand(text: string): string {
   return escapeUnprintable(text) === text && parseOperand(text) === text ? text : formatShellCommand(text);
 }
 
-/** The inverse of {@link toOperand}. Any other text in quotation marks keeps them, as `"/opt/my app/run"` must. */
+/** Reverses {@link toOperand}. Quotes that {@link toOperand} would not have added stay, as in `"/opt/my app/run"`. */
 export function parseOperand(operand: string): string {
   if (!JSON_STRING.test(operand)) return operand;
   const text = JSON.parse(operand) as string;
   return toOperand(text) === text ? operand : text;
 }
 
-/** The entries that one container can get, and the field of the spec to report if they are too many. */
+/** All shell commands that a policy can give one container, and the field to blame if they exceed a limit. */
 export interface JoinedShellCommands {
-  /** Indexes into the different entries of the policy, so that the work does not follow the length of the texts. */
+  /** The commands as indexes into a list of the policy's distinct commands, so that their length costs no time. */
   readonly entries: ReadonlySet<number>;
   readonly at: readonly PathSegment[];
 }
@@ -92,7 +101,7 @@ export interface ExcessiveList {
   readonly problem: Parameters<typeof report>[2];
 }
 
-/** The first list of a policy that exceeds a limit, and which. */
+/** Returns the first list of shell commands that exceeds a limit, with the description of that limit. */
 export function* findExcessiveList(
   lists: Iterable<JoinedShellCommands>,
   texts: readonly string[],

@@ -1,4 +1,4 @@
-// Whether the shell commands that each container can get from a policy fit their tables. Only compiling them shows that.
+// Checks that the shell commands of each container fit into the kernel's lookup table, which only compiling them shows.
 import { hash } from 'node:crypto';
 import { setNewest } from '../base/bounded-map.ts';
 import type { Steps } from '../base/steps.ts';
@@ -13,11 +13,11 @@ export interface LimitedSpec {
   readonly exceptions?: readonly PolicyException[];
 }
 
-/** All of a spec that its tables depend on. An entry is an index into `texts`. */
+/** The shell commands of a policy, by where they are written. Each number is an index into `texts`. */
 interface ShellLists {
   readonly texts: readonly string[];
   readonly ofDefaults: readonly number[];
-  /** With those that a container inherits from `defaultRules`. */
+  /** The commands of each container, including those that it inherits from `defaultRules`. */
   readonly ofContainers: readonly (readonly [container: string, entries: readonly number[]])[];
   readonly exceptions: readonly ShellException[];
 }
@@ -29,17 +29,19 @@ interface ShellException {
   readonly entries: readonly number[];
 }
 
-/** Exceptions that every pod has, and those that some pods have in addition. */
+/** The exceptions that apply to every pod (`common`), and the groups of which a pod can have one in addition. */
 interface ExceptionGroups {
   readonly common: readonly ShellException[];
   readonly groups: readonly (readonly ShellException[])[];
 }
 
-/** A policy is read again for each change of its mode or paths, and several times for one review. */
+/**
+ * The number of cached results. A policy is parsed again for every edit, and several times for one admission request.
+ */
 const CACHED_VERDICTS = 256;
 const verdicts = new Map<string, ExcessiveList | undefined>();
 
-/** The first list of shell commands that exceeds a limit. Its place is relative to the spec. */
+/** Returns the first list of shell commands that exceeds a limit. The returned field path is relative to `spec`. */
 export function* findExcessiveTable(spec: LimitedSpec): Steps<ExcessiveList | undefined> {
   const lists = yield* toShellLists(spec);
   if (lists.texts.length === 0) return undefined;
@@ -51,7 +53,7 @@ export function* findExcessiveTable(spec: LimitedSpec): Steps<ExcessiveList | un
 
 function* judgeLists(lists: ShellLists): Steps<ExcessiveList | undefined> {
   const { exceptions, texts } = lists;
-  // Most policies hold all their exceptions in one table, and then every part of them fits too.
+  // Try the commands of all exceptions together first. They usually fit, and then no subset needs to be compiled.
   const ofAll = yield* findExcessiveList(joinLists(lists, { common: exceptions, groups: [[]] }), texts);
   return ofAll && (yield* findExcessiveList(joinLists(lists, groupBySubject(exceptions)), texts));
 }
@@ -86,8 +88,8 @@ function* toShellLists({ rulesByContainer, defaultRules, exceptions = [] }: Limi
 }
 
 /**
- * The exceptions that one pod can have at once. It has one workload, and a container has one image. Of the pairs of a
- * workload and an image, only the largest is listed, because their number grows with the square.
+ * Groups the exceptions that can apply to a container at the same time, given that it has one workload and one image.
+ * Only the largest pair of a workload and an image is included, because there are quadratically many pairs.
  */
 function groupBySubject(exceptions: readonly ShellException[]): ExceptionGroups {
   const ofWorkloads = Map.groupBy(exceptions, ({ workload }) => workload);
@@ -105,7 +107,7 @@ function findLargest(groups: Iterable<readonly ShellException[]>): readonly Shel
   return [...groups].sort((one, other) => sizeOf(other) - sizeOf(one))[0] ?? [];
 }
 
-/** The shell commands of each container with each group of exceptions. */
+/** Yields the shell commands that each container would have, once for each group of exceptions. */
 function* joinLists(
   { ofDefaults, ofContainers }: ShellLists,
   { common, groups }: ExceptionGroups,
@@ -126,7 +128,7 @@ function* joinLists(
   }
 }
 
-/** By the container that the exceptions name. */
+/** Collects the exceptions' shell commands by container name. Those for all containers are under `undefined`. */
 function joinByContainer(
   exceptions: readonly ShellException[],
 ): ReadonlyMap<string | undefined, ReadonlySet<number>> {

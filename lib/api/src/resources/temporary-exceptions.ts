@@ -1,7 +1,7 @@
-// Openings and the exceptions that a command gives an end are stored beside the spec, so that a tool that applies the spec
-// from a repository leaves them alone. An annotation has the list, and a label with the same key has its digest: agents
-// watch the label, because an annotation changes no generation. Parsing appends the entries to `spec.exceptions`, and
-// serializing takes them out again.
+// Stores temporary exceptions, which are those that a command of the plugin creates with an end time. They are kept
+// outside the spec, so that a tool that applies the spec from git leaves them alone. An annotation holds the list, and
+// a label with the same key holds its digest. Agents watch the label, because an annotation does not change the
+// generation. Parsing a policy appends the list to `spec.exceptions`, and serializing takes it out again.
 import { hash } from 'node:crypto';
 import { finishSteps, type Steps } from '../base/steps.ts';
 import { formatFieldError } from '../schema/field-error.ts';
@@ -16,7 +16,7 @@ import {
   type PolicyException,
 } from './policy-exception.ts';
 
-/** Half of the API server's limit for all annotations of an object. */
+/** The largest size of the annotation. It is half of the API server's limit for all annotations of an object. */
 export const MAX_TEMPORARY_BYTES = 128 * 1024;
 const DIGEST_CHARACTERS = 16;
 
@@ -31,17 +31,17 @@ interface StoredMetadata {
 
 type PlacedMetadata = StoredMetadata & { readonly namespace?: string | undefined };
 
-/** The values of the annotation and of the label. */
+/** Temporary exceptions as they are stored: `text` is the annotation's value, and `digest` is the label's value. */
 export interface StoredExceptions {
   readonly text: string;
   readonly digest: string;
 }
 
 export interface TemporaryReading {
-  /** Empty if there is a problem. */
+  /** The temporary exceptions. The list is empty if `problem` is set. */
   readonly exceptions: readonly PolicyException[];
   readonly problem?: string;
-  /** The cause of the problem, if the list is stored intact and this version rejects an entry. */
+  /** The validation error, if the annotation is intact but has an entry that this release rejects. */
   readonly invalidEntry?: string;
 }
 
@@ -49,17 +49,19 @@ export function isTemporary({ temporary }: PolicyException): boolean {
   return temporary === true;
 }
 
-/** Whether a parsed policy has the label or the annotation, valid or not. */
+/** Whether a policy has the label or the annotation for temporary exceptions, even if its value is invalid. */
 export function hasTemporaryKey({ labels, annotations }: ParsedMetadata): boolean {
   return labels.has(TEMPORARY_EXCEPTIONS_KEY) || annotations.has(TEMPORARY_EXCEPTIONS_KEY);
 }
 
-/** The exceptions that belong into a spec. */
+/** Returns the exceptions that are stored in the spec, which are all but the temporary ones. */
 export function lastingExceptions(exceptions: readonly PolicyException[] = []): PolicyException[] {
   return exceptions.filter((each) => !isTemporary(each));
 }
 
-/** How the temporary ones among these exceptions are stored. Undefined if there is none. */
+/**
+ * Returns the annotation and label values that store the temporary exceptions of a list, or undefined if it has none.
+ */
 export function toStoredExceptions(
   exceptions: readonly PolicyException[] = [],
 ): StoredExceptions | undefined {
@@ -69,14 +71,19 @@ export function toStoredExceptions(
   return { text, digest: digestOf(text) };
 }
 
-/** Identifies the temporary exceptions of a parsed spec in a status. Undefined if it has none. */
+/**
+ * Returns the digest of a parsed spec's temporary exceptions, as a status records it, or undefined if there are none.
+ */
 export function temporaryDigestOf(spec: {
   readonly exceptions?: readonly PolicyException[];
 }): string | undefined {
   return toStoredExceptions(spec.exceptions)?.digest;
 }
 
-/** @param entry the check of an exception of this kind of policy */
+/**
+ * Reads the temporary exceptions from a policy's metadata. If anything is invalid, it returns none, and the reason.
+ * @param entry the validator for one exception, which differs between policies and cluster policies
+ */
 export function readTemporaryExceptions(
   metadata: ParsedMetadata,
   entry: Check<PolicyException>,
@@ -110,7 +117,7 @@ export function* readTemporaryInSteps(
   return { ...ignored(invalidEntry), invalidEntry };
 }
 
-/** Like {@link readTemporaryExceptions}, for a stored policy of either kind. Only a cluster policy has no namespace. */
+/** Reads the temporary exceptions from raw metadata. Metadata without a namespace is taken to be a cluster policy's. */
 export function readStoredExceptions(metadata: PlacedMetadata): TemporaryReading {
   return finishSteps(readStoredInSteps(metadata));
 }
@@ -145,7 +152,10 @@ function digestOf(text: string): string {
   return hash('sha256', text).slice(0, DIGEST_CHARACTERS);
 }
 
-/** Replaces the label and the annotation. Undefined removes them, and a map that becomes empty. */
+/**
+ * Returns the metadata with the label and annotation for temporary exceptions replaced. Passing undefined removes both,
+ * and also removes `labels` or `annotations` if nothing else is in them.
+ */
 export function withStoredExceptions<Metadata extends StoredMetadata>(
   metadata: Metadata,
   stored: StoredExceptions | undefined,
@@ -164,7 +174,7 @@ export function withStoredExceptions<Metadata extends StoredMetadata>(
   return result;
 }
 
-/** The label and the annotation as they are, valid or not. A missing one of the two is empty. */
+/** Returns the raw label and annotation for temporary exceptions, without validation. If one is missing, it is ''. */
 export function storedExceptionsOf({ labels, annotations }: StoredMetadata): StoredExceptions | undefined {
   const digest = labels?.[TEMPORARY_EXCEPTIONS_KEY];
   const text = annotations?.[TEMPORARY_EXCEPTIONS_KEY];
@@ -172,7 +182,7 @@ export function storedExceptionsOf({ labels, annotations }: StoredMetadata): Sto
   return { digest: digest ?? '', text: text ?? '' };
 }
 
-/** A status that records which temporary exceptions it describes. */
+/** Returns the status with `observedTemporaryExceptions` set to the digest, or removed if the digest is undefined. */
 export function withObservedExceptions<Status extends { readonly observedTemporaryExceptions?: string }>(
   status: Status,
   digest: string | undefined,

@@ -22,7 +22,7 @@ import type { Writable } from '../base/writable.ts';
 /** The policy's mode at the time of the violation. */
 export type ViolationAction = (typeof VIOLATION_ACTIONS)[number];
 
-/** Why an exec was a violation. Only the first two are lifted by listing the path in `allowed`. */
+/** Why an exec was a violation. Adding the path to `allowed` helps only for `Unlisted` and `UnlistedContainer`. */
 export type ViolationReason = (typeof VIOLATION_REASONS)[number];
 
 export const VIOLATION_ACTIONS = ['monitor', 'protect'] as const;
@@ -43,20 +43,23 @@ export const VIOLATION_REASONS = [
   'Command',
 ] as const;
 
-/** Repeats of one violation in a policy's status. Optional fields describe the latest occurrence. */
+/** One violation in a policy's status, with a count of its repeats. Optional fields describe the latest occurrence. */
 export interface ViolationRecord extends Given {
   readonly occurrences: number;
   readonly firstObservedTimestamp: string;
-  /** Unique within the policy. */
+  /** The number that identifies the record within its policy. */
   readonly id: number;
-  /** Kubernetes users whose sessions fit an occurrence, most recent first. The controller adds them. */
+  /** The Kubernetes users whose `kubectl exec` matches an occurrence, most recent first. The controller adds them. */
   readonly matchedUsers?: readonly string[];
 }
 
-/** What the kernel found out about an exec. A fact has the same name in its record, in logs, in gRPC and in the status. */
+/**
+ * What the kernel found out about an exec. Each fact has the same name in the agent, in logs, in gRPC and in the
+ * status.
+ */
 export type ExecFacts = Pick<Given, keyof typeof facts>;
 
-/** Repeats of one violation as an agent reports them. */
+/** One violation as an agent reports it, with a count of its repeats. */
 export interface Violation extends Omit<ViolationRecord, 'id' | 'matchedUsers'> {
   readonly namespace: string;
   readonly policyName: string;
@@ -68,7 +71,7 @@ export type ViolationIdentity = Pick<
   'podName' | 'containerName' | 'executablePath' | 'action' | 'loadedAs' | keyof VariantFacts
 > & { readonly namespace?: string };
 
-/** Equal exactly for repeats of one violation, whatever characters the names hold. */
+/** Returns a map key that is equal exactly for repeats of one violation, whatever characters the names contain. */
 export function violationKey(violation: ViolationIdentity): string {
   const { namespace = '', podName, containerName, executablePath, action } = violation;
   return JSON.stringify([
@@ -82,13 +85,18 @@ export function violationKey(violation: ViolationIdentity): string {
   ]);
 }
 
-/** Equal for the violations of one executable in a container, whatever their pod, caller and arguments. */
+/**
+ * Returns a map key that groups the violations of one executable in a container, ignoring pod, caller and arguments.
+ */
 export function executableKey(violation: ViolationIdentity): string {
   const { containerName, executablePath, action } = violation;
   return JSON.stringify([containerName, executablePath, action, fileUseOf(violation)]);
 }
 
-/** An exec and a library load of one path are decided by different rules. Rules that report no use check only execs. */
+/**
+ * Returns how a violation's file was used, because running a file and loading it as a library are separate violations.
+ * The default is `Program`, because rules that do not report the use check only execs.
+ */
 export function fileUseOf({ loadedAs = 'Program' }: Pick<ExecFacts, 'loadedAs'>): FileUse {
   return loadedAs;
 }
@@ -99,8 +107,8 @@ type VariantFacts = Pick<
 >;
 
 /**
- * What separates violations of one executable: caller and arguments, where a condition depends on them or arguments are
- * recorded. Otherwise it is empty, and the caller is that of the latest occurrence.
+ * Returns the values that separate violations of the same executable: the caller and the arguments, if the violation
+ * depends on them or arguments are recorded. Otherwise the result is empty, so all callers share one record.
  */
 export function violationVariant(facts: VariantFacts): readonly unknown[] {
   if (facts.arguments === undefined && !isConditionReason(facts.reason)) return [];
@@ -112,7 +120,7 @@ export function isConditionReason(reason: ViolationReason | undefined): reason i
   return reason === 'Caller' || reason === 'Command';
 }
 
-/** Whether the latest occurrence was a host file. A container's file of the same path shares the record. */
+/** Whether the latest occurrence ran a file of the host. A container's file with the same path shares the record. */
 export function isHostFile({
   foreignRoot,
   reason,
@@ -123,12 +131,16 @@ export function isHostFile({
   );
 }
 
-/** Adds the occurrences and users, and spans the times. Other fields come from the later record, the id from `known`. */
+/**
+ * Merges a repeat into a known violation. Counts are added, users are joined, and the times cover both records. The ID
+ * comes from `known`, and all other fields come from the later record if it has them.
+ */
 export function mergeViolation<T extends Omit<ViolationRecord, 'id'>>(known: T, repeat: Omit<T, 'id'>): T {
   const latest = later(known.lastObservedTimestamp, repeat.lastObservedTimestamp);
   const [older, newer] = latest === known.lastObservedTimestamp ? [repeat, known] : [known, repeat];
   const details = { ...older, ...newer } as Writable<T>;
-  // These would allow the file, so they must not outlast an occurrence without them.
+  // These facts suggest that a setting such as `readOnlyVolumes` would allow the file. Drop them if the latest
+  // occurrence lacks them, because the suggestion would be wrong.
   for (const fact of ['readOnlyVolume', 'initFile', 'sharedMapping'] as const)
     if (newer[fact] === undefined) Reflect.deleteProperty(details, fact);
   const users = new Set([...(repeat.matchedUsers ?? []), ...(known.matchedUsers ?? [])]);
@@ -141,10 +153,10 @@ export function mergeViolation<T extends Omit<ViolationRecord, 'id'>>(known: T, 
   };
 }
 
-/** The longest path plus `/memfd:` or ` (deleted)`. */
+/** The longest `executablePath` of a violation: the longest path, plus room for `/memfd:` or ` (deleted)`. */
 const MAX_DISPLAY_CHARACTERS = MAX_PATH_TEXT_CHARACTERS + 16;
 
-/** The agent cuts a longer path, so that callers cannot fill a status. */
+/** The longest `caller` of a violation. The agent truncates longer paths, so that callers cannot fill a status. */
 export const MAX_CALLER_CHARACTERS = 512;
 
 const name = text({ max: 253 });
@@ -152,7 +164,10 @@ const name = text({ max: 253 });
 const required = {
   podName: name,
   containerName: name,
-  /** For display: also memfd, deleted and unresolved executables, which no list can hold. */
+  /**
+   * The path for display. It can also describe a memory file, a deleted file or an unresolved one, which no rule can
+   * list.
+   */
   executablePath: text({ max: MAX_DISPLAY_CHARACTERS }),
   nodeName: name,
   action: oneOf(VIOLATION_ACTIONS),
@@ -165,21 +180,23 @@ const facts = {
   foreignRoot: flag,
   ...FILE_FACT_FIELDS,
   origin: oneOf(EXEC_ORIGINS),
-  /** An `ExecCaller`. Absent if the kernel could not name it. */
+  /** Who made the exec (see `ExecCaller`). It is absent if the kernel could not name the caller. */
   caller: text({ max: MAX_CALLER_CHARACTERS }),
-  /** The caller's file is in `allowedInScripts`, but was changed in the container, and `drift` is `Deny`. */
+  /** True if the caller would be trusted, but its file was changed in the container and `drift` is `Deny`. */
   callerChanged: flag,
-  /** The argument vector, each argument escaped like a path, with a mark for each credential. Only with `violationArguments: Record`. */
+  /**
+   * The arguments, escaped like paths and with credentials redacted. Recorded only with `violationArguments: Record`.
+   */
   arguments: list(text({ max: MAX_ARGUMENT_CHARACTERS }), { max: MAX_COMMAND_ARGUMENTS }),
-  /** The exec had more arguments, or the last one was longer. */
+  /** True if `arguments` is incomplete, because there were more arguments or the last one was longer. */
   argumentsTruncated: flag,
 };
 const FACTS = Object.entries<Check<unknown>>(facts);
 
-/** Reads the facts of a violation that any version wrote. */
+/** Validates the facts of a violation, and tolerates fields and values that only a newer release knows. */
 export const recordedFacts: Check<ExecFacts> = tolerant(object({}, facts));
 
-/** Copies the facts that are set. One with a value of a newer version is left out. */
+/** Copies the {@link ExecFacts} that are set in an object, and leaves out values that this release does not know. */
 export function toExecFacts(source: object): ExecFacts {
   const known: Record<string, unknown> = {};
   for (const [fact, check] of FACTS) {
@@ -201,10 +218,10 @@ const optional = {
   ...facts,
   workloadName: name,
   workloadKind: text({ max: 63 }),
-  /** Of the process, in the host's pid namespace. */
+  /** The process ID, as the host sees it. */
   pid: wholeNumber({ min: 0, max: 4_194_304 }),
   uid: wholeNumber({ min: 0, max: 4_294_967_295 }),
-  /** Command name of the parent process: chosen by the tenant. */
+  /** The command name of the parent process. A tenant can choose it freely. */
   parentName: text({ max: 64 }),
   containerId: name,
   image: text({ max: 1024 }),
@@ -214,13 +231,13 @@ type Given = ObjectOf<typeof required, typeof optional>;
 
 const matchedUsers = list(text({ max: MAX_USER_CHARACTERS }), { max: MAX_MATCHED_USERS });
 
-/** A record of a policy's status. */
+/** Validates one violation in a policy's status. */
 export const violationRecord: Check<ViolationRecord> = mapped(
   object({ id: wholeNumber({ min: 0 }), ...required }, { ...optional, matchedUsers }),
   withDefaults,
 );
 
-/** A violation as an agent reports it. */
+/** Validates one violation that an agent reports. */
 export const violation: Check<Violation> = mapped(
   object({ namespace: name, policyName: name, ...required }, optional),
   withDefaults,

@@ -39,7 +39,7 @@ import {
 } from '../schema/validators.ts';
 import { timestamp } from '../schema/timestamp.ts';
 
-/** The learned executables of a workload. Absent fields have their defaults. */
+/** A parsed proposal, with defaults filled in. It lists the programs that a workload was seen to start. */
 export interface WorkloadPolicyProposal {
   readonly metadata: ObjectMeta;
   readonly spec: { readonly rulesByContainer: RulesByContainer };
@@ -56,51 +56,59 @@ const hookText = text({ max: MAX_HOOK_COMMAND_CHARACTERS });
 
 const hookCommand = object(
   {
-    /** As the pod names it. */
+    /** The program as the pod's spec names it, such as `curl`. */
     command: hookText,
   },
   {
-    /** The file in the container; absent if the agent could not resolve the command. */
+    /** The program's path in the container. It is absent if the agent could not resolve the command. */
     executablePath: hookText,
   },
 );
 
 export const hookCommandList = list(hookCommand, { max: MAX_HOOK_COMMANDS });
 
-/** One caller of a program. With neither `commands` nor `textVaries`, at least one exec had no recorded text. */
+/**
+ * One caller that was seen to start a learned program. If both `commands` and `textVaries` are absent, at least one of
+ * its execs had no recorded shell command.
+ */
 export type ObservedCaller = ValueOf<typeof observedCaller>;
 
 const programText = text({ max: MAX_MARKED_BYTES });
-/** `PROGRAM -c -- TEXT` */
+/** Validates the arguments of a shell. There are at most four, as in `sh -c -- COMMAND`. */
 const textCommand = list(text({ max: MAX_OBSERVED_TEXT_BYTES }), { max: 4 });
 
 const observedCaller = object(
   {
-    /** An `ExecCaller`, or `Unknown`. */
+    /** Who made the exec: an `ExecCaller`, or `Unknown`. */
     caller: programText,
   },
   {
     /** The exec descends from a probe, a hook or `kubectl exec`. */
     outside: flag,
-    /** The arguments of all its execs. */
+    /** The arguments of every exec that this caller made of the program. */
     commands: list<readonly string[]>(textCommand, { max: MAX_OBSERVED_TEXTS }),
-    /** Its shell commands differ or cannot be listed, and were dropped. */
+    /** True if the caller's shell commands were not kept, because they vary or no rule can list them. */
     textVaries: flag,
     /**
-     * The scripts that it ran at the time. Its own path stands for a call outside any script. Absent: all its calls
-     * were outside scripts.
+     * The scripts that the caller was running when it made the exec. The caller's own path stands for an exec outside
+     * any script. The field is absent if all of its execs were outside scripts.
      */
     scripts: list(programText, { max: MAX_OBSERVED_SCRIPTS }),
   },
 );
 
-/** The starts of a shell by one program of the application, with one text or without a recorded one. */
+/**
+ * How often one program of the application started a shell with one command. `command` is absent if it was not
+ * recorded.
+ */
 export type ObservedShellStart = ValueOf<typeof observedShellStart>;
 
 const observedShellStart = object(
   {
     caller: programText,
-    /** A lower bound: of reports whose times overlap, only the highest counts. */
+    /**
+     * The number of starts. It is a lower bound, because only the highest of several overlapping reports is counted.
+     */
     count: wholeNumber({ min: 1 }),
     firstSeen: timestamp,
     lastSeen: timestamp,
@@ -108,7 +116,10 @@ const observedShellStart = object(
   { command: mapped(textCommand, (command): readonly string[] => command) },
 );
 
-/** A file that processes kept running, and when that was found to begin or, with `exited`, to end. */
+/**
+ * A program that kept running in a container. `time` is when it was found running or, with `exited`, found to have
+ * ended.
+ */
 export type ObservedProcess = ValueOf<typeof observedProcess>;
 
 const observedProcess = object({ executablePath: programText, time: timestamp }, { exited: flag });
@@ -116,7 +127,7 @@ const observedProcess = object({ executablePath: programText, time: timestamp },
 const fileState = oneOf(FILE_STATES);
 const initFile = oneOf(INIT_FILES);
 
-/** Code that ran without an exec of its own, and is not from the image. */
+/** A library or a script's interpreter that a container loaded, and that is not a file of its image. */
 export type LoadedFile = ValueOf<typeof loadedFile>;
 const loadedFile = object(
   { path: programText, loadedAs: oneOf(['Interpreter', 'Library']), fileState },
@@ -127,9 +138,9 @@ export type ObservedLoads = ValueOf<typeof loads>;
 const loads = object(
   {},
   {
-    /** An agent has watched the loads of a container since its start. */
+    /** True if an agent has watched what the container loads since the container started. */
     fromStart: flag,
-    /** There were more files than fit, or some that no list can hold. */
+    /** True if `files` is incomplete, because there were too many files or some have a path that no rule can list. */
     incomplete: flag,
     files: list(loadedFile, { max: MAX_OBSERVED_LOADS }),
   },
@@ -148,26 +159,33 @@ export const observation = withDefaults(
     },
     {
       origins: list(oneOf(EXEC_ORIGINS), { max: EXEC_ORIGINS.length, key: (origin) => origin }),
-      /** The pods, and nodes, that were seen first: at most 10 names. */
+      /** The first pods, and the first nodes, on which the program was seen. Each list has at most 10 names. */
       pods: names,
       nodes: names,
-      /** The latest images of the container in which it ran. */
+      /** The most recent images of the containers in which the program ran. */
       images: list(text({ max: MAX_IMAGE_CHARACTERS }), { max: MAX_OBSERVED_IMAGES }),
-      /** It ran as the first process of a container whose start was observed. */
+      /** True if the program was seen to run as the first process of a container. */
       firstProcess: flag,
-      /** It is a host file. Its path starts with `/proc/1/root`, and it is in no allow-list. */
+      /**
+       * True if the program is a file of the host. Its path then starts with `/proc/1/root`, and no allow-list has it.
+       */
       foreignRoot: flag,
-      /** Absent if it was only found running, or if an earlier agent reported it. */
+      /** Who started the program. Absent if it was only found running, or if an older agent reported it. */
       callers: list(observedCaller, { max: MAX_OBSERVED_CALLERS }),
-      /** Only of a shell or a wrapper. Absent if an earlier agent reported it. */
+      /** For a shell or a wrapper, the commands with which it was started. Absent if an older agent reported it. */
       shellStarts: list(observedShellStart, { max: MAX_OBSERVED_SHELL_STARTS }),
-      /** What kept running in the containers of which it was the first program. */
+      /** The programs that kept running in the containers whose first program this was. */
       processes: list(observedProcess, { max: MAX_OBSERVED_PROCESSES }),
-      /** Of several states, the farthest from the image. Absent if an earlier agent reported it. */
+      /**
+       * How the file relates to the image. If several states were seen, this is the one that differs most from the
+       * image. It is absent if an older agent reported the program.
+       */
       fileState,
       readOnlyVolume: flag,
       initFile,
-      /** Of the whole container. Usually its first program has them. */
+      /**
+       * The libraries and interpreters that the whole container loaded. Usually only its first program has this field.
+       */
       loads,
     },
   ),
@@ -178,7 +196,7 @@ export const proposalStatus = withDefaults(
   object(
     {},
     {
-      /** The evidence for each learned path; one per container and path. */
+      /** When, where and how often each learned program ran. There is one entry for each container and path. */
       observations: list(observation, {
         max: MAX_LEARNED_PATHS,
         key: ({ containerName, executablePath: path }) => `${containerName} ${path}`,
@@ -188,7 +206,7 @@ export const proposalStatus = withDefaults(
         max: MAX_CONTAINERS,
       }),
       conditions,
-      /** The counted position in each agent's observations. */
+      /** How far the reports of each agent have been counted into `observations`. */
       mergedFrom: mergePositions,
     },
   ),
@@ -210,7 +228,7 @@ const workloadPolicyProposal: Check<WorkloadPolicyProposal> = mapped(
   ({ metadata, spec, status }) => (status ? { metadata, spec, status } : { metadata, spec }),
 );
 
-/** Reads a WorkloadPolicyProposal from what JSON or YAML yields. Every unknown field is an error. */
+/** Validates a WorkloadPolicyProposal that was parsed from JSON or YAML. An unknown field is an error. */
 export function parseWorkloadPolicyProposal(input: unknown): Parsed<WorkloadPolicyProposal> {
   return parseWith(workloadPolicyProposal, input);
 }

@@ -35,7 +35,7 @@ export type LostEvidence = ValueOf<typeof lostEvidence>;
 
 export const POLICY_PHASES = ['Ready', 'Failed', 'Transitioning'] as const;
 export const NODE_CODES = ['', 'Ready', 'Missing', 'Failed', 'Transitioning'] as const;
-/** The causes of a code that programs distinguish. */
+/** The machine-readable reasons that a status can give for the state of a node, in addition to its `code`. */
 export const NODE_REASONS = [
   'Detached',
   'OverrideOff',
@@ -46,7 +46,7 @@ export const NODE_REASONS = [
   'Unreachable',
 ] as const;
 
-/** Controllers up to 0.3.0 write no reason. These are their messages, which no longer change. */
+/** Maps the messages of controllers up to 0.3.0 to reasons, because those controllers write no `reason` field. */
 const RELEASED_REASONS = new Map<string | undefined, NodeReason>([
   ['nothing is checked on the node: the agent is not attached to the kernel', 'Detached'],
   ['nothing is checked on the node: it was switched off with agent override', 'OverrideOff'],
@@ -60,11 +60,11 @@ const issue = {
   /** One of {@link NODE_REASONS}, or a reason of a later version. Read it with {@link reasonOf}. */
   reason: text({ max: 63 }),
   message: text({ max: MAX_MESSAGE_CHARACTERS }),
-  /** When the node entered the code. */
+  /** The time since which the node has had this `code`. */
   since: timestamp,
 };
 
-/** Absent in the status that an older controller wrote. */
+/** The fields that show how many pods use a policy. They are absent from a status that an older controller wrote. */
 export const usage = { pods: count, state: oneOf([...POLICY_PHASES, 'Unused']) };
 
 const nodeIssue = object({ code: oneOf(NODE_CODES) }, issue);
@@ -86,11 +86,11 @@ const observedException = object(
   },
 );
 const observedExceptions = list(observedException, { max: MAX_OBSERVED_EXCEPTIONS });
-/** `digest` covers the spec without its exceptions. */
+/** Summarizes the version of the policy that a status describes. `digest` covers the spec without its exceptions. */
 const observedRules = object(
   { generation: count, digest, exceptions: observedExceptions },
   {
-    /** What the nodes with the reason `PreviousExceptions` have in place of `exceptions`. */
+    /** The exceptions of the earlier version, which the nodes with the reason `PreviousExceptions` still enforce. */
     previousExceptions: observedExceptions,
   },
 );
@@ -102,7 +102,7 @@ const acknowledgedViolation = object(
     acknowledgedAt: timestamp,
   },
   {
-    /** Absent if no controller answered at admission. */
+    /** The user who acknowledged the violation. It is absent if the admission webhook was unavailable at the time. */
     acknowledgedBy: text({ max: MAX_USER_CHARACTERS }),
   },
 );
@@ -113,14 +113,16 @@ const displacedViolations = object(
 );
 
 export const MAX_LOST_EVIDENCE = 500;
-/** Without a workload and an image, it concerns the whole namespace. The limits are those of a violation record. */
+/** Records when violations of a workload or an image were lost. An entry with neither concerns the whole namespace. */
 const lostEvidence = object(
   { lostAt: timestamp },
   {
     workload,
     image: text({ max: 1024 }),
     container: text({ max: 253 }),
-    /** True if the entry only notes stricter rules that cannot have hidden a shell command. */
+    /**
+     * True if the entry only records that the rules became stricter, in a way that cannot have hidden a shell command.
+     */
     shellsUnaffected: flag,
   },
 );
@@ -145,9 +147,11 @@ export const workloadPolicyStatus = withDefaults(
     {},
     {
       observedGeneration: count,
-      /** The digest of the temporary exceptions that the status describes. They change no generation. */
+      /**
+       * The digest of the temporary exceptions that this status reflects. Editing them does not change the generation.
+       */
       observedTemporaryExceptions: text({ max: 63 }),
-      /** See status/observed-rules.ts. */
+      /** A summary of the rules that this status reflects. See status/nodes/observed-rules.ts. */
       observedRules,
       phase: oneOf(POLICY_PHASES),
       ...usage,
@@ -155,30 +159,37 @@ export const workloadPolicyStatus = withDefaults(
       successfulNodes: count,
       failedNodes: count,
       transitioningNodes: count,
-      /** By node name; at most 20, the last of which may be the marker `...`. */
+      /** The nodes that have a problem, by name. There are at most 20, and a last entry `...` means that more exist. */
       nodesWithIssues: mapOf(nodeName, nodeIssue, { max: MAX_STATUS_NODES }),
-      /** Sorted by node name; at most 20, the last of which may be the marker `...`. */
+      /**
+       * The nodes that are still loading the rules, sorted by name. A last entry `...` means that there are over 20.
+       */
       nodesTransitioning: list(transitioningNode, { max: MAX_STATUS_NODES }),
-      /** Nodes that run pods of the policy and cannot have an agent; see status/excluded-nodes.ts. */
+      /**
+       * The number of nodes that run pods of the policy but cannot run an agent. See status/nodes/excluded-nodes.ts.
+       */
       excludedNodes: count,
       nodesExcluded: list(exclusion, { max: MAX_STATUS_NODES }),
-      /** See status/pod-nodes.ts. */
+      /** The nodes on which the controller has seen pods of the policy, encoded. See status/nodes/pod-nodes.ts. */
       podNodes: text({ max: 32_768 }),
-      /** All occurrences ever reported, including those of removed records. */
+      /** The number of all occurrences ever reported, including those whose records have been removed. */
       violationCount: count,
       activeViolationCount: count,
-      /** Newest first. */
+      /** The active violations, newest first. */
       violations: list(violationRecord, { max: MAX_VIOLATION_RECORDS, key: ({ id }) => String(id) }),
-      /** See status/displaced-violations.ts. */
+      /**
+       * Counts the alerts that are missing because `violations` was full. See
+       * status/violations/displaced-violations.ts.
+       */
       displacedViolations: list(displacedViolations, { max: 2 }),
-      /** See status/lost-evidence.ts. */
+      /** For each workload, when a violation was last lost. See status/violations/lost-evidence.ts. */
       lostEvidence: list(lostEvidence, { max: MAX_LOST_EVIDENCE }),
-      /** Newest acknowledgement first. */
+      /** The acknowledged violations, with the newest acknowledgement first. */
       acknowledgedViolations: list(acknowledgedViolation, { max: MAX_VIOLATION_RECORDS }),
       conditions,
-      /** The counted position in each agent's violation log. */
+      /** How far the violation log of each agent has been counted into this status. */
       mergedFrom: mergePositions,
-      /** See status/violation-cursors.ts. */
+      /** A compact form of `mergedFrom`, for many nodes. See status/violations/violation-cursors.ts. */
       mergedFromPacked: text({ max: 131_072 }),
     },
   ),
@@ -187,13 +198,16 @@ export const workloadPolicyStatus = withDefaults(
 
 export const NO_STATUS: WorkloadPolicyStatus = DEFAULTS;
 
-/** Undefined for a cause that only the message describes. */
+/** Returns the reason for a node's state, or undefined if the status has only a message or an unknown reason. */
 export function reasonOf({ reason, message }: NodeIssue): NodeReason | undefined {
   if (reason === undefined) return RELEASED_REASONS.get(message);
   return NODE_REASONS.find((known) => known === reason);
 }
 
-/** `state` is for lists. The phase stays `Ready` without pods, because tools wait for it before they bind the first one. */
+/**
+ * Returns the fields `pods` and `state` of a status. `state` is for tables, and shows `Unused` for a ready policy
+ * without pods. `phase` stays `Ready` in that case, because tools wait for it before they bind the first pod.
+ */
 export function toUsage(
   phase: PolicyPhase,
   pods: number,

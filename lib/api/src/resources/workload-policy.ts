@@ -23,14 +23,14 @@ import { workloadPolicyStatus, type WorkloadPolicyStatus } from './workload-poli
 import { OWNER_KINDS, REFERENCE_KIND } from './workload.ts';
 import { readTemporaryInSteps, temporaryDigestOf } from './temporary-exceptions.ts';
 
-/** The allow-lists for the pods that name this policy. Absent fields have their defaults. */
+/** A parsed WorkloadPolicy, with defaults filled in. It says which programs the containers of its pods may start. */
 export interface WorkloadPolicy {
   readonly metadata: ObjectMeta;
   readonly spec: WorkloadPolicySpec;
   readonly status?: WorkloadPolicyStatus;
-  /** Why temporary exceptions of the stored policy have no effect. */
+  /** Set if the stored policy has temporary exceptions that are being ignored. The text says why. */
   readonly exceptionProblem?: string;
-  /** Set if this is only the outline of the stored policy. See policy-outline.ts. */
+  /** Set if the stored spec could not be parsed, so that the rules here are empty stand-ins. See policy-outline.ts. */
   readonly unreadable?: { readonly cause: string; readonly mayBindAnyPod?: boolean };
 }
 
@@ -39,7 +39,7 @@ export type UnlistedContainers = (typeof UNLISTED_CONTAINERS)[number];
 
 export const UNLISTED_CONTAINERS = ['allow', 'deny'] as const;
 export const DEFAULT_UNLISTED_CONTAINERS: UnlistedContainers = 'allow';
-/** A pod names its policy in a label, whose value cannot be longer. */
+/** The longest name of a policy. Pods name their policy in a label, so the name must fit into a label's value. */
 export const MAX_POLICY_NAME_CHARACTERS = MAX_LABEL_CHARACTERS;
 
 const workloadKind = text({
@@ -52,13 +52,16 @@ const bindingFields = object(
   {},
   {
     autoBind: flag,
-    /** The policy applies to the containers of its namespace that no other policy restricts. */
+    /**
+     * If true, the policy applies to each container of the namespace that is not restricted by a policy that its pod
+     * names.
+     */
     namespaceDefault: flag,
     /** The policy applies to every pod of its namespace, in addition to the pod's own. */
     allPods: flag,
-    /** A managed policy with the rules that its cluster policy has on trial. */
+    /** If true, this is the copy of a cluster policy that holds the rules of its trial. */
     trial: flag,
-    /** The target of `autoBind`. Absent: the workload that the policy is named after. */
+    /** The workload whose pods `autoBind` labels. The default is the workload that the policy is named after. */
     workload: object({ kind: workloadKind, name: text({ max: 253 }) }, {}),
   },
 );
@@ -69,16 +72,18 @@ const specFields = withDefaults(
   object(
     { mode: oneOf(POLICY_MODES) },
     {
-      /** The action for such containers if there are no `defaultRules`. */
+      /**
+       * Whether containers that `rulesByContainer` does not name may start programs, if there are no `defaultRules`.
+       */
       unlistedContainers: oneOf(UNLISTED_CONTAINERS),
       /** The rules of containers that `rulesByContainer` does not name. */
       defaultRules: containerRules,
       /** Until this time (RFC 3339), pods with the mode label are only monitored. */
       allowPodMonitorUntil: timestamp,
       binding: policyBinding,
-      /** As written. `rulesOf` and `mergedRules` resolve `extendsDefault`. */
+      /** The rules of each container as they are written. `rulesOf` and `mergedRules` apply `extendsDefault`. */
       rulesByContainer,
-      /** `resolveRules` applies them to the rules of one container. */
+      /** Changes to the rules for some workloads, images or containers. `resolveRules` applies them. */
       exceptions: policyExceptions,
     },
   ),
@@ -89,7 +94,10 @@ const specFields = withDefaults(
   },
 );
 
-/** Without the limits that span several fields, and without the temporary exceptions. */
+/**
+ * Validates the fields of a policy one by one. `completePolicy` then checks the limits that span several fields, and
+ * adds the temporary exceptions.
+ */
 const policyFields: Check<WorkloadPolicy> = mapped(
   object(
     {
@@ -103,20 +111,24 @@ const policyFields: Check<WorkloadPolicy> = mapped(
   ({ metadata, spec, status }) => (status ? { metadata, spec, status } : { metadata, spec }),
 );
 
-/** The controller has found this very spec valid. */
+/**
+ * Passed to the parser if the controller has already found this exact spec valid, so that costly checks are skipped.
+ */
 export interface Acceptance {
-  /** The digest of the temporary exceptions that it has given effect, which may be earlier ones. */
+  /**
+   * The digest of the temporary exceptions that the controller has accepted. They may be older than the current ones.
+   */
   readonly temporaryDigest: string | undefined;
 }
 
-/** Reads a WorkloadPolicy from what JSON or YAML yields. Every unknown field is an error. */
+/** Validates a WorkloadPolicy that was parsed from JSON or YAML. An unknown field is an error. */
 export function parseWorkloadPolicy(input: unknown): Parsed<WorkloadPolicy> {
   return finishSteps(completePolicy(parseWith(policyFields, input), undefined));
 }
 
 /**
- * {@link parseWorkloadPolicy} for a program that must answer others meanwhile.
- * @param acceptance spares it from compiling the shell commands of all workloads, only to come to the same verdict
+ * Does the same as {@link parseWorkloadPolicy}, but in steps, so that a server can answer other requests in between.
+ * @param acceptance pass it if the controller has accepted the spec, to skip compiling all of its shell commands again
  */
 export function* parsePolicyInSteps(input: unknown, acceptance?: Acceptance): Steps<Parsed<WorkloadPolicy>> {
   return yield* completePolicy(yield* parseInSteps(policyFields, input), acceptance);
@@ -132,7 +144,10 @@ function* completePolicy(
   return { ok: true, value: yield* withTemporaryExceptions(parsed.value, acceptance) };
 }
 
-/** Temporary exceptions never make a policy invalid, because nodes would then keep its previous version. */
+/**
+ * Appends the temporary exceptions to `spec.exceptions`. Those that are invalid or exceed a limit are ignored and do
+ * not make the policy invalid, because nodes would then keep enforcing its previous version.
+ */
 function* withTemporaryExceptions(
   policy: WorkloadPolicy,
   acceptance: Acceptance | undefined,

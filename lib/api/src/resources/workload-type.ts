@@ -7,7 +7,7 @@ export interface WorkloadType {
   readonly version: string;
   readonly plural: string;
   readonly kind: string;
-  /** Its proposals are named `PREFIX-NAME`. */
+  /** The start of the names of this kind's proposals, such as `deploy` in `deploy-web`. */
   readonly prefix: string;
 }
 
@@ -30,7 +30,10 @@ export function builtInType(kind: (typeof OWNER_KINDS)[number]): WorkloadType {
   return { group, version: 'v1', plural: `${kind.toLowerCase()}s`, kind, prefix: SHORT_KINDS[kind] };
 }
 
-/** Ignores the version, because a controller may write another one than the user listed. */
+/**
+ * Finds a type by kind and API group. The version is ignored, because an owner reference may have another one than the
+ * user configured.
+ */
 export function findWorkloadType(
   types: readonly WorkloadType[],
   { apiVersion, kind }: TypeReference,
@@ -38,7 +41,10 @@ export function findWorkloadType(
   return types.find((type) => type.kind === kind && apiVersion.startsWith(`${type.group}/`));
 }
 
-/** `Rollout.argoproj.io` for a custom workload; undefined for Kubernetes' own, whose groups have no dot. */
+/**
+ * Returns a custom kind with its group, such as `Rollout.argoproj.io`. Returns undefined for the built-in kinds, whose
+ * groups have no dot.
+ */
 export function customKind({ apiVersion = '', kind = '' }: Partial<TypeReference>): string | undefined {
   const [group = ''] = apiVersion.split('/');
   return group.includes('.') ? `${kind}.${group}` : undefined;

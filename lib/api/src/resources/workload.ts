@@ -1,7 +1,7 @@
 import { fieldError, quote, type Parsed } from '../schema/field-error.ts';
 import { objectNameError } from '../schema/kubernetes-name.ts';
 
-/** What the name and the labels of a pod show of its workload. The kind is `Pod` if they show none. */
+/** A workload as it is guessed from a pod's name and labels. The kind is `Pod` if they show no workload. */
 export interface Workload {
   readonly kind: WorkloadKind;
   readonly name: string;
@@ -39,11 +39,11 @@ export interface WorkloadReference {
 
 /** The workload of a pod, as `workloadOfPod` names it. */
 export interface PodWorkload extends WorkloadReference {
-  /** What {@link workloadFromPod} derives, if that differs. Agents up to 0.3.0 knew the pod only by this name. */
+  /** The name that {@link workloadFromPod} guesses, if it differs. Agents up to 0.3.0 knew the workload only by it. */
   readonly alias?: WorkloadReference;
 }
 
-/** The name of any kind, without its group. */
+/** Matches the name of a Kubernetes kind without its API group, such as `Rollout`. */
 export const KIND_NAME = /^[A-Z][A-Za-z0-9]{0,62}$/;
 
 /** Whether an operator defines the kind of workload, and not Kubernetes. */
@@ -51,7 +51,7 @@ export function isCustomKind(kind: string): boolean {
   return KIND_NAME.test(kind) && !Object.hasOwn(SHORT_KINDS, kind);
 }
 
-/** One of {@link OWNER_KINDS}, or a custom kind with its group, such as `Rollout.argoproj.io`. */
+/** Matches one of {@link OWNER_KINDS}, or a custom kind with its group, such as `Rollout.argoproj.io`. */
 export const REFERENCE_KIND = new RegExp(`^(${OWNER_KINDS.join('|')}|[A-Z][A-Za-z0-9]*([.][a-z0-9-]+){2,})$`);
 
 /** The labels that {@link workloadFromPod} reads. */
@@ -75,22 +75,27 @@ const DERIVED_KINDS: ReadonlySet<string> = new Set([
 
 export const MAX_NAME_CHARACTERS = 253;
 
-/** Marks a truncated workload name. */
+/** Appended to a workload's name if only its beginning is known, because Kubernetes truncated the pod's name. */
 const TRUNCATED_SUFFIX = '-trnc';
 
-/** Kubernetes cuts the start of a pod's name to 58 characters, so a shorter name was not cut. */
+/**
+ * A workload name up to this length was not truncated, because Kubernetes keeps 58 characters of a pod name's prefix.
+ */
 const MIN_TRUNCATED_CHARACTERS = 57;
 /** Length of the random end that Kubernetes gives to a generated pod name. */
 const RANDOM_SUFFIX_CHARACTERS = 5;
-/** Shortest prefix of `-<hash>-` that is recognized at the end of a truncated name. */
+/** The fewest characters of `-<hash>-` that must remain in a truncated pod name for the Deployment to be recognised. */
 const MIN_HASH_CHARACTERS = 5;
-/** A CronJob names its Jobs after the scheduled minute since 1970. These are 2019 to 2065, so no YYYYMMDD matches. */
+/**
+ * Matches the name of a CronJob's Job, which ends with the scheduled time in minutes since 1970. The numbers cover the
+ * years 2019 to 2065, so a date of the form YYYYMMDD does not match.
+ */
 const CRON_JOB_NAME = /^(.+)-(?:2[6-9]|[34]\d)\d{6}$/s;
 
 /**
- * The workload of a pod, by its name and labels alone, which is all that a container runtime knows. Both are
- * tenant input: nothing here proves that the workload exists, and no input makes this fail. A component that can read
- * the pod calls `workloadOfPod` instead.
+ * Guesses a pod's workload from its name and labels, which are all that a container runtime knows. A tenant chooses
+ * both, so the workload may not exist, but no input makes this function fail. A component that can read the pod from
+ * the API server calls `workloadOfPod` instead.
  */
 export function workloadFromPod(podName: string, labels: ReadonlyMap<string, string>): Workload {
   return (
@@ -124,15 +129,15 @@ export function proposalName(workload: Workload, barePods: 'refuse' | 'accept' =
   return error === undefined ? { ok: true, value: name } : { ok: false, errors: [error] };
 }
 
-/** The inverse of {@link proposalName}. */
+/** Returns the workload that a proposal is named after, such as the Deployment `web` for `deploy-web`. */
 export function workloadOfProposal(name: string): WorkloadReference | undefined {
   const kind = OWNER_KINDS.find((each) => name.startsWith(`${SHORT_KINDS[each]}-`));
   return kind && { kind, name: name.slice(SHORT_KINDS[kind].length + 1) };
 }
 
 /**
- * Whether an exception or a filter names the workload of a pod, by its name or its alias, or that of another exception. Where only a truncated name
- * is known, as on a node without an API server, each name that begins like it fits.
+ * Whether a workload that an exception or a filter names is the same as `other`, or as its alias. If only a truncated
+ * name is known for `other`, as on a node without an API server, every name with that beginning matches.
  */
 export function isSameWorkload(written: WorkloadReference, other: PodWorkload): boolean {
   const { kind, name } = fromExceptedWorkload(written);
@@ -144,8 +149,9 @@ export function isSameWorkload(written: WorkloadReference, other: PodWorkload): 
 }
 
 /**
- * A workload as commands write it into an exception. Release 0.3.0 rejects a policy with any other kind than
- * {@link DERIVED_KINDS}. It accepts `{kind: Pod, name: Rollout/checkout}`, and applies that to no pod.
+ * Converts a workload into the form that is written into an exception. Release 0.3.0 rejects a policy whose exception
+ * has a kind outside {@link DERIVED_KINDS}. So such a workload is written as `{kind: Pod, name: Rollout/checkout}`,
+ * which that release accepts and applies to no pod.
  */
 export function toExceptedWorkload({ kind, name }: WorkloadReference): WorkloadReference {
   const qualified = `${kind}/${name}`;
@@ -153,19 +159,21 @@ export function toExceptedWorkload({ kind, name }: WorkloadReference): WorkloadR
   return { kind: 'Pod', name: qualified };
 }
 
-/** Whether only the owners of a pod show that it belongs to the workload of an exception. */
+/**
+ * Whether a pod's owners must be read to match it with this workload, because its name and labels do not show the kind.
+ */
 export function isKnownOnlyByOwners(written: WorkloadReference): boolean {
   return !DERIVED_KINDS.has(fromExceptedWorkload(written).kind);
 }
 
-/** The inverse of {@link toExceptedWorkload}. */
+/** Reverses {@link toExceptedWorkload}, so `{kind: Pod, name: Rollout/checkout}` becomes the Rollout `checkout`. */
 export function fromExceptedWorkload(written: WorkloadReference): WorkloadReference {
   const slash = written.kind === 'Pod' ? written.name.indexOf('/') : -1;
   if (slash < 0) return written;
   return { kind: written.name.slice(0, slash), name: written.name.slice(slash + 1) };
 }
 
-/** Such as `Rollout checkout`, also for the form of {@link toExceptedWorkload}. Not escaped. */
+/** Formats the workload of an exception, such as `Rollout checkout`. Unprintable characters are not escaped. */
 export function describeWorkload(written: WorkloadReference): string {
   const { kind, name } = fromExceptedWorkload(written);
   return `${kind} ${name}`;
@@ -179,7 +187,7 @@ export function toTruncatedName(start: string): string {
   return `${start}${TRUNCATED_SUFFIX}`;
 }
 
-/** The workload that the name of a Job suggests. */
+/** Returns the CronJob if a Job's name ends with a scheduled time, and otherwise the Job itself. */
 export function workloadOfJob(name: string): Workload {
   const cronJob = CRON_JOB_NAME.exec(name)?.[1];
   if (cronJob === undefined) return { kind: 'Job', name, truncated: false };
@@ -198,7 +206,7 @@ function deployment(podName: string, hash: string | undefined): Workload | undef
   return truncated('Deployment', base);
 }
 
-/** Kubernetes sets the label to the pod's name; any other value is ignored. */
+/** Recognises a StatefulSet's pod by its `pod-name` label, which counts only if it equals the pod's real name. */
 function statefulSet(podName: string, label: string | undefined): Workload | undefined {
   const dash = label === podName ? label.lastIndexOf('-') : -1;
   return dash > 0 ? { kind: 'StatefulSet', name: podName.slice(0, dash), truncated: false } : undefined;

@@ -6,7 +6,7 @@ export type PathSegment = string | number;
 
 /** A validation error in one field of a resource. */
 export interface FieldError {
-  /** Such as `spec.rulesByContainer.app.executables.allowed[3]`; empty for the whole object. */
+  /** The field's path, such as `spec.rulesByContainer.app.executables.allowed[3]`. It is empty for the whole object. */
   readonly path: string;
   readonly segments: readonly PathSegment[];
   readonly message: string;
@@ -15,7 +15,7 @@ export interface FieldError {
   readonly remedy?: string;
 }
 
-/** A value, or at least one error. */
+/** The result of parsing, which is either a value or at least one error. */
 export type Parsed<T> =
   | { readonly ok: true; readonly value: T }
   | { readonly ok: false; readonly errors: readonly FieldError[] };
@@ -39,7 +39,7 @@ export function formatFieldPath(segments: readonly PathSegment[]): string {
     .join('');
 }
 
-/** Copies `segments`, because checks reuse the array. */
+/** Creates an error for a field. It copies `segments`, because validators keep changing that array. */
 export function fieldError(
   segments: readonly PathSegment[],
   text: { message: string; expected: string; remedy?: string },
@@ -47,7 +47,7 @@ export function fieldError(
   return { path: formatFieldPath(segments), segments: [...segments], ...text };
 }
 
-/** One line: `spec.mode: "blok" is not a mode; expected monitor or protect`. */
+/** Formats an error on one line: `spec.mode: "blok" is not a mode; expected monitor or protect`. */
 export function formatFieldError(error: FieldError): string {
   const place = error.path === '' ? '' : `${error.path}: `;
   const remedy = error.remedy === undefined ? '' : `; ${error.remedy}`;

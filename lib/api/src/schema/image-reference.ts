@@ -1,4 +1,7 @@
-/** Whether `wanted` names the image that a runtime reports, which adds the default registry and tag. */
+/**
+ * Whether two references name the same image, allowing for the default registry and tag that a container runtime adds.
+ * If `wanted` has a digest, the digests are compared instead of the tags.
+ */
 export function isSameImage(wanted: string, reported: string): boolean {
   const [one, other] = [parseReference(wanted), parseReference(reported)];
   if (one.repository !== other.repository) return false;
@@ -11,7 +14,10 @@ export function isOfImage(wanted: string, reported: string): boolean {
   return isRepository ? repositoryOf(wanted) === repositoryOf(reported) : isSameImage(wanted, reported);
 }
 
-/** An image without tag and digest. Docker Hub's default registry and project are left out, as runtimes differ in them. */
+/**
+ * Returns an image's name without tag and digest. Docker Hub's `docker.io/` and `library/` are removed too, because
+ * runtimes differ in whether they report them. So `docker.io/library/nginx:1.27` becomes `nginx`.
+ */
 export function repositoryOf(image: string): string {
   return parseReference(image).repository;
 }

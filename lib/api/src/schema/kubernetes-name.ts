@@ -13,12 +13,12 @@ const LABEL_RULE =
 const SUBDOMAIN_RULE =
   'lower-case letters, digits, "-" and ".", every part starting and ending with a letter or digit';
 
-/** A DNS label: the name of a container or a namespace. */
+/** Whether a name is a DNS label, as the names of containers and namespaces must be. */
 export function isDnsLabel(name: string): boolean {
   return name.length <= MAX_LABEL_CHARACTERS && LABEL.test(name);
 }
 
-/** A DNS subdomain: the name of a pod, a policy and most other objects. */
+/** Whether a name is a DNS subdomain, as the names of pods, policies and most other objects must be. */
 export function isDnsSubdomain(name: string, max = MAX_SUBDOMAIN_CHARACTERS): boolean {
   return name.length <= max && SUBDOMAIN.test(name);
 }
@@ -49,7 +49,7 @@ export function objectName(max = MAX_SUBDOMAIN_CHARACTERS): Check<string> {
   };
 }
 
-/** The name of a container or a namespace. */
+/** Validates the name of a container or a namespace. */
 export const dnsLabel: Check<string> = (input, at, findings) => {
   if (typeof input === 'string' && isDnsLabel(input)) return input;
   const shown = typeof input === 'string' ? quote(input) : 'the value';

@@ -1,11 +1,13 @@
-/** A 1-based position; columns count characters. */
+/** A position in a text file. Lines and columns start at 1, and columns count characters. */
 export interface Position {
   readonly line: number;
   readonly column: number;
 }
 
 export interface DecodedText {
-  /** Without a byte order mark. Every line ends with `\n`. Invalid bytes are replaced by U+FFFD. */
+  /**
+   * The text without a byte order mark, with all line breaks converted to `\n` and invalid bytes replaced by U+FFFD.
+   */
   readonly text: string;
   /** Set if the file has invalid bytes. */
   readonly error?: Position & { readonly message: string };
@@ -26,7 +28,7 @@ export function decodeText(content: Uint8Array): DecodedText {
   }
 }
 
-/** By the byte order mark, or by the zero byte of a first ASCII character, as YAML 1.2 specifies. */
+/** Detects a file's encoding as YAML 1.2 specifies: by a byte order mark, or by a zero byte in the first character. */
 function encodingOf([first, second]: Uint8Array): string {
   if (first === 0 || (first === 0xfe && second === 0xff)) return 'UTF-16BE';
   if (second === 0 || (first === 0xff && second === 0xfe)) return 'UTF-16LE';

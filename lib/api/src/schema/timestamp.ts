@@ -3,7 +3,7 @@ import { report, type Check } from './validators.ts';
 
 const RFC3339 =
   /^(\d{4}-(?:0[1-9]|1[0-2])-(0[1-9]|[12]\d|3[01]))T([01]\d|2[0-3]):[0-5]\d:[0-5]\d(\.\d{1,9})?(Z|[+-]([01]\d|2[0-3]):[0-5]\d)$/;
-/** Each month has these days. */
+/** Every month has at least this many days, so dates up to this day need no further check. */
 const SHORTEST_MONTH = '28';
 const EXPECTED = 'a time such as 2026-01-31T12:00:00Z';
 
@@ -12,7 +12,7 @@ export function isTimestamp(input: string): boolean {
   const [, date, day] = RFC3339.exec(input) ?? [];
   if (date === undefined || day === undefined) return false;
   if (day <= SHORTEST_MONTH) return true;
-  // Date.parse takes 30 February for 2 March.
+  // JavaScript reads 30 February as a day in March instead of rejecting it, so check that the day stays the same.
   return new Date(date).getUTCDate() === Number(day);
 }
 
@@ -23,12 +23,12 @@ export const timestamp: Check<string> = (input, at, findings) => {
   return report(findings, at, { message: `${shown} is not a time`, expected: EXPECTED });
 };
 
-/** The earlier of two times, to the millisecond; the first of equals. */
+/** Returns the earlier of two RFC 3339 times, or the first one if they are equal to the millisecond. */
 export function earlier(one: string, other: string): string {
   return Date.parse(other) < Date.parse(one) ? other : one;
 }
 
-/** The later of two times, to the millisecond; the first of equals. */
+/** Returns the later of two RFC 3339 times, or the first one if they are equal to the millisecond. */
 export function later(one: string, other: string): string {
   return Date.parse(other) > Date.parse(one) ? other : one;
 }

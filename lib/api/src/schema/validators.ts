@@ -5,41 +5,45 @@ import { fieldError, quote, type FieldError, type Parsed, type PathSegment } fro
 
 export interface Findings {
   readonly errors: FieldError[];
-  /** Set by {@link tolerant}. */
+  /** If set, unknown fields and values and overlong lists are not errors. See {@link tolerant}. */
   readonly isTolerant?: true;
-  /** Set by {@link preserving}. */
+  /** If set, unknown fields are copied into the result. See {@link preserving}. */
   readonly keepsUnknown?: true;
-  /** Set by {@link parseInSteps}: the checks that {@link postpone} has put off. */
+  /** The queue of checks that {@link postpone} has put off. It exists only within {@link parseInSteps}. */
   readonly postponed?: (() => void)[];
 }
 
 /**
- * Validates an untyped value. Returns null after it reports an error; null without an error means absent. `at` is one shared
- * stack of path segments, copied only for errors.
+ * A validator, which returns the typed value, or null after it has added an error to `findings`. Null without an error
+ * means that the value counts as absent. `at` is the path of the current field. All validators share and change that
+ * one array, so copy it to keep it.
  */
 export type Check<T> = (input: unknown, at: PathSegment[], findings: Findings) => T | null;
 
 type Fields = Readonly<Record<string, Check<unknown>>>;
 
-/** What a check yields. */
+/** The type of the value that a validator returns. */
 export type ValueOf<C> = C extends Check<infer T> ? (T extends (infer E)[] ? readonly E[] : T) : never;
 
-/** What an object check yields: required fields always, optional ones where the input has them. */
+/** The type that {@link object} returns for the required fields `R` and the optional fields `O`. */
 export type ObjectOf<R extends Fields, O extends Fields> = { readonly [K in keyof R]: ValueOf<R[K]> } & {
   readonly [K in keyof O]?: ValueOf<O[K]>;
 };
 
-/** A hostile object must not cost a message per entry. */
+/** The most errors that are reported for one object, so that a hostile object cannot cause one for each entry. */
 const MAX_ERRORS = 50;
 const ITEMS_PER_STEP = 32;
 
-/** Runs a check over a whole object. Reports at most about fifty errors. */
+/** Validates a whole object, and returns its typed value or up to {@link MAX_ERRORS} errors. */
 export function parseWith<T>(check: Check<T>, input: unknown): Parsed<T> {
   const findings: Findings = { errors: [] };
   return toParsed(check(input, [], findings), findings);
 }
 
-/** Like {@link parseWith}. Each postponed check is a step, and its errors follow those of the structure around it. */
+/**
+ * Does the same as {@link parseWith}, but yields before each postponed check, so that a server can do other work in
+ * between. The errors of postponed checks come after the others.
+ */
 export function* parseInSteps<T>(check: Check<T>, input: unknown): Steps<Parsed<T>> {
   const findings = { errors: [], postponed: [] };
   const value = check(input, [], findings);
@@ -61,7 +65,9 @@ function toParsed<T>(value: T | null, { errors }: Findings): Parsed<T> {
   return { ok: false, errors: errors.slice(0, MAX_ERRORS) };
 }
 
-/** Runs an expensive part of a check: under {@link parseInSteps} in a step of its own, and else at once. */
+/**
+ * Runs an expensive part of a validator. Within {@link parseInSteps} it runs later in its own step, otherwise at once.
+ */
 export function postpone(findings: Findings, at: PathSegment[], run: (at: PathSegment[]) => void): void {
   const place = [...at];
   if (findings.postponed === undefined) run(place);
@@ -69,9 +75,10 @@ export function postpone(findings: Findings, at: PathSegment[], run: (at: PathSe
 }
 
 /**
- * Under {@link parseInSteps}, the list is empty until its own steps, so the checks around it must not read it.
- * @param toList creates the check of the whole list from that of an item
- * @param max a longer list is an error of the whole list
+ * Creates a validator for a list whose items are expensive to check. Within {@link parseInSteps}, the items are checked
+ * in later steps and the returned list is empty until then, so enclosing validators must not read it.
+ * @param toList creates the validator of the whole list from the validator of one item
+ * @param max the most items. A longer list is passed to the list's validator at once, which rejects it.
  */
 export function postponedList<T>(
   item: Check<T>,
@@ -96,12 +103,15 @@ export function postponedList<T>(
   };
 }
 
-/** For readers of what a newer version may have written: ignores unknown fields and the limits of lists, and passes unknown words on as they are. */
+/**
+ * Relaxes a validator for reading what a newer release may have written. Unknown fields and the size limits of lists
+ * and maps are ignored, and unknown values of an enumeration are passed through.
+ */
 export function tolerant<T>(check: Check<T>): Check<T> {
   return (input, at, { errors }) => check(input, at, { errors, isTolerant: true });
 }
 
-/** Like {@link tolerant}, for a writer: the result also has the unknown fields, although its type does not. */
+/** Like {@link tolerant}, but unknown fields stay in the result, so that they are not lost when it is written back. */
 export function preserving<T>(check: Check<T>): Check<T> {
   return (input, at, { errors }) => check(input, at, { errors, isTolerant: true, keepsUnknown: true });
 }
@@ -115,7 +125,7 @@ export function report(
   return null;
 }
 
-/** Runs a check on a child value. */
+/** Validates a field or list item, with its name or index added to the path for error messages. */
 function below<T>(
   segment: PathSegment,
   check: Check<T>,
@@ -129,7 +139,7 @@ function below<T>(
   return value;
 }
 
-/** Text of at most `max` Unicode code points, as the API server counts. */
+/** Creates a validator for a string of at most `max` characters. It counts code points, as the API server does. */
 export function text(options: { max: number; pattern?: RegExp; expected?: string }): Check<string> {
   const expected = options.expected ?? `text of at most ${options.max} characters`;
   return (input, at, findings) => {
@@ -159,7 +169,7 @@ export function oneOf<const V extends readonly string[]>(values: V): Check<V[num
 export const flag: Check<boolean> = (input, at, findings) =>
   typeof input === 'boolean' ? input : wrongType(findings, at, input, 'true or false');
 
-/** A whole number that JavaScript holds exactly. */
+/** Creates a validator for an integer in a range. By default, the maximum is `Number.MAX_SAFE_INTEGER`. */
 export function wholeNumber(options: { min: number; max?: number }): Check<number> {
   const max = options.max ?? Number.MAX_SAFE_INTEGER;
   const expected = `a whole number from ${options.min} to ${max}`;
@@ -170,7 +180,10 @@ export function wholeNumber(options: { min: number; max?: number }): Check<numbe
   };
 }
 
-/** A list of at most `max` entries. An entry whose `key` repeats an earlier one is an error. */
+/**
+ * Creates a validator for a list of at most `max` entries. If `key` is given, two entries with the same key are an
+ * error.
+ */
 export function list<T>(
   item: Check<T>,
   options: { max: number; key?: (value: T, entry: unknown) => string },
@@ -204,7 +217,10 @@ export function list<T>(
   };
 }
 
-/** A map whose keys are the user's. The result is a Map, because `constructor` is a valid container name. */
+/**
+ * Creates a validator for an object whose keys the user chooses. It returns a Map, because a key such as the valid
+ * container name `constructor` would clash with the properties of a plain object.
+ */
 export function mapOf<T>(
   key: Check<string>,
   value: Check<T>,
@@ -227,7 +243,9 @@ export function mapOf<T>(
   };
 }
 
-/** An object with known fields. Other fields are errors, so that a misspelling is never ignored. */
+/**
+ * Creates a validator for an object with known fields. Any other field is an error, so a misspelling is never ignored.
+ */
 export function object<R extends Fields, O extends Fields>(required: R, optional: O): Check<ObjectOf<R, O>> {
   const known = new Map<string, Check<unknown>>([...Object.entries(required), ...Object.entries(optional)]);
   const names = [...known.keys()].join(', ');
@@ -256,7 +274,7 @@ export function object<R extends Fields, O extends Fields>(required: R, optional
   };
 }
 
-/** Fills in the optional fields that the input lacks. All results share the defaults. */
+/** Wraps a validator to fill in defaults for missing fields. The default values are shared, so do not modify them. */
 export function withDefaults<T extends object, K extends keyof T>(
   check: Check<T>,
   defaults: { readonly [F in K]-?: NoInfer<T[F]> },
@@ -264,7 +282,7 @@ export function withDefaults<T extends object, K extends keyof T>(
   return mapped(check, (given) => ({ ...given, ...defaults, ...given }));
 }
 
-/** Converts the result of a check. */
+/** Wraps a validator so that its result is converted with `map`. */
 export function mapped<T, U>(check: Check<T>, map: (value: T) => U): Check<U> {
   return (input, at, findings) => {
     const value = check(input, at, findings);
@@ -296,7 +314,7 @@ function kindOf(input: unknown): string {
   }
 }
 
-/** Counts code points, and only as far as needed. */
+/** Whether a string has more than `max` code points. They are counted only if the string's length leaves that open. */
 function exceeds(input: string, max: number): boolean {
   if (input.length <= max) return false;
   return input.length > 2 * max || Array.from(input).length > max;

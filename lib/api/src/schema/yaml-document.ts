@@ -19,19 +19,22 @@ import { escapeUnprintable } from './printable-text.ts';
 import { decodeText, type Position } from './text-file.ts';
 
 export const MAX_YAML_BYTES = 8 * 1024 * 1024;
-/** The parser needs several hundred bytes for each value. */
+/**
+ * The most separators, such as `,` and `- `, in a file. They estimate the number of values, each of which costs the
+ * parser several hundred bytes of memory.
+ */
 const MAX_SEPARATORS = 600_000;
 const SEPARATOR = /[,[{]|[-?:](?=\s)|\n[ \t]*(?=[#\n])/g;
-/** For text that is not made of values. An entry of a list has six tokens. */
+/** The most tokens in a file, which limits text that has few separators. One entry of a list takes six tokens. */
 const MAX_TOKENS = 1_500_000;
 const MAX_DOCUMENTS = 1000;
 /** Deepest nesting of a document; a policy needs seven levels. */
 const MAX_DEPTH = 32;
-/** How many times its own size aliases may add to a file. All 64 containers of a policy can share one allow-list. */
+/** Aliases may expand a file by this many times its own size, which lets all 64 containers share one allow-list. */
 const MAX_ALIAS_FACTOR = 100;
-/** Indentation, list markers and a key. Text copied from a web page has no-break spaces there. */
+/** Matches a line's indentation, list markers and key, where text copied from a web page can have no-break spaces. */
 const LINE_START = /^[- \u00a0]*(?:[\w"'][\w./"'-]*[ \u00a0]*:[ \u00a0]*)?/gm;
-/** Lines that cause syntax errors whose messages do not name them. */
+/** Common causes of syntax errors that the parser's message does not explain, each with the remedy to show. */
 const FOREIGN_LINES = [
   [/^```/m, 'remove the lines with ```, which belong to Markdown'],
   [/^ *\/[/*] /m, 'JSON has no comments, and those of YAML start with #'],
@@ -118,13 +121,13 @@ export function readYaml(content: Uint8Array): YamlResult {
   return errors.length === 0 ? { ok: true, documents } : { ok: false, errors };
 }
 
-/** kubectl reads `0444` as an octal number, as YAML 1.1 does. */
+/** Adds a YAML tag that reads `0444` as an octal number, as kubectl and YAML 1.1 do. */
 export function withOctalNumbers(tags: Tags): Tags {
   const resolve = (digits: string): number => Number.parseInt(digits, 8);
   return [{ tag: 'tag:yaml.org,2002:int', default: true, test: /^0[0-7]+$/, resolve }, ...tags];
 }
 
-/** Estimates the values, comments and empty lines of a text without parsing it. */
+/** Whether a text is too complex to parse. The number of its values, comments and empty lines is only estimated. */
 export function hasTooManyValues(text: string): boolean {
   return text.length > MAX_SEPARATORS && text.matchAll(SEPARATOR).drop(MAX_SEPARATORS).next().done !== true;
 }
@@ -133,7 +136,7 @@ function hasTooManyTokens(text: string): boolean {
   return text.length > MAX_SEPARATORS && new Lexer().lex(text).drop(MAX_TOKENS).next().done !== true;
 }
 
-/** Nothing but comments between two separators; an explicit null has a source. */
+/** Whether a document has nothing but comments. A document with an explicit `null` is not empty. */
 function isEmpty(contents: unknown): boolean {
   return contents === null || (isScalar(contents) && contents.value === null && !contents.source);
 }
@@ -154,14 +157,14 @@ class DataReader {
   readonly #anchors = new Map<string, unknown>();
   /** An anchor can be redefined, so each alias keeps the target that it had when it was first read. */
   readonly #targets = new Map<Alias, unknown>();
-  /** How much aliases may still add. All documents of a file share it. */
+  /** How many characters the expansion of aliases may still add. All documents of a file share this budget. */
   readonly #aliasBudget: { characters: number };
 
   constructor(aliasBudget: { characters: number }) {
     this.#aliasBudget = aliasBudget;
   }
 
-  /** A node with a problem is read as null. */
+  /** Converts a YAML node to plain data. An invalid node is recorded in `problems`, and becomes null. */
   read(node: unknown, depth: number): unknown {
     if (!isNode(node)) return null;
     if (depth > MAX_DEPTH)
@@ -177,7 +180,7 @@ class DataReader {
         remedy: 'write the value out',
       });
     }
-    // An alias reads earlier nodes again, whose anchors must not replace later ones.
+    // Expanding an alias reads earlier nodes again. Their anchors must not replace later anchors of the same name.
     if (node.anchor !== undefined && startOf(node) >= startOf(this.#anchors.get(node.anchor)))
       this.#anchors.set(node.anchor, node);
     if (isScalar(node)) return node.value;
@@ -218,7 +221,10 @@ class DataReader {
     return Object.fromEntries(entries);
   }
 
-  /** Replaces the entry `<<` with the entries of its maps. The first value of a key counts. */
+  /**
+   * Replaces the merge key `<<` with the entries of the maps that it names. A key that is already present keeps its
+   * value.
+   */
   #expandMergeKey(node: YAMLMap, entries: Map<string, unknown>): void {
     const maps = [entries.get('<<')].flat();
     entries.delete('<<');
@@ -241,7 +247,7 @@ class DataReader {
   }
 }
 
-/** Uses the source text of a plain scalar, so that the container `010` does not become `10`. */
+/** Returns a map key as it was written, so that the container name `010` is not read as a number. */
 function keyOf(pair: Pair): string | undefined {
   const { key } = pair;
   if (!isScalar(key) || key.anchor !== undefined || key.tag !== undefined || key.value === null)

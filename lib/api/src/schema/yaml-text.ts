@@ -1,7 +1,7 @@
-/** Strings that need no quotes in YAML 1.1 and 1.2: no numbers, dates or indicators. The words below are excluded. */
+/** Matches strings that need no quotes in YAML 1.1 and 1.2, unless they also match {@link OTHER_MEANING}. */
 const PLAIN = /^[A-Za-z/_](?: ?[A-Za-z0-9/_.\\+@%=~-])*$/;
 const OTHER_MEANING = /^(?:null|true|false|yes|no|on|off|y|n)$/i;
-/** Characters of a JSON string that are invalid in YAML or invisible. */
+/** Matches the characters that `JSON.stringify` leaves unescaped, but that are invisible or invalid in YAML. */
 const UNPRINTABLE =
   /[\u007f-\u00a0\u2028\u2029\ufeff\ufffe\uffff]|(?=[\u{10000}-\u{10ffff}])[\p{Cf}\p{Co}]/gu;
 const INDENT = '  ';
@@ -17,7 +17,7 @@ export function yamlText(data: Readonly<Record<string, unknown>>): string {
   return `${lines.join('\n')}\n`;
 }
 
-/** `first` prefixes the first line, `indent` all others. */
+/** Appends an object's fields to `lines`. The first line begins with `first`, and all others begin with `indent`. */
 function writeRecord(record: object, first: string, indent: string, lines: string[]): void {
   let lead = first;
   for (const [key, value] of Object.entries(record)) {
@@ -61,12 +61,15 @@ function scalar(value: unknown): string {
   throw new TypeError(`${typeof value} cannot be written as YAML`);
 }
 
-/** JSON's strings are YAML's double-quoted ones. */
+/** Quotes a string for YAML. A JSON string is also a valid double-quoted YAML string. */
 function quoted(text: string): string {
   return escapeInYamlQuotes(JSON.stringify(text));
 }
 
-/** Escapes what YAML forbids and other writers leave raw. Only double-quoted strings and comments may have any of it. */
+/**
+ * Escapes the characters that YAML forbids but other serializers leave as they are. In the given YAML, such characters
+ * may occur only inside double-quoted strings and comments.
+ */
 export function escapeInYamlQuotes(yaml: string): string {
   return yaml.replace(UNPRINTABLE, (character) => {
     const digits = (character.codePointAt(0) ?? 0).toString(16);

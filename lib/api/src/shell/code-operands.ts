@@ -1,28 +1,36 @@
-// Where interpreters take their code: from a script file, from an operand, or from their input.
+// Finds which argument of an interpreter holds its code or script, to check that no placeholder can choose that code.
 import { quote } from '../schema/field-error.ts';
 import { Refusal } from './placeholder-findings.ts';
 import { namesShell } from './known-programs.ts';
 
-/** A word of a simple command. */
+/** One word of a command in an entry of `allowedShellCommands`. */
 export interface Operand {
-  /** What the shell passes on. Undefined if the word has a placeholder, an expansion or a pattern. */
+  /** The word as the shell passes it to the program. Undefined if it has a placeholder, an expansion or a wildcard. */
   readonly constant: string | undefined;
-  /** The text before its first placeholder. Undefined without a placeholder. */
+  /**
+   * The text before the word's first placeholder, such as `--out=` in `--out={}`. Undefined if it has no placeholder.
+   */
   readonly beforePlaceholder: string | undefined;
-  /** It has a substitution, or a placeholder and a pattern. So it can become several words, which a value chooses. */
+  /**
+   * True if the word has a command substitution, or both a placeholder and a wildcard. It can then expand to several
+   * words, which a placeholder's value may choose.
+   */
   readonly isExpanded?: boolean;
 }
 
-/** The options that may precede a script. After any other, it is not known which operand is the script. */
+/**
+ * The options of an interpreter that may precede its script. After any other option, it is unknown which word is the
+ * script.
+ */
 interface InterpreterOptions {
   readonly flag: RegExp;
-  /** A flag whose value may have a placeholder after this start. */
+  /** Matches the start of an option whose value may be a placeholder, such as Java's `-Dname=`. */
   readonly setting?: RegExp;
-  /** The next operand belongs to the option. */
+  /** Matches an option that takes the next word as its value. */
   readonly valued?: RegExp;
-  /** The next operand names the script or the module. */
+  /** Matches an option that is followed by the name of the script or module, such as Python's `-m`. */
   readonly script?: RegExp;
-  /** The next operand is the code. */
+  /** Matches an option that is followed by the code itself, such as Python's `-c`. */
   readonly code?: RegExp;
 }
 
@@ -46,16 +54,18 @@ const OPTIONS_BY_NAME: readonly (readonly [RegExp, InterpreterOptions])[] = [
     },
   ],
 ];
-/** `node inspect` and `dotnet exec` run their next operand. */
+/** Matches subcommands that run the next word, as in `node inspect` and `dotnet exec`, and so are not script names. */
 const VERBS = /^(?:eval|exec|inspect)$/;
 const NO_SCRIPT_FILE = /^[-+]|(?:^|\/)(?:dev|proc)\//;
 
-/** What an interpreter runs. Neither kind contains a value. */
+/** What an interpreter runs: a script file or inline code. Neither contains a placeholder. */
 export type InterpretedCode =
   | { readonly kind: 'script'; readonly name: string; readonly hasOptions: boolean }
   | { readonly kind: 'inline' };
 
-/** Throws a {@link Refusal} unless the code is constant. */
+/**
+ * Finds the script or inline code that an interpreter runs. Throws a {@link Refusal} if a placeholder could choose it.
+ */
 export function findInterpretedCode(name: string, operands: readonly Operand[]): InterpretedCode {
   const options = namesShell(name) ? SHELL_OPTIONS : OPTIONS_BY_NAME.find(([names]) => names.test(name))?.[1];
   const constantAt = (index: number): string => operands[index]?.constant ?? '-';
@@ -70,7 +80,7 @@ export function findInterpretedCode(name: string, operands: readonly Operand[]):
   const isInline = options?.code?.test(constantAt(at)) === true;
   if (isInline || options?.script?.test(constantAt(at))) at++;
   const code = constantAt(at);
-  // An interpreter reads further options after its code, and one of them could take more code.
+  // An interpreter still reads options after its inline code, and such an option could supply more code.
   const hasLaterOption = operands
     .slice(at + 1)
     .some(({ constant, beforePlaceholder }) => (constant ?? beforePlaceholder)?.startsWith('-'));
@@ -83,9 +93,15 @@ export function findInterpretedCode(name: string, operands: readonly Operand[]):
   return { kind: 'script', name: code, hasOptions: at > 0 };
 }
 
-/** awk starts a command with `system`, or with a `|` before `getline` or after `print`. gawk also loads code with `@`. */
+/**
+ * Matches an awk program that may start a command: with `system`, or with a `|` before `getline` or after `print`. It
+ * also matches `@`, with which gawk loads code.
+ */
 const AWK_STARTS_COMMAND = /system|getline|@[a-z_]|print.*(?<!\|)\|(?!\|)/is;
-/** A command of sed that only selects or replaces text. GNU's `e`, as a command or as a flag, runs the line. */
+/**
+ * These patterns match a sed script that only selects or replaces text. They exclude GNU sed's `e`, which runs a
+ * command.
+ */
 const SED_ADDRESS = String.raw`(?:\d+|\$|/(?:[^/\\[]|\\.|\[[^/\]]+\])*/)`;
 const SED_PARTS = ['/', '|', '#', ',', ':'].map(
   (mark) =>
@@ -94,7 +110,10 @@ const SED_PARTS = ['/', '|', '#', ',', ':'].map(
 const SED_EDIT = String.raw`(?:${SED_ADDRESS}(?:,${SED_ADDRESS})?!? ?)?(?:[dpq]|s(?:${SED_PARTS.join('|')})[gIip\d]*)`;
 const SED_ONLY_EDITS = new RegExp(String.raw`^${SED_EDIT}(?:; *${SED_EDIT})*;?$`);
 
-/** Whether a call of awk has a constant program that starts nothing. Throws a {@link Refusal} for a placeholder in the program. */
+/**
+ * Whether a call of awk has a fixed program that starts no command. Throws a {@link Refusal} if the program has a
+ * placeholder.
+ */
 export function isPlainAwk(operands: readonly Operand[]): boolean {
   let at = 0;
   for (;;) {
@@ -108,13 +127,16 @@ export function isPlainAwk(operands: readonly Operand[]): boolean {
   if (beforePlaceholder !== undefined)
     throw new Refusal('the value of a placeholder would become part of the awk program');
   if (isOption || constant === undefined || AWK_STARTS_COMMAND.test(constant)) return false;
-  // The awk of busybox also takes options after the program.
+  // The awk of busybox also accepts options after the program, so no later argument may begin with `-`.
   return operands
     .slice(at + 1)
     .every((each) => (each.constant ?? each.beforePlaceholder)?.startsWith('-') === false);
 }
 
-/** The same for sed. */
+/**
+ * Whether a call of sed has a fixed script that only edits text. Throws a {@link Refusal} if the script has a
+ * placeholder.
+ */
 export function isPlainSed(operands: readonly Operand[]): boolean {
   const scripts: Operand[] = [];
   const files: Operand[] = [];

@@ -1,27 +1,29 @@
-// Which names of variables, options, headers, query parameters and JSON keys stand for a credential. The end of a name
-// usually decides, so `PASSWORD_FILE`, `--password-command` and `TOKEN_URL` are none.
+// Recognises the names of variables, options, headers, query parameters and JSON keys that hold a credential. The end
+// of a name usually decides, so `PASSWORD_FILE`, `--password-command` and `TOKEN_URL` do not count.
 import { toSet } from './operand-use.ts';
 
-/** Every name of a credential has one of these. Most names have none, and need no further look. */
+/** A quick filter: every name of a credential contains one of these words, and most other names do not. */
 export const CREDENTIAL_HINT = /pass|pw|secret|token|key|auth|cookie|cred|sig|bearer|jwt|hook|pat(?![a-z])/i;
-/** A longer name is judged by its end. */
+/** Only this many characters at the end of a name are examined. */
 const MAX_NAME_CHARACTERS = 64;
 
-/** As in `PGPASSWORD` and `--requirepass`. */
+/** Matches endings that mean a credential even without a separator, as in `PGPASSWORD` and `--requirepass`. */
 const ENDING =
   /(?:pass(?:word|wd|phrase)?|pwd|secret|token|(?:api|access|secret|private|auth)key|masterauth)$/;
-/** They count only as a word of their own. */
+/** Matches endings that mean a credential only as a separate word, as in `BASIC_AUTH` but not `OAUTH`. */
 const LAST_WORD =
   /(?:^|_)(?:auth|authorization|bearer|cookie|credentials?|creds|jwt|passin|passout|pw|sig|signature)$|._(?:key|pat)$/;
-/** They distinguish credentials of one kind, as in `DB_PASSWORD_PROD`, `TOKEN2` and `SECRET_KEY_BASE`. */
+/**
+ * Matches suffixes that are ignored because they only distinguish credentials, as in `DB_PASSWORD_PROD` and `TOKEN2`.
+ */
 const QUALIFIERS =
   /(?:_(?:b64|base|base64|dev|hash|new|old|prod|production|ro|rw|staging|string|value))?_?\d*$/;
-/** As in `SLACK_WEBHOOK_URL`, `WEBHOOK_SLACK_URL`, `DEPLOY_HOOK_URL` and `--webhook`. */
+/** Matches the names of webhook URLs, such as `SLACK_WEBHOOK_URL`, `WEBHOOK_SLACK_URL` and `--webhook`. */
 const WEBHOOK = /(?:web_?hook(?:(?:_[a-z\d]+){1,2}_url)?|hook_(?:url|uri|endpoint))$/;
-/** In the name of a variable, up to two words may say whose credential it is, as in `PGPASSWORD_STANDBY`. */
+/** Matches a credential variable followed by one or two words that say whose it is, as in `PGPASSWORD_STANDBY`. */
 const WITH_OWNER =
   /^([A-Z\d_]*(?:PASSWORD|PASSWD|PASSPHRASE|_PASS|_PAT|_PWD|SECRET|TOKEN|(?:ACCESS|API|PRIVATE|SECRET)_?KEY|WEBHOOK(?:_URL)?))_([A-Z\d]+)(?:_([A-Z\d]+))?$/;
-/** They name a property of a credential, and no owner. */
+/** Words that name a property of a credential, so that a variable such as `TOKEN_TTL` is not itself a credential. */
 const PROPERTIES = toSet(
   `ADDR ADDRESS AGE ALG ALGO ALGORITHM ARGS ARN AUDIENCE BACKEND BIN BUCKET CACHE CHANNEL CLASS CMD COMMAND CONFIG COUNT
    DIR DIRECTORY DISABLED DOMAIN DURATION ENABLED ENCODER ENCODING ENCRYPTION ENDPOINT ENGINE ENV EVAL EXEC EXPIRATION
@@ -31,7 +33,7 @@ const PROPERTIES = toSet(
    SCOPES SCRIPT SCTP SECONDS SERVER SERVICE SHELL SIZE SOURCE STORAGE STORE TABLE
    TCP TIMEOUT TTL TYPE UDP URI URL USERNAME VAR VERSION`,
 );
-/** Switches, as `--no-password`, and names that only end like that of a credential. */
+/** Matches names that only end like a credential's, such as `--no-password`, `bypass` and `sort_key`. */
 const OTHER_NAMES = [
   /^(?:ask|disable|enable|no|prompt|reset|show|skip|use|with|without)_/,
   /(?:ask|band|by|com|high|low|multi|proxy_|two_?)pass$/,
@@ -40,15 +42,15 @@ const OTHER_NAMES = [
 ];
 const WORKING_DIRECTORIES = new Set(['PWD', 'OLDPWD']);
 
-/** The value of a `webhook` is a URL, whose host is no secret. */
+/** The kind of a credential. The value of a `webhook` is a URL, whose host is not secret. */
 export type CredentialKind = 'secret' | 'webhook';
 
-/** @param name with the dashes of an option, or without */
+/** Whether a variable, option or key with this name holds a credential. An option may include its leading dashes. */
 export function isCredentialName(name: string): boolean {
   return credentialKindOf(name) !== undefined;
 }
 
-/** Undefined if the name is not that of a credential. */
+/** Returns the kind of credential that a name stands for, or undefined if it does not name a credential. */
 export function credentialKindOf(name: string): CredentialKind | undefined {
   const end = name.slice(-MAX_NAME_CHARACTERS);
   if (!CREDENTIAL_HINT.test(end) || WORKING_DIRECTORIES.has(name)) return undefined;

@@ -1,21 +1,28 @@
-// Entries that fit another text than their author means: copied from a web page, a template or a pod's spec.
+// Finds typical mistakes in an entry of `allowedShellCommands` that was copied from a web page, a template or a pod's
+// spec, and that therefore does not match the command which its author meant.
 import { PLACEHOLDER, WIDE_PLACEHOLDER } from './placeholders.ts';
 
 const TYPOGRAPHIC = /[\u00a0\u2010-\u2015\u2018\u2019\u201c-\u201e\u2212]/;
-/** As in PostgreSQL's `archive_command` and in format strings. */
+/** Matches a template field such as `%p`, as in PostgreSQL's `archive_command` and in format strings. */
 const PERCENT_FIELD = /(?<=[\s/='"])%[dfprs](?!\w)/;
-/** These programs have such formats among their own operands. */
+/** Matches programs whose own arguments can contain fields such as `%s`, so that these are not a mistake. */
 const TAKES_FORMAT = /\b(?:g?awk|date|find|git|identify|printf|ps|seq|stat|time)\b|\bformat\b/;
-/** As in Python's and JavaScript's templates. `${NAME}`, curl's `%{NAME}` and awk's `{print}` are none. */
+/**
+ * Matches a template field such as `{name}` or `{{ name }}`, but not `${NAME}`, curl's `%{NAME}` or awk's `{print}`.
+ */
 const NAMED_FIELD = /(?<![$%@^{])\{(?!(?:exit|next|print)\})\w+\}|\{\{\s*[\w.]+\s*\}\}(?!\})/;
 const BRACES_OF_FIND_OR_XARGS = / -(?:(?:exec|ok)(?:dir)? .*|I ?['"]?)\{\}/;
 const TAKES_BRACES = /\b(?:g?awk|docker|e?grep|jq|kubectl|sed)\b/;
 
-/** Why an entry probably fits no text of its application, and what to write instead. As a clause about the entry. */
+/**
+ * Explains why an entry probably does not match the command that was meant, and what to write instead. The result
+ * continues a sentence that begins with the entry, and is undefined if no mistake is found.
+ */
 export function findEntryMistake(entry: string): string | undefined {
   if (entry.includes('\\{redacted'))
     return `contains the marker of a redacted value, which is compared literally; replace the marker with ${WIDE_PLACEHOLDER}`;
-  // An application takes a text of several lines from a block of YAML or Python, with the white space around it.
+  // Surrounding whitespace is no mistake in a command of several lines, because applications take such commands from a
+  // YAML or Python block with that whitespace included.
   const isBlock = entry.trim().includes('\n');
   if (!isBlock && entry.endsWith('\n'))
     return 'ends with a line break, which is compared literally; if the real command has no line break, write |- instead of | in the YAML file';
@@ -27,7 +34,7 @@ export function findEntryMistake(entry: string): string | undefined {
     return 'begins with a shell, so it matches only a command that starts a second shell; write only the command after -c';
   if (/^(?:'[^'/\s][^']* [^']*'|"[^"/\s][^"]* [^"]*"|(['"])\/[^'"]* [-/{][^'"]*\1)$/.test(entry))
     return 'is enclosed in quotation marks, which are compared literally; remove the quotation marks';
-  // In the quotation marks of the shell, such a character can be prose.
+  // Ignore quoted strings, in which a typographic character can be intended as ordinary prose.
   const [typographic] = TYPOGRAPHIC.exec(entry.replaceAll(/'[^']*'|"[^"]*"/g, '')) ?? [];
   if (typographic !== undefined) {
     const code = typographic.charCodeAt(0).toString(16).toUpperCase().padStart(4, '0');

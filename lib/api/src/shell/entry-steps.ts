@@ -1,16 +1,21 @@
 /**
- * An entry as a list of steps, each a byte, a placeholder or a word with wide placeholders. A text is compared with them symbol by
- * symbol, from a set of positions to the next. The kernel walks the same steps as a table.
+ * Matches a shell command against an entry of `allowedShellCommands`, as a nondeterministic automaton. The entry is a
+ * list of steps: a fixed byte, a `{}`, or a whole word that contains `{}{}`. Each symbol of the command (see
+ * symbols.ts) moves a set of positions in that list forward. table-compiler.ts turns the same steps into the kernel's
+ * table.
  */
 import type { Placeholder, Quoting } from './placeholders.ts';
 import type { RedactionMark } from './redaction-mark.ts';
 import { BYTE_CLASS, CLASS_SYMBOL_BASE, classOf, DIGITS, NOT_AT_WORD_START } from './symbols.ts';
 import { advanceInWord, canEndWord, listSymbolsInWord, type WideWord } from './wide-word.ts';
 
-/** A byte follows each word, and a byte stands between a placeholder and a word. */
+/** One step of an entry. A word is always followed by a fixed byte, and is never directly preceded by a placeholder. */
 export type EntryStep = number | Placeholder | WideWord;
 
-/** Outside of quotes, a locale can make a byte above 127 a blank, or the first half of a character with `|` or `;`. */
+/**
+ * The byte classes that `{}` matches in each kind of quotes. Unquoted, it matches no byte above 127, because in some
+ * locales such a byte is whitespace, or forms one character together with a following `|` or `;`.
+ */
 const CLASSES_OF: Readonly<Record<Quoting, readonly number[]>> = {
   none: [BYTE_CLASS.plain],
   double: [BYTE_CLASS.plain, BYTE_CLASS.doubleQuoted, BYTE_CLASS.nonAscii],
@@ -21,21 +26,25 @@ const PLUS = 0x2b;
 const ZERO = 0x30;
 
 /**
- * How the value of a placeholder ends so far. Characters of four bytes begin in GB18030 with a byte above 127 and a digit, and in
- * EUC-TW with 0x8e and a plane. bash takes whatever follows for the third byte, even a closing quote.
+ * Tracks whether a placeholder's value ends inside a multibyte character. A four-byte character begins with a byte
+ * above 127 and a digit in GB18030, and with 0x8e and a plane byte in EUC-TW. bash then takes whatever follows as the
+ * third byte, even a closing quote, so the value must not end there.
  */
 const TAIL = { ascii: 0, nonAscii: 1, beforePlane: 2, halfCharacter: 3 } as const;
 const BEFORE_PLANE = 0x8e;
 const PLANES = Array.from({ length: 16 }, (_, index) => 0xa1 + index);
 
-/** A position is a step and a place: the place within that word, or the tail of the placeholder before the step. */
+/**
+ * A position is encoded as `stepIndex * PLACES + state`. In a word with `{}{}`, the state is the progress within that
+ * word. Elsewhere it is the {@link TAIL} of the preceding placeholder's value.
+ */
 const PLACES = 2 ** 16;
 
 export function positionBefore(stepIndex: number): number {
   return stepIndex * PLACES;
 }
 
-/** The positions that a symbol leads to, in ascending order. */
+/** Returns the positions that are reached by reading one more symbol, in ascending order. None means a mismatch. */
 export function advance(steps: readonly EntryStep[], positions: readonly number[], symbol: number): number[] {
   const next: number[] = [];
   for (const position of positions) {
@@ -61,7 +70,10 @@ export function advance(steps: readonly EntryStep[], positions: readonly number[
   return next.length < 2 ? next : [...new Set(next)].sort((one, other) => one - other);
 }
 
-/** The positions that every value with this mark leads to. A class fits no constant byte, so only a placeholder takes a value. */
+/**
+ * Returns the positions that are reached by reading a redacted value, whatever that value was. The value is read as a
+ * byte class, which equals no fixed byte of the entry, so only a placeholder can match it.
+ */
 export function advanceOverMark(
   steps: readonly EntryStep[],
   positions: readonly number[],
@@ -69,7 +81,8 @@ export function advanceOverMark(
 ): number[] {
   if (fit === 'unfit') return [];
   const byteClass = fit === 'quoted' ? BYTE_CLASS.doubleQuoted : BYTE_CLASS.plain;
-  // Some places refuse a value for its first byte: a sign at the start of a word, and a digit after a byte above 127.
+  // Also check the value's first byte, because a placeholder refuses a sign at the start of a word, and a digit after a
+  // byte above 127.
   const firstByte = isSigned ? PLUS : ZERO;
   const reached = positions.flatMap((position) => {
     if (fit === 'wide' && !isWord(steps[Math.floor(position / PLACES)])) return [];
@@ -81,7 +94,7 @@ export function advanceOverMark(
   return [...new Set(reached)];
 }
 
-/** The positions that any text leads to. */
+/** Returns all positions that some continuation of the command could reach from the given ones. */
 export function advanceOverAny(steps: readonly EntryStep[], positions: readonly number[]): number[] {
   // The loop also visits the positions that it adds.
   const reached = new Set(positions);
@@ -104,8 +117,9 @@ function toNextTail(tail: number, symbol: number): number {
 }
 
 /**
- * The symbols that can lead somewhere: the classes if a placeholder is near, and the bytes that can differ from their class. In
- * descending order, which numbers the states of a table, and so is part of a policy's digest.
+ * Returns the symbols that are worth trying from these positions: the byte classes if a placeholder is adjacent, and
+ * the single bytes that behave differently from their class. The descending order determines how a table's states are
+ * numbered, and so affects a policy's digest.
  */
 export function symbolsAt(steps: readonly EntryStep[], positions: readonly number[]): number[] {
   const symbols = new Set<number>();

@@ -4,20 +4,22 @@ import { fileNameOf } from '../paths/executable-path.ts';
 interface WrapperSyntax {
   /** The options whose value is the next word, separated by spaces. */
   readonly valued?: string;
-  /** How many operands precede the command. */
+  /** The number of operands before the command, such as 1 for the duration in `timeout 5 ls`. */
   readonly operands?: number;
   /** Whether the command can start below another root directory, where its path names another file. */
   readonly changesRoot?: true;
 }
 
 type KnownProgram =
-  /** `isPosix`: it has the syntax of `sh`, and can be the target of that link. */
+  /** A shell. `isPosix` means that it has the syntax of `sh`, and that `/bin/sh` can be a link to it. */
   | { readonly kind: 'shell'; readonly isPosix: boolean }
-  /** Each of its commands is a link to this one file, which the kernel reports. */
+  /**
+   * One binary that provides many tools, such as busybox. Each tool is a link, so the kernel reports the binary's path.
+   */
   | { readonly kind: 'multiCall'; readonly hasShell: boolean }
-  /** Prepares a process for the command in its arguments. */
+  /** A program that sets up a process and then runs the command in its arguments, such as `env` or `timeout`. */
   | ({ readonly kind: 'wrapper' } & WrapperSyntax)
-  /** Only starts other programs, but takes no plain command from its arguments. */
+  /** A program that only starts others, but does not take a plain command as its arguments, such as `su` or `runsv`. */
   | { readonly kind: 'starter' };
 
 const POSIX_SHELL: KnownProgram = { kind: 'shell', isPosix: true };
@@ -27,7 +29,10 @@ const wrapper = (syntax: WrapperSyntax = {}): KnownProgram => ({ kind: 'wrapper'
 const TINI = wrapper({ valued: '-p -e' });
 const BUSYBOX: KnownProgram = { kind: 'multiCall', hasShell: true };
 
-/** The names that are part of the digest of a policy with `shells: Deny`, as release 0.3.0 computes it. */
+/**
+ * The programs that release 0.3.0 knew. Their names are part of the digest of a policy with `shells: Deny`, so this
+ * list must not change. Add new programs to {@link KNOWN_PROGRAMS}.
+ */
 const DIGESTED_PROGRAMS = {
   ash: POSIX_SHELL,
   bash: POSIX_SHELL,
@@ -91,8 +96,8 @@ const DIGESTED_PROGRAMS = {
 } satisfies Record<string, KnownProgram>;
 
 /**
- * The shells and wrappers that `shells: Deny`, learning, remedies, warnings and drafts know, by file name. A new name
- * belongs here, where it changes no digest.
+ * All known shells and wrappers, by file name. `shells: Deny`, learning, suggested rules and warnings use this table.
+ * Add new names here, where they do not change any policy's digest.
  */
 export const KNOWN_PROGRAMS: ReadonlyMap<string, KnownProgram> = new Map(
   Object.entries<KnownProgram>({
@@ -113,7 +118,10 @@ export const KNOWN_PROGRAMS: ReadonlyMap<string, KnownProgram> = new Map(
   }),
 );
 
-/** The dynamic loaders of glibc and musl, which run the program in their arguments. Up to 2.33, glibc's has its version. */
+/**
+ * The file names of the dynamic loaders of glibc and musl, which can run a program that is given as an argument. Up to
+ * glibc 2.33, the loader's name contains the version.
+ */
 const LOADERS = [
   ...['linux', 'linux-x86-64'].map((name) => `ld-${name}.so.2`),
   ...['linux-aarch64', 'linux-armhf', 'musl-x86_64', 'musl-aarch64', 'musl-i386'].map(
@@ -124,54 +132,61 @@ const LOADERS = [
 ];
 
 /**
- * Applets that start no program. Every build of coreutils has them, which matters: under a name that it lacks, coreutils
- * takes the applet from its first argument.
+ * The tools of a multi-call binary that start no other program. List only tools that every build of coreutils has,
+ * because under a name that it lacks, coreutils picks the tool from its first argument.
  */
 const APPLETS =
   `base64 basename cat chgrp chmod chown cksum cp cut date dd df dirname du echo expr false head id ln ls
   md5sum mkdir mkfifo mktemp mv nproc printenv printf pwd readlink realpath rm rmdir seq sha1sum sha256sum sha512sum
   sleep stat stty sync tail tee test touch tr true tty uname uniq wc whoami`.split(/\s+/);
-/** The same for busybox alone. It refuses a name that it lacks, and its `sed` and `sort` start nothing. */
+/**
+ * Further tools that are harmless only in busybox, which refuses names that it lacks, and whose `sed` and `sort` start
+ * no program.
+ */
 const BUSYBOX_APPLETS =
   `bunzip2 bzip2 clear cmp diff egrep fgrep free grep gunzip gzip hostname ifconfig kill netstat
   nslookup pgrep pidof ping ping6 ps sed sort traceroute unzip uptime which zcat`.split(/\s+/);
 
 /**
- * The file names behind `shells: Deny`, with their marks in the allow-list of the kernel: what the application may not
- * start, and what may start those. A program that a loader has started still runs the loader's file, so that is no caller.
+ * The sets of file names that the kernel needs for `shells: Deny`, each with its prefix letter in the allow-list.
+ * `restricted` is what the application may not start, and `callers` is what may start those programs. A dynamic loader
+ * is not a caller, because a program that it started still appears to run the loader's file.
  */
 export const SHELL_NAMES = {
   restricted: { mark: 'N', names: new Set([...KNOWN_PROGRAMS.keys(), ...LOADERS]) },
   callers: { mark: 'W', names: new Set(KNOWN_PROGRAMS.keys()) },
-  // Not toybox, which follows a symbolic link for a name that it lacks.
+  // toybox is left out, because it follows a symbolic link when it is called under a name that it lacks.
   busybox: { mark: 'M', names: new Set(['busybox', 'busybox.static']) },
   coreutils: { mark: 'O', names: new Set(['coreutils']) },
   applets: { mark: 'A', names: new Set(APPLETS) },
   busyboxApplets: { mark: 'B', names: new Set(BUSYBOX_APPLETS) },
-  // They can start programs, and are no wrappers. UBI has a script for each, which the application may start.
+  // These coreutils tools can start programs, but are not wrappers. Red Hat's UBI images have a script for each, which
+  // the application may start.
   startingTools: { mark: 'U', names: new Set(['install', 'runcon', 'sort', 'split']) },
 } as const;
 
-/** The names in {@link SHELL_NAMES} that a digest covers. */
+/** The part of {@link SHELL_NAMES} that a policy's digest includes. */
 export const DIGESTED_SHELL_NAMES = [
   { mark: SHELL_NAMES.restricted.mark, names: [...Object.keys(DIGESTED_PROGRAMS), ...LOADERS] },
   { mark: SHELL_NAMES.callers.mark, names: Object.keys(DIGESTED_PROGRAMS) },
 ] as const;
 
-/** The names of the files that may run a text of `allowedShellCommands`, and those that their `argv[0]` may have. */
+/**
+ * The names to which `allowedShellCommands` applies: `files` for the executed file, and `started` for its `argv[0]`.
+ */
 export const POSIX_SHELL_NAMES = {
   files: { mark: 'X', names: [...KNOWN_PROGRAMS.keys()].filter(hasPosixShell) },
   started: { mark: 'Y', names: [...KNOWN_PROGRAMS.keys()].filter(namesPosixShell) },
 } as const;
 
-/** The kernel looks no further for the last slash of `argv[0]`. */
+/** The kernel searches only this many bytes at the end of `argv[0]` for the last slash. */
 const MAX_STARTED_NAME_BYTES = 64;
 
 export function hasShellName(path: string, kind: keyof typeof SHELL_NAMES): boolean {
   return SHELL_NAMES[kind].names.has(fileNameOf(path));
 }
 
-/** The applet that a multi-call binary runs for this `argv[0]`. That of a login shell starts with a dash. */
+/** Returns the tool that a multi-call binary runs for this `argv[0]`. The leading dash of a login shell is ignored. */
 function appletOf(startedAs: string): string {
   return fileNameOf(startedAs.replace(/^-/, ''));
 }
@@ -191,19 +206,19 @@ export function mayStartAsShell(startedAs: string): boolean {
   return hasShellName(applet, 'restricted') || applet.startsWith('busybox');
 }
 
-/** @param program a path, or the first word of a command. That of a login shell starts with a dash. */
+/** Looks up a program by its path or command name. The leading dash of a login shell, as in `-bash`, is ignored. */
 function lookUp(program: string): KnownProgram | undefined {
   const name = program.slice(program.lastIndexOf('/') + 1 || Number(program.startsWith('-')));
-  // The s6 suite has more than a hundred small programs that start the next one.
+  // The s6 suite has more than a hundred small programs that each start the next one, so match them by prefix.
   return KNOWN_PROGRAMS.get(name) ?? (/^s6-[\w-]+$/.test(name) ? STARTER : undefined);
 }
 
-/** Whether a path or a command word names a shell. A multi-call binary is none under its own name. */
+/** Whether a path or a command name is that of a shell. A multi-call binary such as `busybox` does not count. */
 export function namesShell(program: string): boolean {
   return lookUp(program)?.kind === 'shell';
 }
 
-/** Whether it names a shell whose scripts have the syntax of `sh`. */
+/** Whether a path or a command name is that of a shell with the syntax of `sh`. */
 export function namesPosixShell(program: string): boolean {
   return lookUp(program) === POSIX_SHELL;
 }
@@ -212,13 +227,13 @@ export function isMultiCall(path: string): boolean {
   return lookUp(path)?.kind === 'multiCall';
 }
 
-/** Whether the file is a shell, or contains one. */
+/** Whether the file is a shell, or a multi-call binary that includes one, such as busybox. */
 export function isShell(path: string): boolean {
   const known = lookUp(path);
   return known?.kind === 'shell' || (known?.kind === 'multiCall' && known.hasShell);
 }
 
-/** Whether the file is a POSIX shell, or contains one. */
+/** Whether the file is a POSIX shell, or a multi-call binary that includes one. */
 export function hasPosixShell(path: string): boolean {
   return namesPosixShell(path) || (isMultiCall(path) && isShell(path));
 }
@@ -227,23 +242,26 @@ export function isWrapper(program: string): boolean {
   return lookUp(program)?.kind === 'wrapper';
 }
 
-/** Whether the file only serves to start other programs. */
+/** Whether the file mainly starts other programs, as shells, wrappers and `.sh` scripts do. */
 export function isLauncher(path: string): boolean {
   return isShell(path) || isWrapper(path) || lookUp(path) === STARTER || path.endsWith('.sh');
 }
 
-/** The command line of a wrapper, taken apart. */
+/** The parsed command line of a wrapper, such as `env -i A=1 ls`. */
 export interface WrapperCall {
-  /** An option without a value has the empty text. */
+  /** The wrapper's own options with their values. An option without a value maps to ''. */
   readonly options: ReadonlyMap<string, string>;
   readonly operands: readonly string[];
   readonly variables: readonly (readonly [name: string, value: string])[];
-  /** What the wrapper starts. Empty if the arguments name nothing. */
+  /** The command that the wrapper starts. It is empty if the arguments name none. */
   readonly command: readonly string[];
   readonly changesRoot: boolean;
 }
 
-/** Returns undefined if the first word is no wrapper. */
+/**
+ * Splits a wrapper's command line into its own arguments and the command. Returns undefined if it is not a known
+ * wrapper.
+ */
 export function parseWrapperCall([program = '', ...words]: readonly string[]): WrapperCall | undefined {
   const known = lookUp(program);
   if (known?.kind !== 'wrapper') return undefined;
@@ -270,12 +288,12 @@ export function parseWrapperCall([program = '', ...words]: readonly string[]): W
 
 const BEFORE_PROGRAM = new Set('! { do elif else exec if then time until while'.split(' '));
 
-/** Whether a word of the shell's grammar, or a builtin, is followed by a command. */
+/** Whether a word is a shell keyword or builtin that a command follows, such as `then` or `exec`. */
 export function precedesProgram(word: string): boolean {
   return BEFORE_PROGRAM.has(word);
 }
 
-/** Which words of a simple command name a program: the first after its variables, and those that wrappers start. */
+/** Returns the indexes of the words in a command that name a program, such as `env` and `ls` in `A=1 env ls -l`. */
 export function findProgramWords(words: readonly string[]): number[] {
   const indexes: number[] = [];
   for (let at = 0; at < words.length; at++) {

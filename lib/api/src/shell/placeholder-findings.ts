@@ -1,22 +1,28 @@
-// What the review of one entry with placeholders finds, while it reads the entry's commands.
+// Holds the results of checking whether the placeholders in one entry of `allowedShellCommands` are safe.
 
-/** Ends the review. The message is a clause that says why the entry cannot have its placeholders. */
+/** Thrown to reject an entry. The message is a clause that says why its placeholders are not safe. */
 export class Refusal extends Error {}
 
-/** The widest placeholder whose value can reach a command. Every placeholder in quotes counts as wide. */
+/**
+ * Ranks the most permissive placeholder whose value can reach a command. `plain` is an unquoted `{}`, and `wide` is
+ * `{}{}` or any placeholder in quotes.
+ */
 export const REACH = { none: 0, plain: 1, wide: 2 } as const;
 
 export class PlaceholderFindings {
-  /** What a value can do although the entry is accepted, as clauses. */
+  /** What an attacker's value could still do although the entry is accepted, as clauses for warnings. */
   readonly risks = new Set<string>();
-  /** The programs and scripts that can get a value, and of which nothing is known. */
+  /** The programs and scripts that can receive a placeholder's value, and whose behaviour is not known. */
   readonly unknownPrograms = new Set<string>();
-  /** A value with spaces and shell syntax can reach a program that runs it. */
+  /** True if a value with spaces and shell syntax can reach a program that runs it, so that any command is possible. */
   opensShell = false;
-  /** Release 0.4.0 refuses the entry. */
+  /** True if the entry uses syntax that release 0.4.0 rejects, which matters for a rollback. */
   isNewer = false;
 
-  /** Records that a command could run a value, if one reaches it. */
+  /**
+   * Records that a command could run a placeholder's value. Nothing is recorded if `reach` says that no value gets
+   * there.
+   */
   addCodeRisk(clause: string, reach: number): void {
     if (reach !== REACH.none) this.risks.add(clause);
     if (reach === REACH.wide) this.opensShell = true;

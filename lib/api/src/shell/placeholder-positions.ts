@@ -1,6 +1,7 @@
 /**
- * Finds out how the shell reads each placeholder of an entry of `allowedShellCommands`. Only the syntax that is named here is
- * accepted, because dash, bash and busybox read it alike and cannot evaluate a value in it. Everything else is refused.
+ * Finds out how the shell reads each placeholder in an entry of `allowedShellCommands`. Only the syntax that this file
+ * names is accepted, because dash, bash and busybox read it alike and cannot evaluate a value in it. All other syntax
+ * is refused.
  */
 import { parse, type AndOr, type Command, type PipelineNode, type Redirection } from 'unbash';
 import type { Assignment, Statement, Word, WordPart } from 'unbash';
@@ -20,50 +21,60 @@ import {
 } from './placeholders.ts';
 import { parseWideWord, startOf, type WideWord } from './wide-word.ts';
 
-/** A placeholder, or a whole word with wide placeholders, and the part of the entry that it stands for. */
+/** A `{}`, or a whole word that contains `{}{}`, with its position in the entry. */
 interface LocatedPlaceholder extends Range {
   readonly step: Placeholder | WideWord;
 }
 
 interface AcceptedEntry {
   readonly ok: true;
-  /** In the order of the entry. */
+  /** The placeholders, in the order in which they appear in the entry. */
   readonly placeholders: readonly LocatedPlaceholder[];
   readonly findings: PlaceholderFindings;
 }
 
 export type PlaceholderPositions = AcceptedEntry | { readonly ok: false; readonly reason: string };
 
-/** The parser sees this plain text in place of each placeholder. It has the same length, so positions stay valid. */
+/** The shell parser sees this text in place of each `{}`. It has the same length, so all positions stay valid. */
 const STAND_IN = 'xx';
 const MAX_PLACEHOLDERS = 16;
-/** Bounds the nesting that the parser has to follow. */
+/** The most opening brackets in an entry. It bounds the nesting that the parser has to follow. */
 const MAX_BRACKETS = 32;
-/** `$_` and some variables of bash and zsh hold parts of the text itself. */
+/**
+ * Matches a simple variable such as `$HOME`. It excludes `$_`, `$BASH…` and `$ZSH…`, which can hold parts of the
+ * command itself, and so a placeholder's value.
+ */
 const PLAIN_VARIABLE = /^\$(?!\{?(?:_\b|BASH|ZSH))(?:\w+|[?$]|\{\w+\})$/;
 const ACTIVE_CHARACTERS: Readonly<Record<Quoting, RegExp | undefined>> = {
   none: /[\\$~*?[\]{}^#]/,
   double: /[\\$]/,
   single: undefined,
 };
-/** A substitution whose end every shell finds alike. */
+/** Matches a command substitution that is simple enough for all shells to agree on where it ends. */
 const PLAIN_SUBSTITUTION = /^(?:\$\([^()`\\#\n]+\)|`[^()`\\#\n"]+`)$/;
 const FILE_OPERATORS = new Set(['<', '>', '>>', '>|', '&>', '&>>']);
-/** The special builtins. A later word could expand a variable that is assigned before one of them. */
+/**
+ * Special builtins, after which an assignment such as `A={} :` stays in effect. A later command could then expand it.
+ */
 const KEEPS_VARIABLES = new Set([':', 'break', 'continue', 'set', 'times']);
-/** bash opens a connection for a redirection to /dev/tcp. */
+/** A placeholder in a redirection below this directory is a risk, because bash opens a connection for `/dev/tcp/…`. */
 const DEVICES = '/dev/';
-/** These clients can run their other operands, but not the value that is attached to their password option. */
+/**
+ * Matches database clients, which can run their other arguments but never the value attached to their password option.
+ */
 const DATABASE_CLIENT = /(?:^|\/)(?:mariadb|mongo|mongosh|mysql)$/;
 const PASSWORD_OPTION = /^['"]?(?:-p|--password=)/;
 
-/** A part of a word. A pattern is a glob or a brace expansion. */
+/** One part of a shell word. A `pattern` is a glob or a brace expansion. */
 type Piece =
   | { readonly kind: 'text'; readonly quoting: Quoting; readonly pos: number; readonly end: number }
   | { readonly kind: 'variable' | 'substitution' }
   | { readonly kind: 'pattern'; readonly text: string };
 
-/** Returns the placeholders of an entry, or why one of them is not known to be safe. Needs no parser without a placeholder. */
+/**
+ * Returns the placeholders of an entry with their positions, or the reason why one is not known to be safe. An entry
+ * without placeholders is accepted without being parsed.
+ */
 export function locatePlaceholders(entry: string): PlaceholderPositions {
   if (!entry.includes(PLACEHOLDER))
     return { ok: true, placeholders: [], findings: new PlaceholderFindings() };
@@ -75,7 +86,7 @@ export function locatePlaceholders(entry: string): PlaceholderPositions {
   }
 }
 
-/** Visits the commands of one entry in the order of the text. Each method throws a {@link Refusal}. */
+/** Walks through the commands of one entry from left to right, and throws a {@link Refusal} at anything unsafe. */
 class PlaceholderFinder {
   private readonly entry: string;
   private readonly source: string;
@@ -83,17 +94,19 @@ class PlaceholderFinder {
   private readonly placeholders: LocatedPlaceholder[] = [];
   private readonly findings = new PlaceholderFindings();
   /**
-   * The constant operands and targets of the commands that have a placeholder or follow one. One file can be written with
-   * several paths, so only its name is kept.
+   * The files into which a placeholder's value may have been written: the fixed arguments and redirection targets of
+   * the commands that have or follow a placeholder. Only file names are kept, because one file can have several paths.
    */
   private readonly touchedFiles = new Set<string>();
-  /** The words that pass a credential, which no program runs or passes on. */
+  /** The words that only pass a credential to a program, which is assumed neither to run it nor to pass it on. */
   private readonly credentials: Range[] = [];
-  /** The command gets its input from a pipe or a redirection of its group. */
+  /** True while visiting a command whose input comes from a pipe, or from a redirection of the group around it. */
   private hasInput = false;
-  /** The command is in the background, where it can read the values that follow it. */
+  /**
+   * True while visiting a background command, which can read what later commands do with their placeholders' values.
+   */
   private precedesValues = false;
-  /** A value has chosen the working directory. */
+  /** True once a placeholder's value has chosen the working directory, as in `cd {}`. */
   private isDirectoryChosen = false;
 
   constructor(entry: string) {
@@ -195,7 +208,7 @@ class PlaceholderFinder {
       return this.readAssignment(word);
     });
     const targets = command.redirects.map((redirect) => this.readRedirect(redirect));
-    // For dash, `&>` ends the command, and a word after its target is the next program.
+    // In dash, `&>` ends the command, so a word after its target would start as the next program.
     const both = command.redirects.find(({ operator }) => operator.startsWith('&'));
     if (both !== undefined && (command.args.at(-1) ?? command.name ?? both).pos > both.pos)
       throw new Refusal('shells differ in how they read a word after &>');
@@ -237,20 +250,26 @@ class PlaceholderFinder {
     }
     const credentials = variables.filter((word) => this.isCredential(nameOf(word)));
     if (!DATABASE_CLIENT.test(name?.value ?? '')) return credentials;
-    // After an option without `=`, the word may be that option's value.
+    // After an option such as `-e`, a word that looks like `-pSECRET` may be that option's value, which is run as code.
     const mayBeValue = (at: number): boolean =>
       /^(?:-[a-zA-Z]*e|--(?:e|init)[\w-]*)$/.test(args[at - 1]?.text ?? '');
     return [...credentials, ...args.filter((word, at) => PASSWORD_OPTION.test(word.text) && !mayBeValue(at))];
   }
 
-  /** An entry that names the variable again, or that prints the environment, can pass its value on. */
+  /**
+   * Whether a variable only passes a credential. It does not if the entry reads the variable again or prints the
+   * environment, because the value could then reach another program.
+   */
   private isCredential(variable: string): boolean {
     if (!isCredentialName(variable) || /printenv|environ|\bENV|\benv\b(?! \w+=)/.test(this.entry))
       return false;
     return this.entry.split(variable).length === this.entry.split(`${variable}=`).length;
   }
 
-  /** The widest placeholder whose value gets to a command: as an operand, as input, or in a file or directory. */
+  /**
+   * Returns the `REACH` of the most permissive placeholder whose value can get to a command, whether as an argument, as
+   * input, or through a file or the working directory.
+   */
   private findReach(command: Command, operands: readonly Operand[]): number {
     if (this.precedesValues && command.redirects.some(isInput)) return REACH.wide;
     const sharesFile = operands.some(
@@ -319,7 +338,7 @@ class PlaceholderFinder {
       throw new Refusal(`shells differ in how they read ${this.show(redirect)}`);
     const operand = this.readWord(target);
     const { beforePlaceholder, isExpanded } = operand;
-    // bash expands the word after `>&` twice.
+    // bash expands the word after `>&` twice, so it could evaluate a value there.
     if (!FILE_OPERATORS.has(operator) && (beforePlaceholder !== undefined || isExpanded === true))
       throw new Refusal(`a placeholder follows ${operator}`);
     if (
@@ -332,7 +351,7 @@ class PlaceholderFinder {
     return operand;
   }
 
-  /** Records the placeholders of a word. */
+  /** Checks one word, records its placeholders, and returns what is known about its value. */
   private readWord(word: Word): Operand {
     if (this.hasPlaceholder(word) && /[<>]/.test(this.source.charAt(word.end)))
       throw new Refusal(`${this.show(word)} could be taken for the file descriptor of a redirection`);
@@ -356,11 +375,11 @@ class PlaceholderFinder {
     return { constant: undefined, beforePlaceholder: startOf(step) };
   }
 
-  /** Records the placeholders of a word that is compared byte for byte. Returns the text before the first. */
+  /** Records each `{}` in a word that has no `{}{}`, and returns the text before the first one. */
   private readPlaceholders(word: Word, pieces: readonly Piece[]): string | undefined {
     let beforePlaceholder: string | undefined;
     let text = '';
-    /** Where in `text` the last variable stands. */
+    /** The position in `text` of the last variable or substitution so far. */
     let variableAt: number | undefined;
     for (const piece of pieces) {
       if (piece.kind === 'variable' || piece.kind === 'substitution') variableAt = text.length;
@@ -383,7 +402,10 @@ class PlaceholderFinder {
     return beforePlaceholder;
   }
 
-  /** A value can add words to braces, and characters to brackets. */
+  /**
+   * Checks a glob in a word with a placeholder. Only `*` and `?` are accepted, because a value could add words to
+   * `{a,b}` or characters to `[ab]`.
+   */
   private checkPattern(word: Word, pattern: string): void {
     if (this.entry.slice(word.pos, word.end).includes(PLACEHOLDER + MAY_BE_EMPTY))
       throw new Refusal(
@@ -398,13 +420,14 @@ class PlaceholderFinder {
     const active = ACTIVE_CHARACTERS[piece.quoting];
     const written = this.entry.slice(piece.pos, piece.end);
     if (!active?.test(this.textOf(piece))) return;
-    // In GBK, the last byte of a value can hide the backslash that follows it.
+    // In the GBK encoding, the last byte of a value can form one character with the backslash after it, and so hide it.
     if (piece.quoting === 'double' && /\{\}\\["$`\\]/.test(written))
       throw new Refusal(
         `in ${this.show(word)}, a value could hide the backslash after it; write ${WIDE_PLACEHOLDER}`,
       );
     const start = piece.pos === word.pos ? written.replace(/^~\//, '/') : written;
-    // A backslash before a placeholder stays, because it would escape the value.
+    // Remove escapes and placeholders. Keep a backslash before a placeholder, because it would escape part of the
+    // value.
     const unescaped = start.replaceAll(/\\\{\}|\\.|\{\}/gs, (match) =>
       match.length > PLACEHOLDER.length ? '\\' : '',
     );
@@ -445,7 +468,7 @@ class PlaceholderFinder {
     }
   }
 
-  /** The output of a substitution becomes words and options, so no value may be in it. */
+  /** Checks a command substitution. It may contain no placeholder, because its output becomes arguments and options. */
   private readSubstitution(range: Range): void {
     const text = this.textOf(range);
     if (this.hasPlaceholder(range) || !PLAIN_SUBSTITUTION.test(text))
@@ -456,7 +479,7 @@ class PlaceholderFinder {
   }
 
   private toTextPiece(range: Range, quoting: Quoting): Piece {
-    // zsh has expansions that the parser takes for text, such as `$=name`.
+    // Refuse a `$` that the parser took for plain text, because zsh has further expansions, such as `$=name`.
     if (/(?<!\\)\$./s.test(this.textOf(range)))
       throw new Refusal(`shells differ in how they read ${this.show(range)}`);
     return { kind: 'text', quoting, pos: range.pos, end: range.end };

@@ -1,7 +1,8 @@
 /**
- * What the commands of an entry do with a value. A command is refused if the shell could run the value, or if the value
- * would be a program or an interpreter's code. A program that is known to run its operands is a risk. The programs of an
- * application cannot be listed, so any other is accepted, and named as unknown.
+ * Checks what the commands in an entry of `allowedShellCommands` do with a placeholder's value. A command is refused if
+ * the shell could run the value, or if the value would be a program or an interpreter's code. A program that is known
+ * to run its arguments is reported as a risk. Any other program is accepted and reported as unknown, because the
+ * programs of all applications cannot be listed.
  */
 import { quote } from '../schema/field-error.ts';
 import { findInterpretedCode, isPlainAwk, isPlainSed, type Operand } from './code-operands.ts';
@@ -9,33 +10,39 @@ import { Refusal, type PlaceholderFindings } from './placeholder-findings.ts';
 import { namesShell, parseWrapperCall } from './known-programs.ts';
 import { codeUseOf, operandUseOf, toSet, toUsualName } from './operand-use.ts';
 
-/** How values can get to a simple command. */
+/** Describes how the values of placeholders can reach one command of an entry. */
 export interface CommandPlace {
-  /** An earlier command, an assignment or a redirection has a placeholder. */
+  /** True if an earlier command, or an assignment or a redirection of this command, has a placeholder. */
   readonly followsPlaceholder: boolean;
-  /** The widest placeholder in the command, or before it on a way to its input or its files. One of `REACH`. */
+  /** The `REACH` of the most permissive placeholder whose value can get to the command's arguments, input or files. */
   readonly reach: number;
   /** Whether a variable only passes a credential to its program. */
   readonly isCredential: (name: string) => boolean;
 }
 
-/** The builtins of dash, busybox, bash, ksh and zsh that can run a text, or change what a later word means. */
+/** The builtins of dash, busybox, bash, ksh and zsh that can run a string, or change what a later word means. */
 const UNSAFE_BUILTINS = toSet(
   `- alias autoload bg bind bindkey builtin caller chdir command compgen complete compopt coproc declare dirs disable
    disown emulate enable eval fc fg float functions getopts hash history integer jobs let local mapfile nameref
    nocorrect noglob popd print pushd r read readarray readonly rehash repeat return sched setopt shift shopt trap
    type typeset unalias unhash unsetopt vared wait whence zle zmodload zparseopts zstyle`,
 );
-/** They change the shell, and are safe as long as no value exists. */
+/** Builtins that change the shell's state. They are accepted only before the first placeholder. */
 const PREPARING_BUILTINS = toSet('. export source unset');
-/** zsh evaluates some of their operands as arithmetic. */
+/** Builtins that may not get a placeholder, because zsh evaluates some of their arguments as arithmetic. */
 const BUILTINS_WITHOUT_PLACEHOLDERS = toSet('exit pwd ulimit umask');
-/** The operators of `test` whose operand is a file name or a string. Others take a variable's name or an expression. */
+/**
+ * The operators of `test` that may take a placeholder, because their operand is only a file name or a string. Other
+ * operators take a variable's name or an expression.
+ */
 const TEST_OPERATORS = toSet('-b -c -d -e -f -h -L -n -p -r -s -S -w -x -z');
-/** An option whose name says that its value is run, such as `--to-command` or `--compress-program`. */
+/** Matches an option whose name says that its value is run, such as `--to-command` or `--compress-program`. */
 const COMMAND_OPTION =
   /^--?(?:\w+-)*(?:askpass|cmd|command|editor|eval|exec|execute|pager|f?plugin|program|rsh|script|shell|wrapper)(?:=|$)/;
-/** The same for single programs. GNU's tools take every unique start of a long option. */
+/**
+ * For single programs, further options whose value is run. The patterns are short because GNU tools accept any unique
+ * abbreviation of a long option.
+ */
 const COMMAND_OPTION_OF = new Map([
   ['find', /^-(?:execdir|ok|okdir)$/],
   ['install', /^--strip-/],
@@ -47,23 +54,26 @@ const COMMAND_OPTION_OF = new Map([
   ...['runuser', 'script', 'sg', 'su'].map((name) => [name, /^-[a-z]*c/] as const),
   ...['c++', 'cc', 'clang', 'g++', 'gcc'].map((name) => [name, /^-(?:B|-?specs)/] as const),
 ]);
-/** As in `ip netns exec NAME COMMAND`. */
+/** Subcommands that are followed by a command to run, as in `ip netns exec NAME COMMAND`. */
 const COMMAND_VERBS = toSet('eval exec');
 /** The options with which an interpreter takes code, as in `python3 -c` and `php -r`. */
 const CODE_OPTION = /^-\w*[ceEpr]$/;
-/** Modules of Python that run their operands. */
+/** Python modules that run their arguments, as in `python3 -m timeit CODE`. */
 const RUNNING_MODULES = toSet('cProfile code pdb pip profile runpy timeit trace');
-/** The variables that choose a program or its code, and those that a shell evaluates. */
+/** Matches the variables that choose a program or its code, such as `PATH`, and those that a shell evaluates. */
 const CODE_VARIABLE =
   /^(?:LD_|BASH|ZSH|PERL5|PS\d)|(?:PATH|path|OPTS?|_OPTIONS|COMMAND|CMD|EDITOR|PAGER|SHELL)$|^(?:ENV|IFS|OPTIND|S?RANDOM|SECONDS|HISTCMD)$/;
-/** The variables that only select data. */
+/** Matches the variables for locale and time zone, whose values are never run. */
 const DATA_VARIABLE = /^(?:LANG|LANGUAGE|LC_[A-Z]+|TZ)$/;
 
-/** The wrappers of daemontools. They have one operand and no options, and `shells: Deny` does not restrict them. */
+/** The wrappers of daemontools. They take one operand and no options, and `shells: Deny` does not restrict them. */
 const ONE_OPERAND_WRAPPERS = toSet('envdir envuidgid s6-envdir setuidgid');
-/** The wrappers that release 0.4.0 knew, with constant operands and with each option's value in a word of its own. */
+/**
+ * The wrappers after which release 0.4.0 accepted placeholders, provided that the wrapper's own arguments were fixed
+ * and each option's value was a separate word.
+ */
 const RELEASED_WRAPPERS = toSet('env gosu ionice nice nohup setsid stdbuf su-exec timeout');
-/** Options without a value that leave the command as it is. */
+/** For each wrapper, the options that take no value and do not change which command it starts. */
 const WRAPPER_FLAGS = new Map([
   ['env', /^-i$/],
   ['flock', /^(?:-[nosx]+|--nonblock)$/],
@@ -73,14 +83,19 @@ const WRAPPER_FLAGS = new Map([
   ['taskset', /^-c$/],
   ['timeout', /^--(?:foreground|preserve-status)$/],
 ]);
-/** The operands of other wrappers choose a user, a directory or variables. */
+/**
+ * Wrappers whose own arguments may safely be placeholders. Those of other wrappers choose a user, a directory or
+ * variables.
+ */
 const WRAPPERS_WITH_DATA_OPERANDS = toSet('flock ionice nice stdbuf taskset timeout');
 
-/** Reviews one simple command. Each method throws a {@link Refusal}. */
+/**
+ * Checks one command of an entry. It records risks in the findings, and throws a {@link Refusal} at anything unsafe.
+ */
 export class CommandReview {
   /** The programs and the script that the command runs. */
   readonly files: string[] = [];
-  /** A program or script that is found from the working directory. */
+  /** Set to the command's program or script if that has a relative path, and so depends on the working directory. */
   relativeFile: string | undefined;
   private readonly place: CommandPlace;
   private readonly findings: PlaceholderFindings;
@@ -102,7 +117,7 @@ export class CommandReview {
     } else if (!this.readBuiltin(program, operands)) this.readProgram(program, operands);
   }
 
-  /** For a variable that has a placeholder in its value. */
+  /** Checks a variable that is assigned a placeholder, as in `LANG={} date`. */
   readVariable(name: string): void {
     this.findings.isNewer = true;
     if (CODE_VARIABLE.test(name)) throw new Refusal(`a value in the variable ${name} could choose what runs`);
@@ -110,7 +125,10 @@ export class CommandReview {
       this.addRisk(`a program may run code that it reads from the variable ${name}`);
   }
 
-  /** Returns false for a program that is no builtin, or that is safe with any operand, such as `echo` and `kill`. */
+  /**
+   * Checks a call of a shell builtin. Returns false if the name needs no special check, because it is an ordinary
+   * program or a builtin that is safe with any argument, such as `echo`.
+   */
   private readBuiltin(name: string, operands: readonly Operand[]): boolean {
     if (UNSAFE_BUILTINS.has(name))
       throw new Refusal(`the builtin ${name} can change how the shell reads the value of a placeholder`);
@@ -136,7 +154,10 @@ export class CommandReview {
     return true;
   }
 
-  /** zsh and ksh evaluate the operand of a numeric conversion, and `%n` assigns to it. */
+  /**
+   * Checks the format of `printf`. Only `%s` and `%b` are accepted, because zsh and ksh evaluate the argument of a
+   * numeric conversion, and `%n` assigns to it.
+   */
   private readFormat(format: string): void {
     if (format.startsWith('-') || format.replaceAll(/%(?:%|-?\d*(?:\.\d+)?[bs])/g, '').includes('%'))
       throw new Refusal('the format of printf is not a constant with only %s and %b');
@@ -216,7 +237,10 @@ export class CommandReview {
     this.addRisk(`${quote(name)} can run its arguments or its input as code`);
   }
 
-  /** Any program can be a wrapper, so its operands are searched for the signs of a command. */
+  /**
+   * Searches a program's arguments for signs that a placeholder becomes a command, because any program can start
+   * another.
+   */
   private readOtherOperands(name: string, operands: readonly Operand[]): void {
     for (const option of listOptionsOfPlaceholders(operands)) {
       if (COMMAND_OPTION.test(option) || COMMAND_OPTION_OF.get(name)?.test(option))
@@ -250,7 +274,7 @@ export class CommandReview {
     this.readCommand(operands.slice(own.length));
   }
 
-  /** How many operands precede the command of a wrapper. */
+  /** Returns how many of a wrapper's arguments are its own, and so precede the command that it starts. */
   private countOwnOperands(name: string, operands: readonly Operand[]): number {
     const words = operands.map(
       ({ constant, beforePlaceholder }) => constant ?? (beforePlaceholder ? `${beforePlaceholder}{}` : '{}'),
@@ -277,12 +301,14 @@ export class CommandReview {
   }
 }
 
-/** Whether a value that follows this start of an argument is part of the name of an option. */
+/** Whether a placeholder after this text would be part of an option's name, as in `-{}` or `--{}`. */
 export function choosesOption(beforePlaceholder: string): boolean {
   return /^(?:-|--[^=/]*)$/.test(beforePlaceholder);
 }
 
-/** As in `stdbuf -oL` and `timeout --signal=KILL`. */
+/**
+ * Whether a word is an option of the wrapper with its value attached, as in `stdbuf -oL` and `timeout --signal=KILL`.
+ */
 function hasAttachedValue(wrapper: string, word: string): boolean {
   const [, option] = /^(-\w(?=.)|--[\w-]+(?==))/.exec(word) ?? [];
   return (
@@ -290,7 +316,7 @@ function hasAttachedValue(wrapper: string, word: string): boolean {
   );
 }
 
-/** For each operand with a placeholder, the option that it could be the value of. */
+/** Returns, for each argument with a placeholder, the option whose value that placeholder could be. */
 function listOptionsOfPlaceholders(operands: readonly Operand[]): string[] {
   const options: string[] = [];
   for (const [at, { beforePlaceholder }] of operands.entries()) {

@@ -1,21 +1,24 @@
-// The spellings of a placeholder in an entry of `allowedShellCommands`.
+// Defines the placeholders that an entry of `allowedShellCommands` can contain.
 
-/** Stands for a value whose bytes need no quoting where the placeholder stands. */
+/** Matches one value, made only of characters that have no special meaning to the shell in that position. */
 export const PLACEHOLDER = '{}';
-/** Stands for a value whose special characters are quoted or escaped. Release 0.4.0 refuses every entry that contains it. */
+/**
+ * Matches one value that may contain special characters, if they are quoted or escaped. Identifiers call it the "wide"
+ * placeholder. Release 0.4.0 rejects every entry that contains it.
+ */
 export const WIDE_PLACEHOLDER = '{}{}';
-/** Before a wide placeholder and outside of quotes: the value may be a negative number. */
+/** Written before `{}{}` and outside quotes, as in `-?{}{}`, this lets the value be a negative number. */
 export const MAY_BE_NEGATIVE = '-?';
-/** After a wide placeholder and outside of quotes: the value may be empty. */
+/** Written after `{}{}` and outside quotes, as in `{}{}?`, this lets the value be empty. */
 export const MAY_BE_EMPTY = '?';
 
 export type Quoting = 'none' | 'double' | 'single';
 
-/** A {@link PLACEHOLDER} at its place in an entry. */
+/** One `{}` in an entry, with the kind of quotes around it. */
 export interface Placeholder {
   readonly kind: 'placeholder';
   readonly quoting: Quoting;
-  /** The value begins an argument, where a program could take it for an option. */
+  /** True if the placeholder begins an argument, so that a program could mistake its value for an option. */
   readonly startsWord: boolean;
 }
 

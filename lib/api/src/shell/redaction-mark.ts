@@ -1,29 +1,33 @@
-// The redaction mark stands for a hidden value. In a command it begins with NUL, which no argument can hold and no entry may
-// have. In a record it begins with a backslash, and is an escape that `escapeArgument` never writes. So a tenant can forge
-// neither form, and a release that does not know the mark takes the argument for unknown.
+// Reads and writes the marker that replaces a redacted value, such as `\{redacted:quoted}`. Identifiers call it a
+// "mark". In a stored record it begins with a backslash, in an escape that `escapeArgument` never writes. In a parsed
+// command it begins with NUL, which no argument or rule can contain. So a tenant can forge neither form, and a release
+// that does not know the marker treats the argument as unknown.
 import { escapeArgument, unescapeArgument } from '../paths/executable-path.ts';
 import type { Quoting } from './placeholders.ts';
 import { BYTE_CLASS, classOf, NOT_AT_WORD_START } from './symbols.ts';
 
 export interface RedactionMark {
   /**
-   * Which placeholders the value fits. `plain`: all. `quoted`: `{}` in the quotes in which it stands, and `{}{}`.
-   * `wide`: only `{}{}`. `unfit`: none.
+   * Which placeholders match the hidden value:
+   * - `plain`: all of them.
+   * - `quoted`: `{}{}`, and `{}` within the same quotes as the value.
+   * - `wide`: only `{}{}`.
+   * - `unfit`: none.
    */
   readonly fit: 'plain' | 'quoted' | 'wide' | 'unfit';
-  /** It begins with a character that no placeholder takes at the start of a word. */
+  /** True if the value begins with `-`, `+`, `@` or `=`, which no placeholder matches at the start of a word. */
   readonly isSigned: boolean;
-  /** Only the container's environment shows that it is a credential. */
+  /** True if the value was recognised as a credential only because it occurs in the container's environment. */
   readonly isByValue: boolean;
 }
 
 const BODY = String.raw`\{redacted(?::(?:quoted|wide|unfit))?(?::signed)?(?::env)?\}`;
 const MARK = new RegExp(String.raw`\0(${BODY})`, 'g');
-/** An escaped backslash is matched too, so that its second half begins no mark. */
+/** Matches a marker in a stored record. It also consumes `\\`, so that the second backslash cannot begin a marker. */
 const ESCAPE = new RegExp(String.raw`\\(?:\\|(${BODY}))`, 'g');
 const BEFORE_VALUE = /(?:^|[\s;&|(])(?:\w+=)?['"]*$/;
 
-/** What `{}{}` takes within one quoting. */
+/** Matches the values that `{}{}` accepts without quotes, in double quotes and in single quotes. */
 const WIDE_VALUE: Readonly<Record<Quoting, RegExp>> = {
   none: /^(?:[\w./:,=+@%-]|\P{ASCII}|\\[^\n])+$/u,
   double: /^(?:[^"$`\\]|\\[^\n])+$/,
@@ -31,7 +35,10 @@ const WIDE_VALUE: Readonly<Record<Quoting, RegExp>> = {
 };
 const MARKS_OF_BASH = ['\x01', '\x7f'];
 
-/** @param written the value as it stands in the shell command, with its backslashes */
+/**
+ * Returns the marker that replaces a credential. It records which placeholders would match the value.
+ * @param written the value as it stands in the shell command, including its backslashes
+ */
 export function toMark(written: string, quoting: Quoting, foundBy: 'place' | 'value'): string {
   const fit = findFit(written, quoting);
   const first = quoting === 'none' ? written.replace(/^\\/, '') : written;
@@ -49,7 +56,8 @@ function findFit(written: string, quoting: Quoting): RedactionMark['fit'] {
   if (classes.size === 0) return 'plain';
   const confusesBash = quoting !== 'single' && MARKS_OF_BASH.some((each) => written.includes(each));
   if (confusesBash || !WIDE_VALUE[quoting].test(written)) return 'unfit';
-  // Whether `{}` takes a character beyond ASCII depends on the bytes around it, so only `{}{}` is sure to.
+  // Leave non-ASCII characters in the set, so that they yield `wide`. Whether `{}` matches one depends on the bytes
+  // around it, and only `{}{}` always does.
   if (quoting !== 'none') classes.delete(BYTE_CLASS.doubleQuoted);
   if (quoting === 'single') classes.delete(BYTE_CLASS.singleQuoted);
   return classes.size === 0 ? 'quoted' : 'wide';
@@ -59,7 +67,9 @@ export function hasMark(text: string): boolean {
   return text.includes('\0{redacted');
 }
 
-/** The constant parts of a text and its marks, in turn. The first and the last item are constant, and may be empty. */
+/**
+ * Splits a text into alternating strings and redaction markers. The first and last items are strings, possibly empty.
+ */
 export function splitAtMarks(text: string): (string | RedactionMark)[] {
   return text.split(MARK).map((part, index) => (index % 2 === 0 ? part : parseMark(part)));
 }
@@ -73,7 +83,7 @@ function parseMark(body: string): RedactionMark {
   return { fit, isSigned: body.includes(':signed'), isByValue: body.includes(':env') };
 }
 
-/** Where the marks stand that begin a word or the value of a variable with a sign. */
+/** Returns the positions of the redacted values that begin with a sign, and that start a word or a variable's value. */
 export function findSignedMarks(text: string): { readonly start: number; readonly end: number }[] {
   const signed = text
     .matchAll(MARK)
@@ -81,12 +91,14 @@ export function findSignedMarks(text: string): { readonly start: number; readonl
   return Array.from(signed, ({ 0: mark, index }) => ({ start: index, end: index + mark.length }));
 }
 
-/** Replaces each value. Adjacent marks are one value, whose quotes have been removed. */
+/**
+ * Replaces each redacted value with `replacement`. Adjacent markers count as one value whose quotes have been removed.
+ */
 export function replaceMarks(text: string, replacement: string): string {
   return text.replaceAll(MARK, '\0').replaceAll(/\0+/g, () => replacement);
 }
 
-/** Whether a command is the other one, if each of its marks stands for some value. */
+/** Whether a redacted command could be the given command, if each marker may stand for any text. */
 export function mayStandFor(redacted: readonly string[], command: readonly string[]): boolean {
   return (
     redacted.length === command.length && redacted.every((each, index) => mayBe(each, command[index] ?? ''))
@@ -106,12 +118,14 @@ function mayBe(redacted: string, argument: string): boolean {
   return argument.startsWith(first) && argument.slice(at).endsWith(last);
 }
 
-/** Spells the marks of a command as a record has them. Only for display. */
+/**
+ * Converts the redaction markers in a command to their printable form, `\{redacted}`. Use the result only for display.
+ */
 export function showMarks(text: string): string {
   return hasMark(text) ? text.replaceAll(MARK, String.raw`\$1`) : text;
 }
 
-/** An argument of a command as a record has it. */
+/** Escapes an argument for storing in a record, and converts its redaction markers to their printable form. */
 export function toRecordedArgument(argument: string, escape = escapeArgument): string {
   const parts = argument.split(MARK);
   return parts.map((part, index) => (index % 2 === 0 ? escape(part) : `\\${part}`)).join('');

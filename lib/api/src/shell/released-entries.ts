@@ -1,11 +1,11 @@
-// What release 0.4.0 makes of the shell commands of this version, for a rollback.
+// Checks whether release 0.4.0 would accept a policy's `allowedShellCommands`, which matters before a rollback.
 import { PLACEHOLDER, MAY_BE_EMPTY, MAY_BE_NEGATIVE, WIDE_PLACEHOLDER } from './placeholders.ts';
 import { reviewEntry } from './shell-entry.ts';
 import { BYTE_VALUES, REJECTED, toStateRows, type ShellTable } from './shell-table.ts';
 import { BYTE_CLASS, BYTES_BY_CLASS, END_OF_TEXT } from './symbols.ts';
 import { compileShellCommands, type CompiledTable } from './table-compiler.ts';
 
-/** The limits of release 0.4.0 for one container, and for a policy. */
+/** These are the limits that release 0.4.0 has for the shell commands of one container, and of a whole policy. */
 const RELEASED_ENTRIES = 100;
 const RELEASED_COST = 200_000;
 const RELEASED_EDGES = 8192;
@@ -13,7 +13,7 @@ const RELEASED_PAIRS = 16_384;
 const RELEASED_POLICY_COST = 600_000;
 const RELEASED_POLICY_PAIRS = 65_536;
 
-/** The rules of a container, or an exception. */
+/** Anything that can list shell commands: the rules of a container, or an exception. */
 interface Listing {
   readonly executables?: { readonly allowedShellCommands?: readonly string[] };
 }
@@ -25,8 +25,8 @@ interface ListingSpec {
 }
 
 /**
- * Why release 0.4.0 refuses an entry that this version accepts, as a clause. Its agent then rejects the whole policy.
- * It reads every other entry as this version does.
+ * Explains why release 0.4.0 rejects an entry that this release accepts, as a clause. An agent of that release then
+ * rejects the whole policy. Returns undefined for other entries, which both releases read alike.
  */
 export function findNewerSyntax(entry: string): string | undefined {
   const review = reviewEntry(entry);
@@ -36,7 +36,10 @@ export function findNewerSyntax(entry: string): string | undefined {
     : 'it has a placeholder in a position that release 0.4.0 does not accept';
 }
 
-/** The entry with plain placeholders in place of its wide ones, if release 0.4.0 accepts that. It fits fewer texts. */
+/**
+ * Rewrites an entry for release 0.4.0 by replacing `{}{}` with `{}`, which matches fewer commands. Returns undefined if
+ * that release would still reject the entry.
+ */
 export function toReleasedEntry(entry: string): string | undefined {
   const plain = entry
     .replaceAll(MAY_BE_NEGATIVE + WIDE_PLACEHOLDER, WIDE_PLACEHOLDER)
@@ -46,13 +49,13 @@ export function toReleasedEntry(entry: string): string | undefined {
   return review.ok && !review.isNewer ? plain : undefined;
 }
 
-/** Whether the entries of a policy exceed the limits of release 0.4.0, even without those that it refuses. */
+/** Whether a policy's shell commands exceed the limits of release 0.4.0, not counting the entries that it rejects. */
 export function exceedsReleasedLimits({
   rulesByContainer,
   defaultRules,
   exceptions = [],
 }: ListingSpec): boolean {
-  // That release gives each container the entries of all exceptions.
+  // Release 0.4.0 counts the shell commands of all exceptions for every container.
   const ofExceptions = exceptions.flatMap(acceptedEntriesOf);
   const ofDefaults = acceptedEntriesOf(defaultRules);
   const lists = [ofDefaults];
@@ -84,8 +87,8 @@ function acceptedEntriesOf(listing: Listing | undefined): string[] {
 }
 
 /**
- * A state of release 0.4.0 has one edge for each class of bytes that leads on, and one for each byte that differs from
- * its class. Each edge counts with all pairs of neighbouring bytes that it covers.
+ * Measures a table as release 0.4.0 does. There, each state has one edge for each byte class that is not rejected, and
+ * one for each byte that differs from its class. `pairs` counts the pairs of neighbouring bytes that the edges cover.
  */
 function measureAsReleased(table: ShellTable): { edges: number; pairs: number } {
   const size = { edges: 0, pairs: 0 };
@@ -101,7 +104,8 @@ function measureAsReleased(table: ShellTable): { edges: number; pairs: number } 
     for (const [byteClass, bytes] of BYTES_BY_CLASS.entries()) {
       const byNext = Map.groupBy(bytes, (byte) => nextByByte[byte]);
       const rejected = byNext.get(REJECTED)?.length ?? 0;
-      // The state of a class is the one that most of its bytes lead to. No placeholder takes a control character.
+      // A class's edge leads to the state that most of its bytes lead to. Control characters have no such edge, because
+      // no placeholder of that release matches them.
       const usual =
         byteClass === BYTE_CLASS.control
           ? rejected

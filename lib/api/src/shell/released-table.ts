@@ -1,6 +1,7 @@
 /**
- * The form in which release 0.4.0 stores a table: one entry of the allow-list for each state and pair of neighbouring
- * bytes. Digests keep this form, so that all releases agree on them, and agents find it in pinned maps.
+ * Converts the lookup table for shell commands to and from the form of release 0.4.0, which has one allow-list entry
+ * for each state and pair of neighbouring bytes. Digests still use that form, so that all releases agree on them. After
+ * an upgrade, an agent can also find that form in the pinned BPF maps.
  */
 import { hash } from 'node:crypto';
 import {
@@ -15,22 +16,26 @@ import {
   type Transition,
 } from './shell-table.ts';
 
-/** Release 0.4.0 refuses a container with more. */
+/** The most entries that release 0.4.0 accepts in the table of one container. */
 const MAX_PAIRS = 16_384;
 const MARK = 'T';
 const STATE_VALUES = 2 ** 16;
-/** Two control characters lead to the same state only in a wide placeholder. */
+/**
+ * Two control characters. They lead to the same state only in `{}{}`, which shows that a table uses that placeholder.
+ */
 const CONTROL_BYTES = { first: 0x02, last: 0x03 };
 
 export interface PairTransition {
   readonly state: number;
-  /** The two bytes, halved. */
+  /** The number of the pair, which covers the bytes `2 * pair` and `2 * pair + 1`. */
   readonly pair: number;
   /** The next state for the even byte in the low 16 bits, and for the odd byte in the high ones. */
   readonly nextStates: number;
 }
 
-/** Undefined if release 0.4.0 accepts no policy with this table. */
+/**
+ * Converts a table to the form of release 0.4.0. Returns undefined if it uses `{}{}` or is too large for that release.
+ */
 export function toPairTransitions(table: ShellTable): PairTransition[] | undefined {
   const transitions: PairTransition[] = [];
   let state = 0;
@@ -52,7 +57,7 @@ function isOfWidePlaceholder({ first, last }: Transition): boolean {
   return first <= CONTROL_BYTES.first && last >= CONTROL_BYTES.last;
 }
 
-/** Undefined if the table is too large. */
+/** Converts a table from the form of release 0.4.0. Returns undefined if the result would be too large. */
 export function fromPairTransitions(transitions: readonly PairTransition[]): ShellTable | undefined {
   const byState = Map.groupBy(transitions, ({ state }) => state);
   let lastState = START_STATE;
@@ -72,7 +77,7 @@ export function fromPairTransitions(transitions: readonly PairTransition[]): She
   return toShellTable(rows);
 }
 
-/** What a table adds to the digested entries of its allow-list. No other entry has their mark. */
+/** Returns the strings that represent a table in the digest of an allow-list. No other entry begins with their `T`. */
 export function toDigestedTexts(table: ShellTable): string[] {
   const pairs = toPairTransitions(table);
   if (pairs === undefined) return [MARK + hash('sha256', table.transitions)];

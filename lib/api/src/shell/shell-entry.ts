@@ -1,4 +1,5 @@
-// An entry of `allowedShellCommands`: a shell text in which placeholders stand for values. Whether it is valid, and what fits it.
+// Validates an entry of `allowedShellCommands`, and matches shell commands against it. An entry is a shell command in
+// which placeholders stand for values, such as `gzip /data/{}`. Identifiers call the command that is matched a "text".
 import { setNewest } from '../base/bounded-map.ts';
 import { quote } from '../schema/field-error.ts';
 import { findEntryMistake } from './entry-mistakes.ts';
@@ -8,10 +9,13 @@ import { MAY_BE_EMPTY, PLACEHOLDER, WIDE_PLACEHOLDER } from './placeholders.ts';
 import { findSignedMarks, hasMark, marksOf, type RedactionMark, splitAtMarks } from './redaction-mark.ts';
 import { END_OF_TEXT, NOT_AT_WORD_START, SIGNS, toBytes } from './symbols.ts';
 
-/** With `/bin/sh -c --` before it, such a text fits the arguments that the kernel reads. */
+/** The longest entry. With `/bin/sh -c --` before it, such a command is still short enough for the kernel to read. */
 export const MAX_SHELL_ENTRY_BYTES = 1000;
 
-/** So many credentials of one shell command can begin with a sign at once. Each multiplies the entries by five. */
+/**
+ * The most credentials in one command that may begin with `-`, `+`, `@` or `=` at the same time. Each such credential
+ * multiplies the number of entries that are needed by five.
+ */
 export const MAX_SIGNED_VALUES = 2;
 
 const MAX_SEARCHED_MARKS = 8;
@@ -23,17 +27,21 @@ export type EntryReview =
   | { readonly ok: false; readonly reason: string }
   | {
       readonly ok: true;
-      /** What a value can do, as clauses. Every write of the entry warns of them. */
+      /**
+       * What an attacker's value could still do, as clauses. They are shown as warnings whenever the entry is written.
+       */
       readonly risks: readonly string[];
-      /** A placeholder that is wider than the plain one reaches a program that runs it. So the entry allows any command. */
+      /**
+       * True if `{}{}` or a quoted `{}` reaches a program that runs the value, so that the entry allows any command.
+       */
       readonly opensShell: boolean;
-      /** The programs and scripts that can get a value, and of which nothing is known. */
+      /** The programs and scripts that can receive a placeholder's value, and whose behaviour is not known. */
       readonly unknownPrograms: readonly string[];
-      /** Release 0.4.0 refuses the entry. */
+      /** True if the entry uses syntax that release 0.4.0 rejects. */
       readonly isNewer: boolean;
     };
 
-/** Whether the placeholders of an entry may stand where they do, and with which risks. */
+/** Checks whether an entry's placeholders are in safe positions, and returns the risks that remain. */
 export function reviewEntry(entry: string): EntryReview {
   const problem = findTextProblem(entry);
   if (problem !== undefined) return { ok: false, reason: problem.message };
@@ -49,7 +57,7 @@ interface EntryProblem {
   readonly remedy?: string;
 }
 
-/** Why a text cannot be an entry, if it cannot. */
+/** Returns why a string is not a valid entry of `allowedShellCommands`, or undefined if it is valid. */
 export function findEntryProblem(entry: string): EntryProblem | undefined {
   const problem = findTextProblem(entry);
   if (problem !== undefined) return problem;
@@ -79,8 +87,8 @@ function findTextProblem(entry: string): EntryProblem | undefined {
 }
 
 /**
- * A note for an offer, as a clause, if a value of the entry can reach a program or a script of which nothing is known.
- * The shell starts only that program, but the program could run the value.
+ * Returns a caveat for a suggested entry that passes a placeholder's value to an unknown program or script. The shell
+ * starts only that program, but the program itself could run the value.
  */
 export function describeUnknownPrograms(entry: string): string | undefined {
   const review = reviewEntry(entry);
@@ -96,7 +104,10 @@ function findPlaces(entry: string): PlaceholderPositions {
   return places;
 }
 
-/** The steps of an entry, of which the last is {@link END_OF_TEXT}. An entry with a problem has none, and fits no text. */
+/**
+ * Converts an entry into the steps that entry-steps.ts matches, ending with {@link END_OF_TEXT}. An invalid entry
+ * yields no steps, and so matches no command.
+ */
 export function toSteps(entry: string): EntryStep[] {
   const places = findTextProblem(entry) === undefined ? findPlaces(entry) : undefined;
   if (places?.ok !== true) return [];
@@ -109,16 +120,16 @@ export function toSteps(entry: string): EntryStep[] {
   return [...steps, ...toBytes(entry.slice(at)), END_OF_TEXT];
 }
 
-/** Where a text leaves the entry that it follows furthest. */
+/** The entry that matches the longest beginning of a shell command, and the point at which the two differ. */
 export interface Mismatch {
   readonly entry: string;
-  /** The start of the text that fits. */
+  /** The beginning of the command that matches the entry. */
   readonly fitting: string;
-  /** The rest of the text. Empty if the text ends too early. */
+  /** The rest of the command. It is empty if the command ends before the entry does. */
   readonly rest: string;
 }
 
-/** How many UTF-16 units of a text follow an entry, and whether the whole text fits. */
+/** Matches a command against an entry. Returns the length of the matching beginning, and whether all of it matches. */
 function follow(entry: string, text: string, passMark = advanceOverMark): { length: number; fits: boolean } {
   const steps = toSteps(entry);
   let positions = [positionBefore(0)];
@@ -140,12 +151,16 @@ function follow(entry: string, text: string, passMark = advanceOverMark): { leng
   return { length, fits: advance(steps, positions, END_OF_TEXT).length > 0 };
 }
 
-/** Whether only the redacted values of a text show if it fits, as against an entry that has a constant in their place. */
+/**
+ * Whether it depends on the redacted values if a command matches an entry. That is the case, for example, if the entry
+ * has fixed text where the command has a redacted value.
+ */
 export function dependsOnRedacted(entry: string, text: string): boolean {
   if (!hasMark(text) || fitsShellEntry(entry, text)) return false;
-  // Each mark costs a search of the whole entry.
+  // Each redacted value costs a search of the whole entry, so with many, check only the part before the first one.
   if (marksOf(text).length > MAX_SEARCHED_MARKS) return follow(entry, text).length >= text.indexOf('\0');
-  // If the entry has placeholders for the values, then the marks show that one of them does not fit.
+  // If the entry has placeholders in the right places, then the redaction markers already show that a value does not
+  // match its placeholder, so the answer is known.
   const isMisfit = follow(entry, text, advanceAsIfFitting).fits;
   return !isMisfit && follow(entry, text, advanceOverAny).fits;
 }
@@ -163,20 +178,22 @@ function advanceAsIfFitting(
   return advanceOverMark(steps, afterSign, fitting);
 }
 
-/** A text with redacted values fits only if it does with all values that its marks can stand for. */
+/** Whether a shell command matches an entry. With redacted values, it must match whatever those values were. */
 export function fitsShellEntry(entry: string, text: string): boolean {
   return follow(entry, text).fits;
 }
 
 /**
- * Whether some entry fits, whatever the redacted values are. A redaction mark does not say with which sign its value
- * begins, so each sign may have an entry of its own. False does not show that the kernel denies the text.
+ * Whether a shell command matches one of the entries, whatever its redacted values were. Redaction does not record with
+ * which sign (`-`, `+`, `@`, `=`) a value began, so each sign may match a different entry. If values were redacted,
+ * false does not prove that the kernel denies the command.
  */
 export function fitsShellEntries(entries: readonly string[], text: string): boolean {
   if (entries.some((entry) => fitsShellEntry(entry, text))) return true;
   const marks = findSignedMarks(text).slice(0, MAX_SIGNED_VALUES);
   if (marks.length === 0) return false;
-  // For each choice of signs, the texts in which each sign is the whole value, or is followed by more.
+  // Try every combination of signs. For each sign, the value can be the sign alone or the sign followed by more, and
+  // one entry must match both.
   let choices = [[text]];
   for (const { start, end } of marks.toReversed()) {
     const withSign = (each: string, sign: string): string[] =>
@@ -189,7 +206,10 @@ export function fitsShellEntries(entries: readonly string[], text: string): bool
   );
 }
 
-/** Returns undefined without entries, and for a text that fits one. */
+/**
+ * Finds the entry that comes closest to matching a command. Returns undefined if one matches, or if there are no
+ * entries.
+ */
 export function findMismatch(entries: readonly string[], text: string): Mismatch | undefined {
   let furthest: Mismatch | undefined;
   for (const entry of entries) {
@@ -201,7 +221,9 @@ export function findMismatch(entries: readonly string[], text: string): Mismatch
   return hasMark(text) && fitsShellEntries(entries, text) ? undefined : furthest;
 }
 
-/** The text of a command of the form `SHELL -c TEXT` or `SHELL -c -- TEXT`. */
+/**
+ * Returns `COMMAND` from the arguments `SHELL -c COMMAND` or `SHELL -c -- COMMAND`, and undefined for any other form.
+ */
 export function shellTextOf(command: readonly string[] | undefined): string | undefined {
   if (command?.[1] !== '-c') return undefined;
   if (command.length === 3) return command[2];

@@ -1,39 +1,40 @@
 /**
- * The table of `allowedShellCommands`, as the kernel and the matcher walk it (bpf/shell_command.h). Each state is a row
- * of transitions, and the first transition whose range has the byte leads to the next row. Neither knows shell syntax.
+ * The lookup table into which `allowedShellCommands` is compiled. It is a finite automaton that the kernel
+ * (bpf/shell_command.h) and the matcher walk byte by byte, without knowing shell syntax. Each state is a row of
+ * transitions, and the first transition whose range contains the byte leads to the next row.
  */
 import { END_OF_TEXT } from './symbols.ts';
 
 /** The kernel stores a table in blocks of this many transitions. No row crosses the end of a block. */
 export const TRANSITIONS_PER_BLOCK = 2016;
-/** A row is known by the index of its first transition, which has 16 bits. */
+/** The largest table. A row is addressed by the index of its first transition, which must fit into 16 bits. */
 export const MAX_TRANSITIONS = 32 * TRANSITIONS_PER_BLOCK;
 
 export const REJECTED = 0;
 export const START_STATE = 1;
-/** Where the end of a text that fits leads. */
+/** The state that is reached at the end of a shell command that matches an entry. */
 export const ACCEPTED = 0xffff;
 
 export const BYTE_VALUES = 256;
 
-/** The bytes from `first` to `last` lead to `next`. */
+/** One transition of the automaton: every byte from `first` to `last` leads to the state `next`. */
 export interface Transition {
   readonly first: number;
   readonly last: number;
   readonly next: number;
 }
 
-/** The transitions of each state, in which `next` is the number of a state. Every other byte is rejected. */
+/** The transitions of each state, where `next` is a state's number. A byte without a transition is rejected. */
 export type StateRows = readonly (readonly Transition[])[];
 
 export interface ShellTable {
-  /** Whole blocks of `struct transition` in bpf/abi.h. Here, `next` is the index of a row. */
+  /** Whole blocks of `struct transition` from bpf/abi.h. Here, `next` is the index at which the next row begins. */
   readonly transitions: Uint32Array;
 }
 
-/** Ends each row, and rejects every byte. */
+/** The transition that ends each row. It rejects every byte that no earlier transition has matched. */
 const END_OF_ROW = pack({ first: 0, last: 0xff, next: REJECTED });
-/** Fills a block after its last row. */
+/** The value that pads a block after its last row. */
 const UNUSED = 0;
 
 function pack({ first, last, next }: Transition): number {
@@ -44,7 +45,9 @@ function unpack(transition: number): Transition {
   return { first: transition & 0xff, last: (transition >>> 8) & 0xff, next: transition >>> 16 };
 }
 
-/** @param nextByByte the next state for each byte */
+/**
+ * Builds a state's row from the next state of each byte, merging neighbouring bytes with the same state into ranges.
+ */
 export function toRow(nextByByte: Uint16Array): Transition[] {
   const row: Transition[] = [];
   let first = 0;
@@ -57,7 +60,10 @@ export function toRow(nextByByte: Uint16Array): Transition[] {
   return row;
 }
 
-/** Returns undefined if the rows need more than {@link MAX_TRANSITIONS}. The row of {@link REJECTED} is empty. */
+/**
+ * Packs rows into the kernel's layout. The first row is that of {@link REJECTED}, and must be empty. Returns undefined
+ * if the rows need more than {@link MAX_TRANSITIONS}.
+ */
 export function toShellTable(rows: StateRows): ShellTable | undefined {
   const starts: number[] = [];
   let length = 0;
@@ -82,7 +88,9 @@ export function toShellTable(rows: StateRows): ShellTable | undefined {
   return { transitions };
 }
 
-/** The reverse of {@link toShellTable}. It reads one row at a time, so a caller that stops early pays for no others. */
+/**
+ * Reverses {@link toShellTable}. It yields one row at a time, so a caller that stops early does not unpack the rest.
+ */
 export function* toStateRows(table: ShellTable): Generator<Transition[]> {
   const statesByStart = numberStates(table);
   let row: Transition[] = [];
@@ -97,7 +105,7 @@ export function* toStateRows(table: ShellTable): Generator<Transition[]> {
   }
 }
 
-/** The state of each row at the index of its first transition, and {@link REJECTED} at all other indexes. */
+/** Returns an array that maps the index at which each row begins to the number of its state. */
 function numberStates({ transitions }: ShellTable): Uint16Array {
   const statesByStart = new Uint16Array(transitions.length);
   let state = 0;

@@ -1,10 +1,13 @@
-// What the steps of an entry read: bytes, classes of bytes, and the end of a text.
+// Defines the symbols by which shell commands are matched: single bytes, classes of bytes, and the end of the command.
 
-/** What a byte can be in a value. */
+/** Classifies bytes by the quoting that they need in a shell: none (`plain`), double quotes, or single quotes. */
 export const BYTE_CLASS = { control: 0, plain: 1, doubleQuoted: 2, singleQuoted: 3, nonAscii: 4 } as const;
-/** A symbol is a byte, or this number plus a class: a byte of that class which the state does not name. */
+/**
+ * A symbol below this number is a byte. This number plus a class stands for any byte of that class which needs no
+ * special treatment at the current position.
+ */
 export const CLASS_SYMBOL_BASE = 256;
-/** The symbol after the last byte of a text. It belongs to no class. */
+/** The symbol that follows the last byte of a shell command. No placeholder matches it. */
 export const END_OF_TEXT = 0;
 
 const PLAIN = /^[\w./:,=+@%-]$/;
@@ -14,12 +17,15 @@ export const BYTES_BY_CLASS = Object.values(BYTE_CLASS).map((byteClass) =>
   [...CLASS_BY_BYTE.keys()].filter((byte) => byte !== END_OF_TEXT && CLASS_BY_BYTE[byte] === byteClass),
 );
 
-/** Programs take `-` and `+` for an option and `@` for a file of arguments. zsh expands `=`. */
+/**
+ * The characters with which a placeholder's value may not begin an argument. Programs read `-` and `+` as the start of
+ * an option, and `@` as a file of arguments. zsh expands a leading `=`.
+ */
 export const SIGNS = ['-', '+', '@', '='] as const;
 export const NOT_AT_WORD_START = toBytes(SIGNS.join(''));
 export const DIGITS = toBytes('0123456789');
 
-/** A `'` counts as double-quoted, and a placeholder in single quotes excludes it. */
+/** Returns a byte's class. `'` is in `doubleQuoted`, so code for single quotes must exclude it separately. */
 function classify(byte: number): number {
   if (byte > 0x7f) return BYTE_CLASS.nonAscii;
   if (byte < 0x20 || byte === 0x7f) return BYTE_CLASS.control;
@@ -32,7 +38,7 @@ export function classOf(symbol: number): number {
   return CLASS_BY_BYTE[symbol] ?? symbol - CLASS_SYMBOL_BASE;
 }
 
-/** In UTF-8. */
+/** Encodes a string in UTF-8. */
 export function toBytes(text: string): readonly number[] {
   return [...new TextEncoder().encode(text)];
 }

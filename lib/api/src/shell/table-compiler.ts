@@ -1,4 +1,4 @@
-// Compiles the entries of `allowedShellCommands` into one table, by subset construction.
+// Compiles the entries of `allowedShellCommands` into one deterministic automaton, by subset construction.
 import { hash } from 'node:crypto';
 import { setNewest } from '../base/bounded-map.ts';
 import { finishSteps, type Steps } from '../base/steps.ts';
@@ -15,35 +15,38 @@ import {
 } from './shell-table.ts';
 import { BYTES_BY_CLASS, CLASS_SYMBOL_BASE, END_OF_TEXT } from './symbols.ts';
 
-/** Entries that overlap can multiply the states, so the work of compiling one table is bounded. */
+/** The limit on the work of compiling one table, because overlapping entries can multiply the number of states. */
 export const MAX_SHELL_TABLE_COST = 800_000;
 
-/** Following a symbol costs about as much as this many positions. */
+/** The fixed cost of trying one symbol in one state. Each position in that state adds 1 to it. */
 const SYMBOL_COST = 12;
 const CACHED_TABLES = 128;
-/** About half a millisecond. */
+/** The work that is done between two pauses of the compiler. It takes about half a millisecond. */
 const COST_PER_STEP = 5_000;
 
 export interface CompiledTable extends ShellTable {
-  /** The work of compiling it, in the unit of {@link MAX_SHELL_TABLE_COST}. */
+  /** The work that compiling the table took, in the unit of {@link MAX_SHELL_TABLE_COST}. */
   readonly cost: number;
 }
 
 const tablesByEntries = new Map<string, CompiledTable | undefined>();
 
 /**
- * Returns undefined if the table exceeds a limit; then no text fits. The order of the entries does not matter, and an
- * entry with a problem adds nothing.
+ * Compiles entries into the kernel's lookup table. Their order does not matter, and invalid entries are ignored.
+ * Returns undefined if the table exceeds a limit, in which case no command matches.
  */
 export function compileShellCommands(entries: readonly string[]): CompiledTable | undefined {
   return finishSteps(compileInSteps(entries));
 }
 
-/** {@link compileShellCommands}. The table stays cached at least until the caller's next step. */
+/**
+ * Does the same as {@link compileShellCommands}, but in steps. The result stays cached at least until the caller
+ * yields.
+ */
 export function* compileInSteps(entries: readonly string[]): Steps<CompiledTable | undefined> {
   const sorted = [...new Set(entries)].sort();
   const text = `${sorted.map(({ length }) => length).join()} ${sorted.join('')}`;
-  // UTF-8 would give an unpaired surrogate the bytes of a valid character.
+  // Hash the text as UTF-16, because UTF-8 would encode an unpaired surrogate like the valid character U+FFFD.
   const key = hash('sha256', Buffer.from(text, 'utf16le'), 'base64');
   const table = tablesByEntries.has(key) ? tablesByEntries.get(key) : yield* compile(sorted);
   setNewest(tablesByEntries, key, table, CACHED_TABLES);
@@ -74,7 +77,7 @@ function* compile(entries: readonly string[]): Steps<CompiledTable | undefined> 
   // The iterator also visits the states that the loop adds.
   for (const positions of states) {
     nextByByte.fill(REJECTED);
-    // The classes come first, so that a byte overrides its class.
+    // `symbolsAt` returns the byte classes first, so that a single byte's transition overwrites that of its class.
     for (const symbol of symbolsAt(steps, positions)) {
       cost += SYMBOL_COST + positions.length;
       if (cost > MAX_SHELL_TABLE_COST) return undefined;

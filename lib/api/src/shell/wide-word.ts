@@ -1,6 +1,7 @@
 /**
- * A word with a wide placeholder is compared after quote removal. This module reads such a word of an entry, and follows a text
- * through it. The text may use quotes and backslashes, and nothing that the shell expands or splits.
+ * A word of an entry that contains `{}{}`. Such a word is compared after its quotes are removed, so `'a b'` and `a\ b`
+ * are equal. The command may use quotes and backslashes in the word, but nothing that the shell expands or splits. This
+ * file parses such words, and matches a command against them.
  */
 import {
   PLACEHOLDER,
@@ -21,7 +22,7 @@ import {
 
 export interface WideWord {
   readonly kind: 'word';
-  /** What the program receives: bytes and placeholders. */
+  /** The word without its quotes, as the program receives it: a sequence of fixed bytes and placeholders. */
   readonly items: readonly (number | WidePlaceholder)[];
 }
 
@@ -29,12 +30,14 @@ const QUOTING = { none: 0, escaped: 1, single: 2, double: 3, doubleEscaped: 4 } 
 type Quoting = (typeof QUOTING)[keyof typeof QUOTING];
 const QUOTINGS = 5;
 
-/** What has been read of a word. The last four follow a negative number, as `-33.8`. */
+/**
+ * How much of a word has been read so far. The last four phases are the parts of a negative number, such as `-33.8`.
+ */
 const PHASE = { nothing: 0, onlyQuotes: 1, text: 2, sign: 3, integer: 4, point: 5, fraction: 6 } as const;
 type Phase = (typeof PHASE)[keyof typeof PHASE];
 const PHASES = 7;
 
-/** The next item of the word, and how the text got there. */
+/** The progress of matching a word: the index of the next item to match, and what has been read so far. */
 interface Progress {
   readonly item: number;
   readonly phase: Phase;
@@ -47,11 +50,11 @@ const MINUS = 0x2d;
 const POINT = 0x2e;
 const BACKSLASH = 0x5c;
 const EXPANDING = toBytes('$`');
-/** bash marks quoted characters with these bytes, and some versions confuse them with the text's own. */
+/** bash uses these bytes internally to mark quoted characters, and some versions confuse them with a command's own. */
 const MARKS_OF_BASH = [0x01, 0x7f];
 const ESCAPABLE_IN_DOUBLE_QUOTES = [DOUBLE_QUOTE, BACKSLASH, ...EXPANDING];
 
-/** The bytes that change each quoting. */
+/** For each quoting state, the bytes that switch to another state. */
 const QUOTING_BYTES: Readonly<Record<Quoting, readonly number[]>> = {
   [QUOTING.none]: [SINGLE_QUOTE, DOUBLE_QUOTE, BACKSLASH],
   [QUOTING.escaped]: [],
@@ -61,7 +64,9 @@ const QUOTING_BYTES: Readonly<Record<Quoting, readonly number[]>> = {
 };
 const ALL_CLASSES = Object.values(BYTE_CLASS).map((byteClass) => CLASS_SYMBOL_BASE + byteClass);
 const UNQUOTED_CLASSES = [CLASS_SYMBOL_BASE + BYTE_CLASS.plain, CLASS_SYMBOL_BASE + BYTE_CLASS.nonAscii];
-/** The classes that a placeholder takes in each quoting, and the bytes that differ from their class. */
+/**
+ * For each quoting state, the byte classes that `{}{}` matches, and the bytes that behave differently from their class.
+ */
 const SYMBOLS_OF_PLACEHOLDER: Readonly<Record<Quoting, readonly number[]>> = {
   [QUOTING.none]: UNQUOTED_CLASSES,
   [QUOTING.escaped]: [...ALL_CLASSES, NEWLINE, ...MARKS_OF_BASH],
@@ -70,14 +75,16 @@ const SYMBOLS_OF_PLACEHOLDER: Readonly<Record<Quoting, readonly number[]>> = {
   [QUOTING.doubleEscaped]: [...ALL_CLASSES, ...ESCAPABLE_IN_DOUBLE_QUOTES, NEWLINE, ...MARKS_OF_BASH],
 };
 
-/** One step of quote removal. */
+/** The result of reading one symbol while removing quotes. */
 interface Unquoted {
   readonly quoting: Quoting;
-  /** What the value gains. */
+  /**
+   * The symbols that are appended to the unquoted value. There are none if a quote or an escaping backslash was read.
+   */
   readonly gained: readonly number[];
 }
 
-/** Returns undefined for syntax of the shell. */
+/** Reads one symbol as the shell does when it removes quotes. Returns undefined if the symbol would be shell syntax. */
 function unquote(quoting: Quoting, symbol: number): Unquoted | undefined {
   if (symbol === END_OF_TEXT) return undefined;
   if (quoting !== QUOTING.single && MARKS_OF_BASH.includes(symbol)) return undefined;
@@ -104,7 +111,10 @@ function unquote(quoting: Quoting, symbol: number): Unquoted | undefined {
   }
 }
 
-/** Reads one word of an entry. Returns a clause that says why, if it cannot have a wide placeholder. */
+/**
+ * Parses one word of an entry that contains `{}{}`. If the word is not valid, it returns the reason as a clause
+ * instead.
+ */
 export function parseWideWord(written: string): WideWord | string {
   const items: (number | WidePlaceholder)[] = [];
   let quoting: Quoting = QUOTING.none;
@@ -136,7 +146,7 @@ export function parseWideWord(written: string): WideWord | string {
   return quoting === QUOTING.none ? { kind: 'word', items } : 'ends with a backslash';
 }
 
-/** The constant text before the first placeholder. */
+/** Returns the fixed text before the word's first placeholder. */
 export function startOf({ items }: WideWord): string {
   const start: number[] = [];
   for (const item of items) {
@@ -146,7 +156,7 @@ export function startOf({ items }: WideWord): string {
   return new TextDecoder().decode(Uint8Array.from(start));
 }
 
-/** A place in a word is a number, which is 0 before its first byte. */
+/** Packs the progress in a word and the quoting state into one number, called a place. Place 0 is the word's start. */
 function toPlace({ item, phase }: Progress, quoting: Quoting): number {
   return (item * PHASES + phase) * QUOTINGS + quoting;
 }
@@ -160,7 +170,7 @@ function quotingAt(place: number): Quoting {
   return (place % QUOTINGS) as Quoting;
 }
 
-/** The places that a symbol leads to within the word. */
+/** Returns the places within the word (see {@link toPlace}) that are reached by reading one more symbol. */
 export function advanceInWord(word: WideWord, place: number, symbol: number): number[] {
   const step = unquote(quotingAt(place), symbol);
   if (step === undefined) return [];
@@ -174,7 +184,7 @@ export function advanceInWord(word: WideWord, place: number, symbol: number): nu
   return reached.map((progress) => toPlace(progress, step.quoting));
 }
 
-/** Where one more symbol of the word's value leads. */
+/** Returns each way in which the match can continue when one symbol is appended to the unquoted value. */
 function gain({ items }: WideWord, from: Progress, symbol: number): Progress[] {
   const { item, phase } = from;
   const first = items[0];
@@ -192,7 +202,10 @@ function gain({ items }: WideWord, from: Progress, symbol: number): Progress[] {
   return reached;
 }
 
-/** The items that can take the next symbol, past placeholders that may be empty. The number of items stands for the end. */
+/**
+ * Returns the indexes of the items that can match the next symbol, looking past placeholders that may be empty. The
+ * index `items.length` stands for the end of the word.
+ */
 function listNextItems(items: WideWord['items'], { item, phase }: Progress): number[] {
   if (phase === PHASE.sign || phase === PHASE.point) return [];
   const next = [item];
@@ -204,13 +217,15 @@ function mayBeEmpty(item: number | WidePlaceholder | undefined): boolean {
   return typeof item === 'object' && item.mayBeEmpty;
 }
 
-/** Whether the word can end here. Even an empty value needs its quotes, or the next word would take its place. */
+/**
+ * Whether the word may end at this place. An empty value needs quotes (`''`), or the next word would take its position.
+ */
 export function canEndWord({ items }: WideWord, place: number): boolean {
   if (place === 0 || quotingAt(place) !== QUOTING.none) return false;
   return listNextItems(items, progressAt(place)).includes(items.length);
 }
 
-/** The symbols that can lead somewhere within the word, and the bytes that can differ from their class. */
+/** Returns the symbols that are worth trying at a place in the word, including bytes that differ from their class. */
 export function listSymbolsInWord(word: WideWord, place: number): number[] {
   const { items } = word;
   const quoting = quotingAt(place);
@@ -219,7 +234,8 @@ export function listSymbolsInWord(word: WideWord, place: number): number[] {
   const symbols = [...QUOTING_BYTES[quoting]];
   const near = listNextItems(items, progress);
   if (phase === PHASE.text && typeof items[item - 1] === 'object') near.push(item - 1);
-  // The backslash can be a byte of the value, and then the same symbol also reaches the item after it.
+  // In double quotes, a backslash before an ordinary character stays in the value. One symbol then adds two bytes, so
+  // the item after the backslash must be considered too.
   if (quoting === QUOTING.doubleEscaped) {
     for (const after of gain(word, progress, BACKSLASH)) near.push(...listNextItems(items, after));
   }

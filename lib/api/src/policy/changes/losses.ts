@@ -298,7 +298,7 @@ function findLosses(before: readonly Guard[], after: readonly Guard[]): string[]
 }
 
 /**
- * Returns a function that tells whether the settings keep the application from starting a path or pattern. They do if
+ * Returns a function that checks whether the settings keep the application from starting a path or pattern. They do if
  * the entry is in `allowedInScripts` or `denied`, or if nothing allows it.
  */
 export function createRestrictionTest(settings: Settings | undefined): (entry: ListEntry) => boolean {

@@ -197,7 +197,7 @@ function compareRules(earlier: EffectiveRules, later: EffectiveRules): Narrowing
 }
 
 /**
- * Tells whether the settings became stricter, and whether that can affect shell commands. A setting is assumed to
+ * Returns whether the settings became stricter, and whether that can affect shell commands. A setting is assumed to
  * affect them unless it is known not to, so that a newly added setting errs on the safe side.
  */
 function compareSettings(before: Settings = {}, after: Settings = {}): Narrowing {

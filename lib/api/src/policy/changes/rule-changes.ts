@@ -186,7 +186,7 @@ function findExceededLimit(result: Settings, added: Settings): RulesRefusal | un
   return undefined;
 }
 
-/** Returns a phrase for each list entry and on/off setting, to tell the user what an edit adds or removes. */
+/** Returns a phrase for each list entry and on/off setting, to show the user what an edit adds or removes. */
 function describeChanged(settings: Settings): string[] {
   const phrases: string[] = [];
   for (const name of ALL_LIST_NAMES) {

@@ -24,7 +24,7 @@ export type VaryingEntry<Entry> =
       readonly ok: true;
       readonly entry: Entry;
       readonly caveats: readonly string[];
-      /** The rule with `{}{}` even where a program may run the value. The plugin never applies it on its own. */
+      /** The rule with `{}{}` even where a program may run the value. It is shown only as a risky alternative. */
       readonly widerEntry?: WideEntry;
       /** The extra rules that let a credential in a variable begin with `-`, `+`, `@` or `=`. */
       readonly signedVariables?: readonly string[];
