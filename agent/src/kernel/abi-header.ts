@@ -1,3 +1,6 @@
+// Parses bpf/abi.h, the C header that defines the data which the BPF program and the agent share. generate-abi.ts turns
+// the result into TypeScript constants.
+
 export interface AbiField {
   readonly name: string;
   readonly offset: number;

@@ -7,9 +7,13 @@ import type { FileChecks } from './file-checks.ts';
 const LEARNED_CHECKS = ['libraries', 'denied'] as const;
 
 export interface LoadLearning {
-  /** Attaches the BPF programs. Never rejects: a failure is logged and counted. */
+  /**
+   * Attaches the BPF programs that report libraries and interpreters. Never rejects: a failure is logged and counted.
+   */
   readonly attach: () => Promise<void>;
-  /** Returns whether the programs were already attached at `timeMs`, in milliseconds since 1970. */
+  /**
+   * Returns whether the kernel was already reporting libraries and interpreters at `timeMs` (milliseconds since 1970).
+   */
   readonly covers: (timeMs: number) => boolean;
 }
 

@@ -18,7 +18,7 @@ export function entryText(key: Uint8Array): Buffer {
   return Buffer.from(key.buffer, key.byteOffset + LIST_ID_BYTES, end - LIST_ID_BYTES);
 }
 
-/** The maps that agent and program share, as bpf/maps.h describes them. */
+/** The BPF maps through which the agent and the BPF program exchange data. bpf/maps.h describes each map. */
 export interface KernelMaps {
   readonly settings: NativeMap;
   readonly cgroups: NativeMap;

@@ -177,10 +177,9 @@ export interface Native {
   pinnedProgram(path: string): KernelProgram;
   /**
    * Starts a thread that reads the ring buffers, and calls `onBatch` with a buffer's index and at most `maxBatch`
-   * records (1 to 65,536). At most one batch is delivered in each iteration of the event loop, while further records
-   * wait in the ring buffer. If `onBatch` returns a promise, the next batch and `stop()` wait for it; it must not
-   * reject.
-   * A ring buffer must have only one reader. The reader keeps the process alive until `stop()`.
+   * records (1 to 65,536). A ring buffer must have only one reader. The reader keeps the process alive until `stop()`.
+   * At most one batch is delivered in each iteration of the event loop, while further records wait in the ring buffer.
+   * If `onBatch` returns a promise, that promise must not reject, and the next batch and `stop()` wait for it.
    */
   startReader(
     buffers: readonly NativeMap[],

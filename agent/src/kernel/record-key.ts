@@ -1,3 +1,5 @@
+// Builds and splits the keys of the BPF map `seen`, in which the kernel counts the repeats of each reported exec.
+
 import type { RecordKey } from './enforcer.ts';
 import { SEEN_KEY_LAYOUT } from './gen/abi.ts';
 

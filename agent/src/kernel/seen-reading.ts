@@ -1,3 +1,6 @@
+// Reads the BPF map `seen`. The kernel sends an event only for the first occurrence of an exec, and counts the repeats
+// in this map.
+
 import { forEachPaced } from '../base/pacer.ts';
 import type { BootClock } from './boot-clock.ts';
 import { viewOf } from './bytes.ts';

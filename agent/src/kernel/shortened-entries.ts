@@ -1,3 +1,7 @@
+// Kubelet keeps the files of ConfigMap and Secret volumes in a dated directory that differs in each pod. The BPF
+// program removes that directory from a path before the lookup, so allow-lists need entries without it. This file adds
+// those entries to the allow-lists that an older agent left in the kernel.
+
 import { withoutDatedDirectory } from '@runtime-enforcer/api/paths/dated-directory';
 import { executablePathBytes, executablePathFromBytes } from '@runtime-enforcer/api/paths/executable-path';
 import { readU32, u32 } from './bytes.ts';

@@ -1,3 +1,5 @@
+// Adds learned paths to one WorkloadPolicyProposal on the API server. proposal-writer.ts decides when to do so.
+
 import type { RulesByContainer } from '@runtime-enforcer/api/resources/container-rules';
 import { formatFieldError } from '@runtime-enforcer/api/schema/field-error';
 import {

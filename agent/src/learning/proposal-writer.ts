@@ -110,9 +110,7 @@ interface ProposalWriterOptions {
   readonly client: ApiClient;
   /** Returns whether the proposal is promoted or marked for promotion. */
   readonly isStopped: (namespace: string, name: string) => boolean;
-  /**
-   * Called with a proposal's `namespace/name` when {@link ProposalWriter.offer} may give a new result for its paths.
-   */
+  /** Called with a proposal's `namespace/name` when its pending paths may have been written, refused or dropped. */
   readonly onChange: (key: string) => void;
   /**
    * Called before `onChange` when a proposal turns out to be deleted. `readAtMs` is the `performance.now()` time at

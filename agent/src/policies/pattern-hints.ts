@@ -17,7 +17,10 @@ export interface PatternHints {
 }
 
 export function createPatternHints(map: Pick<NativeMap, 'mmap'>): PatternHints {
-  /** For each index of the map, the values that allow-lists need there. Several values can collide at one index. */
+  /**
+   * For each index of the `pattern_hints` map, the values that the loaded allow-lists need there. The index is a hash,
+   * so several values can collide.
+   */
   const users = new Map<number, readonly bigint[]>();
   let hints: BigUint64Array | undefined;
 

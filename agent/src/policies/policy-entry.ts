@@ -239,10 +239,10 @@ export class PolicyEntries {
   }
 
   /**
-   * Updates the policy IDs that the previous agent gave to containers of several workloads. If all containers with such
-   * an ID now need the same rules, the ID is rewritten in place, which needs no free entry in the `containers` map.
-   * Never throws.
-   * @param unclaimed the IDs to leave alone, because containers that the agent has not seen yet may use them
+   * Updates the entries of the `policies` map that an older agent let several workloads share. If all containers that
+   * use such an entry now need the same rules, the entry is rewritten in place, so that no container must be bound
+   * again. Never throws.
+   * @param unclaimed the policy IDs to leave alone, because containers that the agent has not seen yet may use them
    */
   updateShared(entry: PolicyEntry, unclaimed: Pick<ReadonlySet<number>, 'has'>): void {
     for (const rule of entry.rules.values()) {

@@ -1,5 +1,5 @@
-// A container's reference to its rule in a policy. The policy table counts the references to each rule, and
-// keeps the rule in the kernel until the last one is released.
+// Defines the reference that a container holds to its rules in one policy. The policy table counts these references,
+// and keeps the rules in the kernel until the last reference is released.
 
 import { exceptionsFor, type ExceptionSubject } from '@runtime-enforcer/api/policy/exceptions/exceptions';
 import type { PolicyMode } from '@runtime-enforcer/api/resources/container-rules';

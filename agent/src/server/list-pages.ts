@@ -1,3 +1,5 @@
+// Splits the answers to the gRPC calls that list policies, bindings and pods into pages.
+
 import type {
   PolicyListPage,
   PolicyListRequest,

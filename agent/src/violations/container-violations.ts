@@ -80,20 +80,25 @@ export class ContainerViolations {
   /** The number of violations that the previous agent had counted. It is reset at the first read of the counters. */
   #inheritedTotal = 0n;
   /**
-   * The part of `#total` that the kernel's current total lacks, because that total restarted when the container was
-   * bound again.
+   * The part of `#total` that is missing from the kernel's own total. The kernel's total restarts from zero when the
+   * container moves to another entry of the `containers` map.
    */
   #totalOfEarlierSlots = 0n;
 
-  /** The number of occurrences that were counted by entries which have since been displaced. */
+  /** The number of occurrences of those violations that were dropped to make room for more important ones. */
   #displacedCount = 0n;
-  /** The final states of displaced entries. They are kept until {@link changed} has returned them. */
+  /**
+   * The final states of the violations that were dropped to make room. They are kept until {@link changed} returns
+   * them.
+   */
   readonly #displaced: NodeViolation[] = [];
 
-  /** The number of occurrences that no entry accounts for. */
+  /** The number of violations that the kernel has counted, but whose executable is not known or not tracked. */
   #overflow = 0n;
   #reportedOverflow = 0n;
-  /** The mode of the latest violation that has no entry. It is cleared when the overflow has been reported. */
+  /**
+   * The mode of the latest violation whose executable is not tracked. It is cleared once that count has been reported.
+   */
   #overflowAction: ViolationAction | undefined;
   /** The time of the latest occurrence that was counted without an entry, in milliseconds since 1970. */
   #overflowMs = 0;
@@ -227,8 +232,8 @@ export class ContainerViolations {
   }
 
   /**
-   * Reports a displaced entry for the last time, and forgets its counters. If the violation occurs again, the kernel
-   * sends a new event, which competes for an entry like any new executable.
+   * Drops a violation to make room for another: reports it for the last time, and forgets its kernel counters. If the
+   * violation occurs again, the kernel sends a new event, which is treated like that of any new executable.
    */
   #retire(entry: ViolationEntry): void {
     this.#displaced.push({ ...this.#toViolation(entry), displaced: true });
@@ -328,7 +333,7 @@ export class ContainerViolations {
       firstObservedTimestamp: new Date(entry.firstMs).toISOString(),
       lastObservedTimestamp: new Date(entry.lastMs).toISOString(),
     };
-    // Save the counts with the violation, so that the next agent can continue from them.
+    // Save the kernel's counter values with the violation, so that the agent can continue counting after a restart.
     if (this.#displacedCount > 0n) violation.displacedCount = Number(this.#displacedCount);
     const [recordKey, ...otherKeys] = entry.keys;
     if (recordKey === undefined) return violation;

@@ -56,8 +56,9 @@ export function createViolationLog(options: {
     log,
     write({ displaced, ...violation }) {
       const identity = nodeViolationKey(violation);
-      // A displaced violation stays in the log until it is acknowledged. If it recurs, its count starts again, so
-      // `displacedCount` is appended to give it a different key.
+      // A violation is `displaced` when the agent stops tracking it to make room for another. It stays in the log until
+      // the controller acknowledges it. If it recurs, its count starts again, so `displacedCount` is appended to give
+      // it a new key.
       const key =
         keysByContainer.get(violation.containerId)?.get(identity) ??
         `${identity}${violation.displacedCount ?? ''}`;

@@ -1,3 +1,6 @@
+// Copies the bound containers and their allow-lists from the previous agent's BPF maps into new maps. This keeps
+// running containers protected when the maps must be replaced, for example after a change of `--capacity`.
+
 import { pairsOf, readU32, u32 } from '../bytes.ts';
 import {
   BLOCK_KEY_LAYOUT,

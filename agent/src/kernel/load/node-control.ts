@@ -1,3 +1,6 @@
+// Inspects and changes the pinned BPF objects of this node directly, for the commands that must work without a running
+// agent: `agent release`, `agent override` and `agent status`.
+
 import { utimes } from 'node:fs/promises';
 import { setTimeout as delay } from 'node:timers/promises';
 import { ABI_VERSION } from '../gen/abi.ts';

@@ -1,4 +1,5 @@
-// Counts the runs of the BPF programs that the kernel has skipped.
+// Counts how often the kernel skipped one of the agent's BPF programs. Some kernels do that while another task is
+// preempted inside the same program on the same CPU, and the operation is then allowed without a check.
 
 import { FILE_HOOKS, type FileHook, isFileHook } from '../file-checks.ts';
 
@@ -24,8 +25,8 @@ export interface MissSources {
 }
 
 /**
- * Returns a function that reads how often the programs were skipped. The counts never decrease, even when a program is
- * detached or replaced.
+ * Returns a function that reads how often the kernel skipped the agent's BPF programs instead of running them. The
+ * counts never decrease, even when a program is detached or replaced.
  */
 export function createMissReader(sources: MissSources): () => ProgramMisses {
   const names = [...sources.execPrograms, ...DENYING_HOOKS];

@@ -58,7 +58,9 @@ export interface CumulativeLog<T> {
   onChange(listener: () => void): () => void;
 }
 
-/** A log entry, with a flag that says whether its key was ended by {@link CumulativeLog.remove}. */
+/**
+ * A log entry as it is stored. `ended` is true if its key was removed, and only waits for the reader's acknowledgement.
+ */
 export interface KeptEntry<T> extends LogEntry<T> {
   readonly ended: boolean;
 }
