@@ -1,4 +1,5 @@
-// Which program starts which in a container, from the callers that learning has recorded.
+// Works out which program starts which in a container, from the callers that learning has recorded. It also separates
+// the execs that probes and hooks need from those that only `kubectl exec` made.
 import type { ExecutablePath } from '../paths/executable-path.ts';
 import { isLauncher, isMultiCall, isShell } from '../shell/known-programs.ts';
 import { uniqueCommands } from '../resources/allowed-command.ts';
@@ -15,21 +16,24 @@ import { readChosenCommands, withChosenCommands } from './chosen-commands.ts';
 import { containersOf, hookCommands, isProgramOf, programsOfCommand } from './hook-command.ts';
 import { withLearnedTexts, withRedactedTexts } from './learned-texts.ts';
 
-/** A program with one of its callers. A caller is a file: for a script, its interpreter. */
+/** A program together with one of its callers. If a script makes the exec, the caller is the script's interpreter. */
 export interface Call extends ObservedCaller {
   readonly path: ExecutablePath;
 }
 
-/** The probes and hooks of a container. */
+/** The exec probes and lifecycle hooks of a container. */
 export interface Handlers {
   readonly commands: readonly (readonly string[])[];
-  /** Their programs, as an agent resolved them. */
+  /** The files that an agent found for the programs which those commands name. */
   readonly resolved: readonly HookCommand[];
-  /** What the runtime started for them, or for `kubectl exec`. */
+  /** The programs that the container runtime started for a probe, a hook or `kubectl exec`. */
   readonly started: readonly ExecutablePath[];
 }
 
-/** With the commands that a user has chosen, or else the recorded texts that add to no other one. */
+/**
+ * Returns the observations of one container, with the shell commands that a policy should allow. Those are the commands
+ * that a user has chosen, or else the recorded ones without those that look like an injection.
+ */
 export function observationsOf(
   { metadata, status }: WorkloadPolicyProposal,
   container: string,
@@ -45,7 +49,9 @@ export function calledBy(wanted: string, observations: readonly Observation[]): 
     .map(({ executablePath }) => executablePath);
 }
 
-/** The programs of probes and hooks that the agents saw in a container's pods, and that `podSpec` does not name. */
+/**
+ * Returns the programs of probes and hooks that the agents saw in a container's pods, but that `podSpec` does not name.
+ */
 export function findUndeclaredPrograms(
   { status }: WorkloadPolicyProposal,
   container: string,
@@ -71,12 +77,15 @@ export function isProgram(caller: string): caller is ExecutablePath {
   return caller.startsWith('/');
 }
 
-/** The programs that take part in calls, as callers too. */
+/** Returns every program that appears in the calls, whether it is started or starts another. */
 export function programsOf(calls: readonly Call[]): ReadonlySet<ExecutablePath> {
   return new Set(calls.flatMap(({ caller, path }) => (isProgram(caller) ? [caller, path] : [path])));
 }
 
-/** The roots and all that they start, each with the call that reaches it first. */
+/**
+ * Returns the roots and every program that they start, directly or indirectly. Each program is mapped to the first call
+ * that reaches it, and each root to undefined.
+ */
 export function reachFrom(
   roots: Iterable<string>,
   calls: readonly Call[],
@@ -88,13 +97,19 @@ export function reachFrom(
   return reached;
 }
 
-/** The files among `paths` that a command word can be. A multi-call binary counts only if no other does. */
+/**
+ * Returns the files among `paths` that a command name such as `ls` can refer to. A multi-call binary such as busybox is
+ * returned only if no other file matches.
+ */
 export function filesOf(word: string, paths: readonly ExecutablePath[]): readonly ExecutablePath[] {
   const files = paths.filter((path) => isProgramOf(word, path));
   return files.every(isMultiCall) ? files : files.filter((path) => !isMultiCall(path));
 }
 
-/** The calls among `paths` that the commands of probes and hooks name, whether they ran or not. */
+/**
+ * Returns the calls that the commands of probes and hooks imply, whether or not they ran during learning. Only programs
+ * among `paths` are considered.
+ */
 export function declaredCalls(
   { commands, resolved, started }: Handlers,
   paths: readonly ExecutablePath[],
@@ -105,7 +120,7 @@ export function declaredCalls(
   };
   return commands.flatMap((command) => {
     const [first = [], ...named] = programsOfCommand(command).map(resolve);
-    // A word such as `sh` can name several files. Prefer those that the runtime was seen to start.
+    // A name such as `sh` can match several files. Those that the runtime was seen to start are preferred.
     const seen = first.filter((path) => started.includes(path));
     return (seen.length > 0 ? seen : first).flatMap((program): Call[] => [
       { path: program, caller: RUNTIME, outside: true },
@@ -114,7 +129,7 @@ export function declaredCalls(
   });
 }
 
-/** The commands of the probes and hooks for which the runtime starts `path`, one of `paths`. */
+/** Returns the commands of the probes and hooks whose program is `path`. `paths` lists all candidates for a program. */
 export function commandsStarting(path: ExecutablePath, handlers: Handlers, paths: readonly ExecutablePath[]) {
   const commands = handlers.commands.filter((command) =>
     declaredCalls({ ...handlers, commands: [command.slice(0, 1)] }, paths).some((call) => call.path === path),
@@ -123,8 +138,8 @@ export function commandsStarting(path: ExecutablePath, handlers: Handlers, paths
 }
 
 /**
- * Removes the calls that only a person can have caused. To the kernel, a probe and `kubectl exec` look alike, so a call
- * stays if a probe or hook can have led to it.
+ * Removes the calls that only a person with `kubectl exec` can have caused. The kernel cannot distinguish a probe from
+ * `kubectl exec`, so a call stays if any probe or hook may have led to it.
  */
 export function withoutPersonalCalls(calls: readonly Call[], handlers: Handlers): Call[] {
   const outside = calls.filter((call) => call.outside === true);
@@ -138,8 +153,8 @@ export function withoutPersonalCalls(calls: readonly Call[], handlers: Handlers)
   );
   const hasHandlers = handlers.commands.length > 0;
   const own = new Set<string>(calls.filter((call) => call.outside !== true).map(({ path }) => path));
-  // Any probe can be a script, which may start anything. In a shared pid namespace, a daemon of the container looks as
-  // if it came from outside.
+  // If the container has a probe or a hook, it may be a script that starts anything, so most callers are kept. The
+  // container's own programs are kept too, because in a shared PID namespace a daemon looks as if it came from outside.
   const mayBeNeeded = (caller: string): boolean =>
     personal.has(caller)
       ? hasHandlers && (runsText(caller) || isLauncher(caller))
@@ -153,7 +168,10 @@ export function withoutPersonalCalls(calls: readonly Call[], handlers: Handlers)
   );
 }
 
-/** The commands whose file is not known. Each is a link to a file of another name, so it can be any that the runtime started. */
+/**
+ * Returns the commands of probes and hooks whose program file is unknown. Such a command may be a link to a file of
+ * another name, so it can be any of the programs that the runtime started.
+ */
 export function unresolvedCommands({ commands, resolved, started }: Handlers): (readonly string[])[] {
   return commands.filter(
     ([word = '']) =>

@@ -15,10 +15,13 @@ import { isOpenShell } from '../policy/shell-command.ts';
 import { dangerOf } from '../policy/dangerous-executables.ts';
 import { programsOfCommand } from './hook-command.ts';
 
-/** A caller has no path that a policy can restrict, or the callers exceed a limit. It replaces all programs. */
+/**
+ * The caller that is recorded when a policy could not name the real one, or when a program has too many callers. It
+ * replaces all of the program's callers except the container runtime.
+ */
 export const UNKNOWN_CALLER = 'Unknown';
 
-/** JSON size of the callers of one observation. */
+/** The largest size of the callers of one observation, as JSON. */
 const MAX_CALLER_BYTES = 3 * 1024;
 
 /** One exec, as the kernel reports it. */
@@ -26,13 +29,17 @@ export interface ReportedCall {
   readonly path: string;
   readonly caller: ExecCaller | undefined;
   readonly origin: ExecOrigin;
-  /** The arguments of `PROGRAM -c TEXT`, or of Erlang's `sh -s NAME`. `unreadable`: they are truncated or not UTF-8. */
+  /**
+   * The arguments of a call such as `sh -c COMMAND`, or of Erlang's `sh -s NAME`. The value is `unreadable` if they
+   * were truncated or are not UTF-8.
+   */
   readonly command?: readonly string[] | 'unreadable' | undefined;
 }
 
 /**
- * What learning keeps of an exec. It keeps a text only where the application can have started a shell. Below an exec
- * from outside, or a shell, a person can have typed it.
+ * Converts a reported exec to what learning stores about its caller. A shell command is stored only if the application
+ * may have started the shell. If the exec comes from outside the container or from another shell, a person may have
+ * typed the command.
  */
 export function toObservedCaller({ path, caller, origin, command }: ReportedCall): ObservedCaller {
   if (caller === FIRST_PROGRAM) return { caller };
@@ -46,12 +53,18 @@ export function toObservedCaller({ path, caller, origin, command }: ReportedCall
     : { caller, commands: [command] };
 }
 
-/** Whether `PROGRAM -c TEXT` runs the text. For other programs, `-c` names a setting or a file. */
+/**
+ * Whether the program runs the argument after `-c` as code, as shells and interpreters do. For other programs, `-c`
+ * names a setting or a file.
+ */
 export function runsText(path: string): boolean {
   return isShell(path) || dangerOf(path)?.class === 'interpreter';
 }
 
-/** A launcher is not the application, however long it runs. Nor is the pause in a script's loop. */
+/**
+ * Whether a long-running program can be the container's application. Shells, wrappers such as `env`, and the `sleep` in
+ * a script's loop cannot.
+ */
 export function mayBeApplication(path: string): boolean {
   return !isLauncher(path) && !path.endsWith('/sleep');
 }
@@ -66,7 +79,10 @@ export function hasUnknownCaller(callers: readonly ObservedCaller[] = []): boole
   return callers.some(({ caller }) => caller === UNKNOWN_CALLER);
 }
 
-/** Merges the callers of one program. Within the limits, the result depends neither on the order nor on repeats. */
+/**
+ * Merges the recorded callers of one program. Unless a size limit is reached, the result depends neither on the order
+ * of the input nor on duplicates.
+ */
 export function mergeCallers(callers: readonly ObservedCaller[]): readonly ObservedCaller[] {
   const groups = Map.groupBy(callers, ({ caller, outside = false }) => `${caller} ${outside}`);
   const merged = sortedValues(groups).map((group) => group.map(withoutScripts).reduce(mergeTexts));
@@ -75,7 +91,7 @@ export function mergeCallers(callers: readonly ObservedCaller[]): readonly Obser
     const isShown = scripts.length <= MAX_OBSERVED_SCRIPTS && group.some((each) => each.scripts);
     return merged.slice(index, index + 1).map((call) => (isShown ? { ...call, scripts } : call));
   });
-  // Scripts only arrange the review, so they give way first.
+  // If the callers are too large, their script names are dropped first. Those only serve to draw the tree of a review.
   const fitting = [withScripts, merged].find(
     (each) =>
       each.length <= MAX_OBSERVED_CALLERS && Buffer.byteLength(JSON.stringify(each)) <= MAX_CALLER_BYTES,
@@ -91,7 +107,10 @@ function withoutScripts({ scripts: _scripts, ...call }: ObservedCaller): Observe
   return call;
 }
 
-/** No list of texts covers an exec without a recorded text, or texts that vary. The texts are then dropped. */
+/**
+ * Merges the shell commands of two reports about the same caller. If either report has no recorded commands, or if the
+ * commands vary, no fixed list can cover the caller's execs, so the result has no commands.
+ */
 function mergeTexts(one: ObservedCaller, other: ObservedCaller): ObservedCaller {
   const { caller } = one;
   const call = one.outside === true ? { caller, outside: true } : { caller };
@@ -106,7 +125,11 @@ function mergeTexts(one: ObservedCaller, other: ObservedCaller): ObservedCaller 
     : { ...call, commands };
 }
 
-/** Two texts that start the same program differ in its arguments. Erlang names each of its `sh -s` after its user. */
+/**
+ * Whether a caller's shell commands vary too much for a fixed list: there are too many, or two of them start the same
+ * program with different arguments. Shells that read their input are not compared, because Erlang passes a different
+ * name to each of its `sh -s`.
+ */
 function isVarying(commands: readonly (readonly string[])[]): boolean {
   const programs = commands
     .filter((command) => !isOpenShell({ command }))
@@ -114,7 +137,10 @@ function isVarying(commands: readonly (readonly string[])[]): boolean {
   return commands.length > MAX_OBSERVED_TEXTS || new Set(programs).size < programs.length;
 }
 
-/** Keeps the latest report of each file, and of those the latest. The result does not depend on the order. */
+/**
+ * Merges reports about running processes. It keeps the latest report for each program, and the most recent programs up
+ * to the limit. The result does not depend on the order of the input.
+ */
 export function mergeProcesses(processes: readonly ObservedProcess[]): readonly ObservedProcess[] {
   const latestFirst = processes.toSorted(
     (one, other) =>

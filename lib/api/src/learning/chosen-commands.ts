@@ -1,5 +1,5 @@
-// Learning also records an attack, and does not recognize every one. It can also take a rare task for an attack.
-// So a user can state the commands of a program, and these replace the recorded texts.
+// Lets a user choose the shell commands that a proposal allows, in place of the recorded ones. That is needed because
+// learning can record an attack without recognizing it, and can mistake a rare task for an attack.
 import { allowedCommand } from '../resources/allowed-command.ts';
 import { GROUP } from '../resources/api-names.ts';
 import type { Observation, ObservedCaller } from '../resources/workload-policy-proposal.ts';
@@ -7,12 +7,12 @@ import { isLauncher } from '../shell/known-programs.ts';
 import { list, mapped, object, parseWith, text } from '../schema/validators.ts';
 import { MAX_OBSERVED_TEXTS } from '../resources/limits.ts';
 
-/** Proposal annotation: a JSON list of {@link ChosenCommands}. */
+/** The annotation in which a proposal stores the user's choice, as a JSON list of {@link ChosenCommands}. */
 export const CHOSEN_COMMANDS_ANNOTATION = `${GROUP}/chosen-commands`;
 
 const MAX_ENTRIES = 100;
 
-/** The only commands with which the application of a container starts a program. */
+/** A user's list of the only commands with which a container's application may start a program, such as a shell. */
 export interface ChosenCommands {
   readonly container: string;
   readonly path: string;
@@ -37,7 +37,7 @@ const chosenCommands = list(
   { max: MAX_ENTRIES },
 );
 
-/** Empty if the annotation is missing or malformed. */
+/** Returns the commands that a user has chosen for a proposal, or none if the annotation is missing or malformed. */
 export function readChosenCommands(annotations: ReadonlyMap<string, string>): readonly ChosenCommands[] {
   const json = annotations.get(CHOSEN_COMMANDS_ANNOTATION);
   if (json === undefined) return [];
@@ -49,7 +49,10 @@ export function readChosenCommands(annotations: ReadonlyMap<string, string>): re
   }
 }
 
-/** Scripts, probes and `kubectl exec` start restricted programs without a listed text. */
+/**
+ * Whether the application itself made a call, rather than a script, a wrapper, a probe or `kubectl exec`. Only the
+ * application's calls need a listed shell command.
+ */
 export function isApplicationCall({ caller, outside }: ObservedCaller): boolean {
   return caller.startsWith('/') && outside !== true && !isLauncher(caller);
 }

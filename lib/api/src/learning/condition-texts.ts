@@ -1,4 +1,5 @@
-// What the plugin, its page and the agent print about proposed conditions. All texts are safe to print.
+// The messages with which the plugin, the browser page and the agent explain the rules that `--restrict` proposes. The
+// code calls these rules on callers and arguments "conditions". Unprintable characters are escaped.
 import { formatCommand } from '../resources/allowed-command.ts';
 import { entriesOf } from '../resources/rule-settings.ts';
 import { escapeUnprintable } from '../schema/printable-text.ts';
@@ -16,7 +17,7 @@ export const TREE_TITLES = {
   application: 'application',
 } as const satisfies Record<keyof ProgramTree, string>;
 
-/** What the conditions take from the application and from `kubectl exec`, as a clause. */
+/** Returns a clause that says what `--restrict` will deny to a container's application and to `kubectl exec`. */
 export function describeClosed({ containerName, executables }: ContainerConditions): string | undefined {
   if (executables === undefined) return undefined;
   const rank = (path: string): number => Number(dangerOf(path) === undefined);
@@ -28,7 +29,9 @@ export function describeClosed({ containerName, executables }: ContainerConditio
   return escapeUnprintable(`${programs}kubectl exec into container ${containerName} is denied`);
 }
 
-/** What writing the conditions does, with each command that they list. */
+/**
+ * Returns the lines that explain the effect of `--restrict` on a container, including each command that stays allowed.
+ */
 export function describeConditions(container: ContainerConditions): string[] {
   const closed = describeClosed(container);
   if (closed === undefined) return [];
@@ -45,14 +48,16 @@ export function describeConditions(container: ContainerConditions): string[] {
   return lines;
 }
 
-/** An indented line for each interpreter that conditions leave to the application. */
+/** Returns an indented line for each interpreter that the application may still start under `--restrict`. */
 export function describeInterpreters({ executables }: ContainerConditions): string[] {
   return (executables?.allowed ?? [])
     .filter((path) => dangerOf(path)?.class === 'interpreter')
     .map((path) => escapeUnprintable(`  ${path} stays allowed: the application can run any code with it.`));
 }
 
-/** Why a container gets no conditions, or what they leave open or may break. */
+/**
+ * Returns the warnings of `--restrict` for a container: why it is skipped, or what its rules still allow or may break.
+ */
 export function conditionWarnings({ containerName, obstacle, findings }: ContainerConditions): string[] {
   const texts = obstacle === undefined ? findings.map(describeFinding) : [describeObstacle(obstacle)];
   return texts.map((text) => escapeUnprintable(`container ${containerName}: ${text}`));

@@ -7,18 +7,21 @@ import { entriesOf, hasConditions, isPattern, type Settings } from '../resources
 import { isProgramOf } from './hook-command.ts';
 import type { EffectiveRules } from '../policy/effective-rules.ts';
 
-/** Bounds the work for a policy that lists many programs of one name. */
+/** The most listed programs that are tried for one command name. It bounds the work if many programs share a name. */
 const MAX_CANDIDATES = 8;
 
-/** An exec that is known before a workload runs. */
+/** An exec that is known before a workload runs, such as the command of a probe. */
 export interface PlannedExec {
   readonly caller: ExecCaller;
   readonly command: readonly string[];
-  /** Absent if the image is not known. The program is then the listed one that the command's first word names. */
+  /** The program's file, if the image is known. Otherwise it is guessed from the command's first word and the rules. */
   readonly path?: ExecutablePath;
 }
 
-/** If a policy's conditions deny an exec: how to resolve that, as a clause. */
+/**
+ * Checks an exec against the rules on callers and arguments. If they deny it, returns a clause that says how to allow
+ * it. Otherwise returns undefined.
+ */
 export function findUnmetCondition(
   resolved: EffectiveRules,
   { caller, command, path }: PlannedExec,
@@ -41,7 +44,10 @@ export function findUnmetCondition(
     : `${problem.message}, which is more than allowedCommands accepts. Move the command into a script`;
 }
 
-/** From the closest match to the loosest. A program that is not listed is assumed in `/usr/bin`. */
+/**
+ * Returns the listed programs that a command name may refer to. An exact path is preferred, then the same file name,
+ * and then a likely link target. If nothing matches, a bare name is assumed to be in `/usr/bin`.
+ */
 function guessPrograms(rules: Settings, word: string): readonly ExecutablePath[] {
   const name = basename(word);
   const listed = [...(rules.allowed ?? []), ...entriesOf(rules, 'allowedInScripts')].filter(

@@ -6,12 +6,12 @@ import type { Call } from './call-graph.ts';
 import { isRestrictable, runsText } from './callers.ts';
 
 /**
- * Proposal annotation that `--add-draft` writes: as JSON by container and caller, the programs that the draft's scripts
- * start. Without a caller, conditions would have to leave such a program open to the application.
+ * The annotation in which `--add-draft` stores the programs that an image's scripts start, as JSON by container and
+ * caller. Without a known caller, `--restrict` would have to let the application start such a program.
  */
 const DRAFTED_CALLS_ANNOTATION = `${GROUP}/drafted-calls`;
 
-/** A stored proposal with the annotation. Without drafts, it stays as it is. */
+/** Returns a stored proposal with the calls that the drafts found in an annotation. Without drafts, it is unchanged. */
 export function withDraftedCalls<Proposal extends { readonly metadata: { readonly annotations?: object } }>(
   proposal: Proposal,
   drafts: readonly { readonly container: string; readonly calls: readonly Call[] }[],
@@ -32,7 +32,10 @@ export function withDraftedCalls<Proposal extends { readonly metadata: { readonl
   };
 }
 
-/** The drafted calls of a container among the `listed` programs and their interpreters. Ignores what is malformed. */
+/**
+ * Returns the calls that `--add-draft` stored for a container. Only calls of `listed` programs are returned, and only
+ * if the caller is listed too or is a shell or an interpreter. Malformed data is ignored.
+ */
 export function draftedCallsOf(
   { metadata }: WorkloadPolicyProposal,
   container: string,

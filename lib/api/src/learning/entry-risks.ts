@@ -3,7 +3,9 @@ import { isPattern, type Settings } from '../resources/rule-settings.ts';
 import { dangerOf } from '../policy/dangerous-executables.ts';
 import { isWorldWritable } from '../paths/world-writable.ts';
 
-/** The warnings for entries that are about to be allowed, whichever command or page adds them. */
+/**
+ * Returns the warnings about paths and patterns that are about to be allowed, for every command or page that adds them.
+ */
 export function describeRisks({
   allowed = [],
   allowedPatterns = [],

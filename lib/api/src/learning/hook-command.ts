@@ -6,13 +6,13 @@ import { HOOKS, PROBES } from '../resources/handler-commands.ts';
 import { MAX_HOOK_COMMAND_CHARACTERS, MAX_HOOK_COMMANDS } from '../resources/limits.ts';
 import { isObject } from '../schema/validators.ts';
 
-/** Limit on the containers read from one list; far above any real pod. */
+/** The most containers that are read from one list of a pod spec. No real pod has nearly as many. */
 const MAX_PARTS = 1_000;
-/** Beyond so much text in the probes and hooks of a pod, inline scripts are not parsed. */
+/** The total length of a pod's probe and hook commands after which their inline shell scripts are no longer parsed. */
 const MAX_READ_CHARACTERS = 32 * 1024;
 const CONTAINER_LISTS = ['containers', 'initContainers'] as const;
 
-/** `python3` is a link to `python3.12`. */
+/** Matches the version that a file name adds to a command name, as when `python3` is a link to `python3.12`. */
 const VERSION = /^[-.0-9]+$/;
 
 const BUILTINS = new Set(
@@ -21,7 +21,7 @@ const BUILTINS = new Set(
   ),
 );
 
-/** The regular and init containers of an untrusted pod spec, by name. Ephemeral containers are not among them. */
+/** Returns the regular and init containers of an untrusted pod spec, by name. Ephemeral containers are left out. */
 export function containersOf(spec: unknown): ReadonlyMap<string, Readonly<Record<string, unknown>>> {
   const byName = new Map<string, Readonly<Record<string, unknown>>>();
   for (const list of CONTAINER_LISTS) {
@@ -35,7 +35,7 @@ export function containersOf(spec: unknown): ReadonlyMap<string, Readonly<Record
   return byName;
 }
 
-/** The programs that exec probes and lifecycle hooks name, for each of the {@link containersOf} a pod spec. */
+/** Returns, for each container of a pod spec, the programs that its exec probes and lifecycle hooks name. */
 export function hookCommands(spec: unknown): ReadonlyMap<string, readonly string[]> {
   const byContainer = new Map<string, readonly string[]>();
   let characters = 0;
@@ -52,8 +52,9 @@ export function hookCommands(spec: unknown): ReadonlyMap<string, readonly string
 }
 
 /**
- * The origin of a learned exec, given the container's {@link hookCommands}. The kernel reports only that an exec entered
- * from outside. Probes are recognized by their program, so a user who runs the same program counts as a probe.
+ * Returns the origin to store for a learned exec, given the container's {@link hookCommands}. The kernel reports only
+ * that an exec came from outside the container. It counts as a probe if a probe or a hook names its program, even if a
+ * user ran it.
  */
 export function learnedOrigin(
   origin: ExecOrigin,
@@ -74,19 +75,19 @@ function handlerCommandsOf(container: Readonly<Record<string, unknown>>): (reado
   });
 }
 
-/** The program of a command line, and those that it names in an inline shell script. */
+/** Returns the programs that a command line names. For `sh -c 'ls | wc'`, these are `sh`, `ls` and `wc`. */
 export function programsOfCommand([program, ...rest]: readonly unknown[]): string[] {
   if (typeof program !== 'string' || program === '') return [];
   const option = rest.findIndex(
     (word) => typeof word === 'string' && /^-[a-z]+$/.test(word) && word.includes('c'),
   );
-  // Newer C libraries run `sh -c -- TEXT`.
+  // Newer C libraries run `sh -c -- COMMAND`, so the script can come one argument later.
   const script =
     namesShell(program) && option >= 0 ? rest[option + (rest[option + 1] === '--' ? 2 : 1)] : undefined;
   return typeof script === 'string' ? [program, ...programsOfScript(script)] : [program];
 }
 
-/** The first word of each simple command. Misses the commands that other programs start. */
+/** Yields the program of each simple command in a script, without builtins. It misses what those programs start. */
 function* programsOfScript(script: string): Generator<string> {
   for (const { words } of simpleCommandsOf(script)) {
     const [word = ''] = words;
@@ -94,7 +95,10 @@ function* programsOfScript(script: string): Generator<string> {
   }
 }
 
-/** A command is resolved through `PATH` and symlinks; the kernel reports the final file. */
+/**
+ * Whether a command name may resolve to the given file through `PATH` and symbolic links, as `sh` does to
+ * `/usr/bin/dash`. This is a guess from the names, because the kernel reports only the final file.
+ */
 export function isProgramOf(command: string, path: ExecutablePath): boolean {
   if (command === path) return true;
   const name = fileNameOf(command);

@@ -1,4 +1,5 @@
-// Promotion deletes the proposal. The policy keeps who started what in an annotation, so that conditions can be added later.
+// Stores a proposal's observations in an annotation of the promoted policy. Promotion deletes the proposal, and
+// `--restrict` needs to know which program started which if it is applied later.
 import { deflateRawSync, inflateRawSync } from 'node:zlib';
 import { EVIDENCE_ANNOTATION } from '../resources/api-names.ts';
 import { hasConditions } from '../resources/rule-settings.ts';
@@ -12,13 +13,16 @@ import { parseWith, tolerant } from '../schema/validators.ts';
 import { readChosenCommands, withChosenCommands } from './chosen-commands.ts';
 import { withRedactedTexts } from './learned-texts.ts';
 
-/** Policy annotation: the observations of the promoted proposal, as deflated JSON in base64. */
+/** The annotation of a policy that holds the observations of its proposal, as deflated JSON in Base64. */
 export const LEARNED_CALLS_ANNOTATION = `${EVIDENCE_ANNOTATION}-calls`;
-/** Each node that loads the policy reads the annotation too. */
+/** The size limit of the annotation. It is small because every node that loads the policy reads the annotation too. */
 const MAX_ANNOTATION_BYTES = 8 * 1024;
 const MAX_JSON_BYTES = 512 * 1024;
 
-/** Undefined if the proposal has no callers, if all its containers have conditions, or beyond the size limit. */
+/**
+ * Encodes a proposal's observations for the annotation of its policy. Returns undefined if they have no callers, if all
+ * containers already have rules on callers, or if the result is too large.
+ */
 export function packLearnedCalls({ metadata, spec, status }: WorkloadPolicyProposal): string | undefined {
   if (!status?.observations.some(({ callers }) => callers !== undefined)) return undefined;
   if (spec.rulesByContainer.values().every(({ executables }) => hasConditions(executables))) return undefined;
@@ -31,7 +35,7 @@ export function packLearnedCalls({ metadata, spec, status }: WorkloadPolicyPropo
   return json.length <= MAX_JSON_BYTES && text.length <= MAX_ANNOTATION_BYTES ? text : undefined;
 }
 
-/** Undefined if the annotation is missing or malformed. */
+/** Returns the observations that a policy has kept from its proposal, or undefined if they are missing or malformed. */
 export function readLearnedCalls({ metadata }: WorkloadPolicy): WorkloadPolicyProposalStatus | undefined {
   const text = metadata.annotations.get(LEARNED_CALLS_ANNOTATION);
   if (text === undefined) return undefined;

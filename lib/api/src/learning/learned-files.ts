@@ -1,4 +1,5 @@
-// The files that a container uses and that are not from its image: what learning keeps of them, and what a policy lists.
+// Handles the programs and libraries that a container uses and that are not from its image. It merges what learning
+// records about them, and derives the entries with which a policy allows them.
 import { compareText } from '../base/text-order.ts';
 import { parseExecutablePath } from '../paths/executable-path.ts';
 import { generatedPattern } from '../paths/generated-name.ts';
@@ -29,20 +30,26 @@ import {
 import type { LoadedFile, Observation, ObservedLoads } from '../resources/workload-policy-proposal.ts';
 import type { Writable } from '../base/writable.ts';
 
-/** Execs up to this long after the start of a container belong to that start. */
+/** How long after the start of a container its execs still count as part of its startup. */
 export const STARTUP_MS = 10 * 60_000;
-/** JSON size of the loads of one observation. */
+/** The largest size of the loaded files, such as libraries, in one observation, as JSON. */
 const MAX_LOAD_BYTES = 4 * 1024;
 const MEMORY_FILE = '/memfd:';
-/** From the nearest to the image to the farthest. */
+/** The states of a file, ordered by how much the file differs from the image. */
 const DISTANCES: readonly FileState[] = ['Image', 'Volume', 'Metadata', 'Modified', 'Created'];
 
-/** `undefined` stands for another kind of volume. `Unknown` says nothing where another observation knows more. */
+/**
+ * The states of a file with respect to init containers. When observations are merged, the latest in this list wins.
+ * `undefined` means a volume that init containers do not fill.
+ */
 const INIT_DISTANCES: readonly (InitFile | undefined)[] = ['Unknown', 'Left', undefined, 'Changed'];
 
 type State = Pick<FileFacts, 'fileState' | 'readOnlyVolume' | 'initFile'>;
 
-/** The state that is farthest from the image. A policy that allows this state allows the others too. */
+/**
+ * Merges the observed states of a file into the one that differs most from the image. A policy that allows that state
+ * allows the others too.
+ */
 export function mergeStates(all: readonly State[]): State {
   const fileState = DISTANCES.findLast((state) => all.some((each) => each.fileState === state));
   if (fileState !== 'Volume') return toFileFacts({ fileState });
@@ -54,14 +61,19 @@ export function mergeStates(all: readonly State[]): State {
   });
 }
 
-/** Equal for the files that one entry of a policy allows. Undefined if no entry can. */
+/**
+ * Returns a key that is equal for the loaded files which one entry of a policy allows, or undefined if no entry can.
+ */
 export function loadKey(file: LoadedFile): string | undefined {
   if (file.path.length > MAX_MARKED_BYTES) return undefined;
   const entry = isMemoryFile(file) ? MEMORY_FILE : entryOf(file);
   return entry && `${file.loadedAs} ${entry}${file.sharedMapping === true ? ' shared' : ''}`;
 }
 
-/** Keeps one file for each entry. Within the limits, the result depends neither on the order nor on repeats. */
+/**
+ * Merges lists of loaded files, and keeps one file for each policy entry that would allow them. Unless a size limit is
+ * reached, the result depends neither on the order of the input nor on duplicates.
+ */
 export function mergeLoads(all: readonly ObservedLoads[]): ObservedLoads {
   const sorted = all
     .flatMap(({ files = [] }) => files)
@@ -89,15 +101,15 @@ export function mergeLoads(all: readonly ObservedLoads[]): ObservedLoads {
   return loads;
 }
 
-/** @param observations of one container */
+/** Returns the libraries and other loaded files from all observations of one container. */
 export function loadsOf(observations: readonly Observation[]): ObservedLoads {
   return mergeLoads(observations.flatMap(({ loads }) => loads ?? []));
 }
 
 /**
- * Adds what rules need to deny drift and libraries, and still run what was observed. A generated name becomes a pattern.
- *
- * @param observations of the container
+ * Returns the rules with the entries that a container's learned files need if they are not from the image, such as
+ * `allowedDrift` and `allowedLibraries`. A file with a generated name is allowed by a pattern.
+ * @param observations the observations of that container
  */
 export function withLearnedFiles(
   given: ExecutableRules,
@@ -121,7 +133,7 @@ export function withLearnedFiles(
   return rules;
 }
 
-/** The programs that are not from the image, by the entry that would allow them. */
+/** Groups the observed programs that are not from the image by the path or pattern that would allow them. */
 export function groupByEntry(
   observations: readonly Observation[],
 ): ReadonlyMap<ListEntry, readonly Observation[]> {
@@ -135,10 +147,10 @@ export function groupByEntry(
 }
 
 /**
- * The files that the container wrote and ran once, long after a start. A dropped program looks like that, and the scripts
- * that an image copies at its start do not. Files with generated names count together.
- *
- * @param observations of one container
+ * Returns the files that a container wrote and ran only once, long after it started. A program that an attacker dropped
+ * looks like that, while a script that the image copies at startup does not. Files whose generated names match one
+ * pattern count as one file that ran several times.
+ * @param observations the observations of one container
  */
 export function findStrayFiles(observations: readonly Observation[]): readonly Observation[] {
   const written = observations.filter(({ fileState }) => isChanged(fileState));
@@ -148,7 +160,10 @@ export function findStrayFiles(observations: readonly Observation[]): readonly O
     .filter((each) => each.count === 1 && msAfterStart(each, observations) > STARTUP_MS);
 }
 
-/** From the latest known start of the container, or from the beginning of learning, to the first exec of a program. */
+/**
+ * Returns how long after its container's latest known start a program first ran. If no start is known, the time is
+ * counted from the container's first observation.
+ */
 export function msAfterStart(
   { firstSeen }: Pick<Observation, 'firstSeen'>,
   observations: readonly Observation[],
@@ -161,7 +176,10 @@ export function msAfterStart(
   return seenMs - Math.max(beginningMs, ...starts.filter((startMs) => startMs <= seenMs));
 }
 
-/** Replaces listed paths with their pattern. The pattern is restricted only if the application needs none of the paths. */
+/**
+ * Replaces listed paths with the pattern that matches them. The pattern goes into `allowedInScripts` if all of the
+ * paths were there, and into `allowedPatterns` if the application may start one of them.
+ */
 function withPattern(
   rules: ExecutableRules,
   pattern: PathPattern,
@@ -195,7 +213,10 @@ function settingsFor(file: LoadedFile, rules: ExecutableRules): Settings {
   return settings;
 }
 
-/** Only a person allows the directory of a library. The replay of the promotion names the file as denied. */
+/**
+ * Whether a library can be allowed only by a pattern for its whole directory. Promotion never adds such a pattern by
+ * itself. It warns that the library will be denied, and leaves the decision to the user.
+ */
 function needsDirectory(file: LoadedFile): boolean {
   const path = listablePath({ executablePath: file.path });
   const library = path && findLibraryEntries(path, file);
@@ -206,13 +227,16 @@ export function isMemoryFile({ path, loadedAs }: LoadedFile): boolean {
   return loadedAs === 'Library' && path.startsWith(MEMORY_FILE);
 }
 
-/** The path, or a pattern if it is generated. A tenant's file name must not become a wildcard. */
+/**
+ * Returns the entry that allows a file: its path, or a pattern if its name is generated. A path that contains `*` gets
+ * no entry, because a tenant's file name must not become a wildcard.
+ */
 function entryOf(file: FileFacts & { readonly path: string }) {
   const { path: text, fileState, readOnlyVolume, loadedAs } = file;
   const isLibrary = loadedAs === 'Library';
   const parsed = parseExecutablePath(text);
   const exact = parsed.ok ? parsed.value : undefined;
-  // Only a library can be loaded after it was deleted.
+  // A library can be loaded after it was deleted, so only a library's path may need its ` (deleted)` removed.
   const path = isLibrary ? listablePath({ executablePath: text }) : exact;
   if (path === undefined || path.includes('*')) return undefined;
   const library = findLibraryEntries(path, file);

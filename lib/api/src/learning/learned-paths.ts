@@ -55,16 +55,19 @@ export interface LearnedExec extends ExecTraits {
   readonly path: Uint8Array;
   readonly kind: ExecutableKind;
   readonly origin: ExecOrigin;
-  /** 0: only adds traits to an existing observation. */
+  /** The number of execs. With 0, the report only adds its other fields to an existing observation. */
   readonly count: number;
-  /** RFC 3339. */
+  /** The time of the first exec, in RFC 3339 format. */
   readonly firstSeen: string;
   readonly lastSeen: string;
   readonly podName: string;
   readonly nodeName: string;
 }
 
-/** `full`: the proposal is at a limit. `unlistable`: the path or container name is invalid in an allow-list. */
+/**
+ * The reason why an exec was not learned. `full` means that the proposal has reached a limit. `unlistable` means that
+ * an allow-list cannot hold the path or the container's name.
+ */
 export type LearningRefusal = 'full' | 'unlistable';
 
 export interface LearnedPath {
@@ -79,7 +82,7 @@ export interface LearningResult {
   readonly refused: readonly { readonly exec: LearnedExec; readonly reason: LearningRefusal }[];
 }
 
-/** Condition of a proposal that reached a learning limit. */
+/** The type of the condition that a proposal gets when it has reached a size limit. */
 export const FULL_CONDITION = 'Full';
 
 export const FULL = {
@@ -91,7 +94,7 @@ export const FULL = {
     `or ${MAX_CONTAINERS} containers. Add the missing executables manually.`,
 } as const;
 
-/** A proposal without paths. The owner is written in part: admission completes it. */
+/** Creates a proposal without paths. Its owner reference has only a kind and a name, and the webhook adds the rest. */
 export function createEmptyProposal(
   name: string,
   namespace: string,
@@ -109,7 +112,10 @@ export function createEmptyProposal(
   };
 }
 
-/** Adds new paths like {@link addPaths}, and counts the execs of listed paths in at most 100 observations. */
+/**
+ * Adds execs to a proposal. New paths go into the allow-lists as with {@link addPaths}, and the execs are counted in
+ * the observations of the status.
+ */
 export function learn(proposal: WorkloadPolicyProposal, execs: Iterable<LearnedExec>): LearningResult {
   const rules = openRules(proposal.spec.rulesByContainer);
   const observations = new Map(
@@ -161,7 +167,7 @@ export function learn(proposal: WorkloadPolicyProposal, execs: Iterable<LearnedE
   };
 }
 
-/** The containers that ran host files, and whose `foreignRoot` is not set yet. */
+/** Returns the containers that ran programs of the host, and whose rules do not set `foreignRoot` yet. */
 export function containersNeedingHostFiles(
   rules: RulesByContainer,
   observations: readonly Observation[],
@@ -175,8 +181,9 @@ export function containersNeedingHostFiles(
 }
 
 /**
- * Limits observations. Prefers a few host files of each container, then listed paths. An agent can report a path before
- * or after it adds the path to the allow-list.
+ * Returns the observations that fit into a proposal's status. A few host programs of each container are kept first, and
+ * then the paths on the allow-lists. Other paths are kept if there is room, because an agent can report a path before
+ * it adds that path to the allow-list.
  */
 export function boundedObservations(
   observations: readonly Observation[],
@@ -203,7 +210,7 @@ export function boundedObservations(
   return [...host, ...listed, ...other].slice(0, MAX_LEARNED_PATHS);
 }
 
-/** Combines traits, oldest first, within the limits of an observation. Omits what is empty or false. */
+/** Merges the optional fields of several observations, given oldest first. Empty and false fields are left out. */
 export function mergeTraits(...all: readonly ExecTraits[]): ExecTraits {
   const images = new Set<string>();
   const merged: Writable<ExecTraits> = {};
@@ -226,8 +233,8 @@ export function mergeTraits(...all: readonly ExecTraits[]): ExecTraits {
 }
 
 /**
- * Appends new paths up to the learning limits. Existing paths stay, even beyond the limits, except that a path replaces its
- * forms with a dated directory.
+ * Appends new paths to the allow-lists, up to the limits of a proposal. Existing paths stay, even beyond the limits.
+ * The one exception is a volume's file listed under the kubelet's timestamped directory, which its plain path replaces.
  */
 export function addPaths(
   before: RulesByContainer,
@@ -235,7 +242,7 @@ export function addPaths(
 ): {
   readonly rules: RulesByContainer;
   readonly added: readonly LearnedPath[];
-  /** Paths beyond the limits. */
+  /** The paths that were not added because a limit was reached. */
   readonly refused: readonly LearnedPath[];
 } {
   const open = openRules(before);
@@ -249,7 +256,7 @@ export function addPaths(
   return { rules: open.rules, added, refused };
 }
 
-/** Merges observations of one path in one container. Keeps the first ten pod and node names. */
+/** Merges two observations of the same path in the same container. Only the first ten pod and node names are kept. */
 export function mergeObservation(known: Observation, repeat: Observation): Observation {
   const { readOnlyVolume: _readOnly, initFile: _initFile, ...others } = known;
   return {
@@ -265,8 +272,8 @@ export function mergeObservation(known: Observation, repeat: Observation): Obser
 }
 
 /**
- * The observation of each listed path, by {@link observationKey}. Observations of a volume file under several dates are
- * merged into the first listed path of that file.
+ * Returns the observation of each listed path, by {@link observationKey}. A volume's file can be observed under several
+ * of the kubelet's timestamped directories, and those observations are merged into the file's listed path.
  */
 export function observationsOfRules({
   spec,
@@ -295,7 +302,7 @@ export function observationsOfRules({
   return observations;
 }
 
-/** The single paths of `allowed` and `allowedInScripts`. */
+/** Returns the paths in `allowed` and `allowedInScripts`, without patterns. */
 export function listedPaths(rules: ExecutableRules): readonly ExecutablePath[] {
   const inScripts = entriesOf(rules, 'allowedInScripts').flatMap((entry) =>
     isPattern(entry) ? [] : [entry],
@@ -303,7 +310,7 @@ export function listedPaths(rules: ExecutableRules): readonly ExecutablePath[] {
   return [...new Set([...rules.allowed, ...inScripts])];
 }
 
-/** A copy of rules that paths can be added to. */
+/** Returns a copy of the rules, with a function that adds a path to the copy if the limits of a proposal allow it. */
 function openRules(before: RulesByContainer): {
   readonly rules: RulesByContainer;
   add(containerName: string, path: ExecutablePath): 'added' | 'listed' | 'full';
@@ -343,7 +350,7 @@ function firstNames(known: readonly string[], more: readonly string[]): readonly
   return [...new Set([...known, ...more])].slice(0, MAX_OBSERVED_NAMES);
 }
 
-/** Equal for observations of one executable in one container. */
+/** Returns a key that is equal for the observations of one executable in one container. */
 export function observationKey({ containerName, executablePath }: Observation): string {
   return `${containerName} ${executablePath}`;
 }

@@ -1,4 +1,4 @@
-// The texts that conditions list for the shells of an application, from the sample that learning has recorded.
+// Derives the shell commands that `--restrict` allows to an application, from the sample that learning has recorded.
 import type { Writable } from '../base/writable.ts';
 import { redactCommand } from '../credentials/redaction.ts';
 import {
@@ -17,14 +17,14 @@ import type {
 } from '../resources/workload-policy-proposal.ts';
 import { hasMark } from '../shell/redaction-mark.ts';
 
-/** What a user should know about the texts of a shell. `why` and `caveat` are clauses. */
+/** A warning about a learned shell command, which is in `text`. `why` and `caveat` are clauses for the message. */
 export type TextFinding =
   | { readonly kind: 'leftOutText' | 'unlistableText'; readonly text: string; readonly why: string }
   | {
       readonly kind: 'credentialText';
       readonly text: string;
       readonly why: string;
-      /** An entry that the user may add to the policy. */
+      /** A broader entry that would allow the command. The user may add it to the policy, but it is not added here. */
       readonly wider: WiderEntry | undefined;
     }
   | { readonly kind: 'textCaveat'; readonly text: string; readonly caveat: string }
@@ -39,11 +39,14 @@ interface CommandsOfCaller {
 
 type Offers = readonly CommandOffer<SeenCommand>[];
 
-/** Every step of a review asks about the same observations. */
+/** Caches the suggested rules for each caller, because every step of a review needs them for the same observations. */
 const known = new WeakMap<readonly ObservedShellStart[], ReadonlyMap<string, Offers>>();
 const redactedObservations = new WeakMap<Observation, Observation>();
 
-/** Redacts, by their place, the credentials that the agent of an earlier release has recorded. */
+/**
+ * Returns the observation with the credentials in its shell commands redacted. Agents of earlier releases stored them
+ * unredacted. Only credentials in a recognizable position, such as after `--password`, can be found here.
+ */
 export function withRedactedTexts(observation: Observation): Observation {
   const previous = redactedObservations.get(observation);
   if (previous !== undefined) return previous;
@@ -62,7 +65,10 @@ export function withRedactedTexts(observation: Observation): Observation {
   return result;
 }
 
-/** Undefined if learning has not counted the caller's starts, as for commands that a user has chosen. */
+/**
+ * Returns the suggested rules for the shell commands of one caller. Returns undefined if learning has no counts for
+ * that caller's commands, for example because a user chose them.
+ */
 function offersOf({ shellStarts, executablePath }: Observation, caller: string): Offers | undefined {
   if (shellStarts === undefined) return undefined;
   const toSeen = ({ command, count }: ObservedShellStart) =>
@@ -80,8 +86,9 @@ function offersOf({ shellStarts, executablePath }: Observation, caller: string):
 }
 
 /**
- * Gives each call of the application the recorded commands that add to no other one. A call with commands keeps the
- * shell restricted, even if there are none: a text that could not be kept must not open it.
+ * Returns the observation of a shell with the recorded commands filled in for each call by the application. Commands
+ * that look like an injection into another one are left out.
+ * The list of commands is set even if it is empty. Without a list, `--restrict` would let the caller run any command.
  */
 export function withLearnedTexts(shell: Observation): Observation {
   if (shell.shellStarts === undefined || shell.callers === undefined) return shell;
@@ -92,7 +99,7 @@ export function withLearnedTexts(shell: Observation): Observation {
     const keysOf = (some: Offers) =>
       new Set(some.flatMap(({ seen }) => seen.map(({ command }) => command.join('\0'))));
     const counted = keysOf(offers);
-    // An earlier agent has reported commands without a start.
+    // Agents of earlier releases report commands without an entry in `shellStarts`. Those commands must stay allowed.
     const uncounted = (call.commands ?? []).filter((command) => !counted.has(command.join('\0')));
     const regular = offers.filter(({ kind }) => kind !== 'leftOut').flatMap(({ seen }) => seen);
     const { textVaries: _varies, ...others } = call;
@@ -101,7 +108,9 @@ export function withLearnedTexts(shell: Observation): Observation {
   return { ...shell, callers: shell.callers.map(withTexts) };
 }
 
-/** The settings that allow the commands of these calls, and what those leave out. */
+/**
+ * Returns the settings that allow the shell commands of these calls, and warnings about what they leave out or risk.
+ */
 export function listLearnedTexts(
   calls: readonly CommandsOfCaller[],
   observations: readonly Observation[],
@@ -121,7 +130,7 @@ export function listLearnedTexts(
       offerCommands(commands.filter((each) => each.some(hasMark)).map(toSeen));
     const offered = new Set<string>();
     for (const offer of offers.map(withChosenCodeListed)) {
-      // A shell that reads its input is listed as it is, and gets a finding of its own.
+      // A shell that reads commands from its input is allowed unchanged by the next loop, and has its own warning.
       if (offer.kind === 'unlistable' && offer.cause === 'openShell') continue;
       for (const { command } of offer.seen) offered.add(command.join('\0'));
       if (offer.kind === 'listed') settings.push(offer.settings);
@@ -142,7 +151,10 @@ export function listLearnedTexts(
   return { settings: joinSettings({}, ...settings), findings };
 }
 
-/** A promotion allows what was learned, and warns of such an entry, as it does of a shell that reads its input. */
+/**
+ * Accepts the suggested entry for a command in which the application chooses the code that runs, and turns its risks
+ * into warnings. A promotion must allow what was learned, as it also does for a shell that reads its input.
+ */
 function withChosenCodeListed(offer: CommandOffer<SeenCommand>): CommandOffer<SeenCommand> {
   if (offer.kind !== 'unlistable' || offer.cause !== 'chosenCode' || offer.wider === undefined) return offer;
   const { entry, settings, costs } = offer.wider;

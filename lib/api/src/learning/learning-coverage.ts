@@ -16,17 +16,22 @@ import type {
 /** What learning saw of a container, and what it missed. */
 export interface ContainerCoverage {
   readonly containerName: string;
-  /** From the first observed exec to the last. */
+  /** The time from the container's first observed exec to its last. */
   readonly observedMs: number;
   readonly pods: number;
-  /** Observations keep only some pod names, so there may have been more pods. */
+  /** Whether more pods may have been seen than `pods` says, because an observation keeps only a few pod names. */
   readonly morePods: boolean;
   readonly startSeen: boolean;
-  /** The proposal reached a limit. */
+  /** Whether the proposal has reached a size limit, so that programs may be missing. */
   readonly full: boolean;
-  /** Programs of probes and hooks that are not allowed. Those without a path could not be resolved. */
+  /**
+   * The programs of probes and hooks that the proposal does not allow. A program has no path if it was not resolved.
+   */
   readonly missingCommands: readonly MissingCommand[];
-  /** The writable mounts of persistent volumes. The first start on an empty volume may not have been learned. */
+  /**
+   * The paths at which persistent volumes are mounted writable. Learning may have missed what the container runs when
+   * it first starts on an empty volume.
+   */
   readonly persistentMounts: readonly string[];
 }
 
@@ -35,7 +40,9 @@ export interface MissingCommand {
   readonly executablePath?: ExecutablePath;
 }
 
-/** Evaluates each container of a proposal and, if it is known, of its workload's pod spec. */
+/**
+ * Returns what learning saw and missed for each container of a proposal, and of the workload's pod spec if it is given.
+ */
 export function learningCoverage(
   { spec, status }: WorkloadPolicyProposal,
   podSpec?: unknown,
@@ -74,7 +81,10 @@ function observedMsOf(observations: readonly Observation[]): number {
   return Math.max(...times) - Math.min(...times);
 }
 
-/** A mount whose volume the pod template lacks comes from the claim templates of a StatefulSet. */
+/**
+ * Returns the paths at which a container mounts persistent volumes writable. A mount whose volume is not in the pod
+ * template counts too, because it comes from the `volumeClaimTemplates` of a StatefulSet.
+ */
 export function persistentMounts(podSpec: unknown, containerName: string): string[] {
   const objectsIn = (json: unknown) => (Array.isArray(json) ? json.filter(isObject) : []);
   const volumes = new Map(
@@ -92,12 +102,16 @@ export function persistentMounts(podSpec: unknown, containerName: string): strin
 
 function isStartSeen(observations: readonly Observation[]): boolean {
   if (observations.some(({ firstProcess }) => firstProcess === true)) return true;
-  // Earlier agents do not mark the first process. They take a snapshot of each container that already runs.
+  // Older agents do not set `firstProcess`. They report the origin `snapshot` for a container that was already running,
+  // so a container without that origin was seen from its start.
   const origins = new Set(observations.flatMap((each) => each.origins));
   return origins.has('entrypoint') && !origins.has('snapshot');
 }
 
-/** `declared` is undefined for a container that the pod spec does not have, such as an injected one. */
+/**
+ * Returns the programs of a container's probes and hooks that its rules do not allow. `declared` is undefined for a
+ * container that is not in the pod spec, such as an injected sidecar. The agents' reports are used then.
+ */
 function missingCommands(
   declared: readonly string[] | undefined,
   reported: readonly HookCommand[],
@@ -124,15 +138,15 @@ function missingCommands(
 export interface RunningPod {
   readonly name: string;
   readonly createdMs: number;
-  /** The latest start of one of its containers. */
+  /** The last time that one of the pod's containers started. */
   readonly startedMs: number;
 }
 
 const CLOCK_SKEW_MS = 60_000;
 
 /**
- * The paths that were last started before `sinceMs`. Excludes what a running pod needed to start or was found running,
- * the programs of probes and hooks, and paths without an observation.
+ * Returns the listed paths that have not been started since `sinceMs`. These paths never count as unused: those that a
+ * running pod needed at startup or was found running, those of probes and hooks, and those without an observation.
  */
 export function unusedPaths(
   proposal: WorkloadPolicyProposal,
@@ -147,7 +161,8 @@ export function unusedPaths(
     );
   const isUnused = (each: Observation): boolean =>
     Date.parse(each.lastSeen) < sinceMs && !isOfHook(each) && !running.some((pod) => isNeededBy(pod, each));
-  // All dated forms of a volume's file stay or go together.
+  // A volume's file can be listed under several of the kubelet's timestamped directories. It is unused only if all of
+  // those paths are.
   const byFile = Map.groupBy(
     observationsOfRules(proposal).values(),
     (each) => `${each.containerName} ${lookedUpInVolume(each.executablePath).path}`,
@@ -160,7 +175,7 @@ export function unusedPaths(
 
 function isNeededBy({ name, createdMs, startedMs }: RunningPod, observation: Observation): boolean {
   const { pods, origins, firstSeen, lastSeen, firstProcess = false } = observation;
-  // The pods of a StatefulSet reuse their names.
+  // A StatefulSet reuses the names of its pods, so the name alone does not show that this pod ran the program.
   const ranSinceCreation = Date.parse(lastSeen) >= createdMs - CLOCK_SKEW_MS;
   const mayNamePod = pods.includes(name) || pods.length >= MAX_OBSERVED_NAMES;
   if (!ranSinceCreation || !mayNamePod) return false;

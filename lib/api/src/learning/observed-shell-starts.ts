@@ -1,4 +1,4 @@
-// What learning keeps of the shells that an application starts: a sample of the texts, each with its count and times.
+// Keeps a bounded sample of the shell commands that an application runs during learning, each with its count and times.
 import { compareText } from '../base/text-order.ts';
 import { CommandSample, SAMPLE_OF_SHAPE } from '../policy/shell-offer/command-sample.ts';
 import { MAX_OBSERVED_SHELL_STARTS } from '../resources/limits.ts';
@@ -6,14 +6,20 @@ import type { ObservedCaller, ObservedShellStart } from '../resources/workload-p
 import { earlier, later } from '../schema/timestamp.ts';
 import { hasShellName, isLauncher } from '../shell/known-programs.ts';
 
-/** JSON size of the starts with a text in one observation, and of all. */
+/** The size limits of one observation's sample, as JSON: for the entries with a shell command, and for all entries. */
 const MAX_TEXT_BYTES = 4 * 1024;
 const MAX_BYTES = 5 * 1024;
-/** Only its size limits this sample. */
+/**
+ * The limits for sampling only the commands that change the suggested rules. They do not limit the number of commands,
+ * because the limits in bytes do that.
+ */
 const NEEDED = { ofOneShape: 1, regular: Infinity, additions: Infinity, all: Infinity };
 const EVIDENCE = { ...NEEDED, ofOneShape: SAMPLE_OF_SHAPE };
 
-/** Empty unless the application itself has started a shell or a wrapper. */
+/**
+ * Returns the sample entry for an exec in which the application itself started a shell or a wrapper, and otherwise
+ * none.
+ */
 export function toShellStarts(path: string, call: ObservedCaller, time: string): ObservedShellStart[] {
   const { caller, outside = false, commands: [command] = [] } = call;
   if (!hasShellName(path, 'restricted') || !caller.startsWith('/') || outside || isLauncher(caller))
@@ -23,8 +29,9 @@ export function toShellStarts(path: string, call: ObservedCaller, time: string):
 }
 
 /**
- * Keeps each text that no kept one covers. Those for which there is no room count as starts without a text. A repeated
- * report changes nothing, so each count is a lower bound.
+ * Merges samples of shell commands. A command is dropped if the kept ones already lead to a rule that allows it.
+ * Commands that do not fit are counted in an entry without a command. A repeated report must not raise a count, so each
+ * count is a lower bound.
  */
 export function mergeShellStarts(all: readonly ObservedShellStart[]): readonly ObservedShellStart[] {
   const merged = mergeEqual(all);
@@ -37,13 +44,16 @@ export function mergeShellStarts(all: readonly ObservedShellStart[]): readonly O
     if (bytes <= MAX_TEXT_BYTES) withText.add(start);
     else withoutText.push(counted);
   }
-  // A start without a text shows that the sample is incomplete, so those come first.
+  // An entry without a command shows that the sample is incomplete. Those entries come first, so that they survive.
   const kept = [...mergeEqual(withoutText), ...merged.filter((start) => withText.has(start))];
   let total = 0;
   return kept.slice(0, MAX_OBSERVED_SHELL_STARTS).filter((start) => (total += sizeOf(start)) <= MAX_BYTES);
 }
 
-/** The texts that change an entry come first, and those that add to another text last. Covered ones are dropped. */
+/**
+ * Orders shell commands by their value for the sample: first those that change the suggested rules, then further
+ * examples, and last those that look like an injection into another command. Commands that add nothing are dropped.
+ */
 function rankTexts(starts: readonly ObservedShellStart[]): ObservedShellStart[] {
   const needed: ObservedShellStart[] = [];
   const evidence: ObservedShellStart[] = [];
@@ -62,7 +72,7 @@ function rankTexts(starts: readonly ObservedShellStart[]): ObservedShellStart[] 
 }
 
 function toCommand({ command = [] }: ObservedShellStart) {
-  // The kernel reports the arguments only of a call that has the form of a shell's.
+  // The real path is not needed, because the kernel reports arguments only for a call that looks like a shell's.
   return { executablePath: '/bin/sh', command, isCut: false };
 }
 
@@ -70,7 +80,7 @@ function sizeOf(start: ObservedShellStart): number {
   return Buffer.byteLength(JSON.stringify(start));
 }
 
-/** The earliest comes first. */
+/** Merges the entries with the same caller and command, and returns them with the earliest first. */
 function mergeEqual(all: readonly ObservedShellStart[]): ObservedShellStart[] {
   const sorted = all.toSorted(
     (one, other) =>
@@ -85,7 +95,10 @@ function keyOf({ caller, command }: ObservedShellStart): string {
   return JSON.stringify([caller, command]);
 }
 
-/** Reports whose times overlap may count the same starts. */
+/**
+ * Merges two reports of the same command. If their periods overlap, they may count the same execs, so their counts are
+ * not added up.
+ */
 function mergeRepeat(known: ObservedShellStart, repeat: ObservedShellStart): ObservedShellStart {
   const firstSeen = earlier(known.firstSeen, repeat.firstSeen);
   const lastSeen = later(known.lastSeen, repeat.lastSeen);

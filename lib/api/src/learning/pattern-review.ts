@@ -9,18 +9,21 @@ import { isObject } from '../schema/validators.ts';
 export interface ReviewedPattern {
   readonly containerName: string;
   readonly pattern: PathPattern;
-  /** Set for a suggestion: the paths that it would replace. */
+  /** The listed paths that the pattern would replace. It is set only if the pattern is a suggestion. */
   readonly replaces?: readonly ExecutablePath[];
-  /** It allows any file of a system directory for programs. */
+  /** Whether the pattern allows every file in one of the system's directories for programs, such as `/usr/bin`. */
   readonly broad: boolean;
-  /** Directories within its reach that the container can write to; `/` for the root file system. */
+  /** The writable directories in which the pattern can match a file. `/` stands for the root file system. */
   readonly writable: readonly string[];
 }
 
-/** The kubelet always mounts these read-only. */
+/** The kinds of volumes that the kubelet always mounts read-only. */
 const READ_ONLY_VOLUMES = ['configMap', 'secret', 'projected', 'downwardAPI', 'image'];
 
-/** Evaluates the existing and the suggested patterns. Without `podSpec`, only world-writable directories are known. */
+/**
+ * Returns the risks of the patterns that the rules contain, and of the patterns that could replace their paths. Without
+ * `podSpec`, only world-writable directories such as `/tmp` are known to be writable.
+ */
 export function reviewPatterns(rules: RulesByContainer, podSpec?: unknown): readonly ReviewedPattern[] {
   return [...rules].flatMap(([containerName, { executables }]) => {
     const review = (pattern: PathPattern): ReviewedPattern => ({
@@ -55,7 +58,7 @@ function writableDirectories(pattern: PathPattern, pod: Json, containerName: str
     isWritable.set(String(mountPath).replace(/\/?$/, '/'), !isReadOnly);
   }
   const directories = [...isWritable.keys()];
-  // A mount that contains the whole pattern hides the directories above it.
+  // If the whole pattern lies within one mount, it does not matter whether the directories above it are writable.
   const innermost = Math.max(
     ...directories.filter((each) => pattern.startsWith(each)).map(({ length }) => length),
   );

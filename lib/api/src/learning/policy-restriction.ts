@@ -1,4 +1,4 @@
-// Conditions for a policy that was promoted without them.
+// Applies `--restrict` to a policy that was promoted without it, by adding rules on callers and arguments.
 import { rulesOf } from '../policy/binding.ts';
 import { OTHER_CONTAINERS } from '../policy/changes/rule-changes.ts';
 import type { ContainerRules, ExecutableRules, RulesByContainer } from '../resources/container-rules.ts';
@@ -9,7 +9,10 @@ import { containersOf } from './hook-command.ts';
 import { readLearnedCalls } from './learned-calls.ts';
 import { strengthenProposal } from './promotion.ts';
 
-/** `container` is the first one without conditions. All texts are safe to print. */
+/**
+ * The result of applying `--restrict` to a policy: the rules are already `present`, are `impossible` to derive, or were
+ * `derived`. `container` is the first container that lacks such rules. All messages are escaped for printing.
+ */
 export type PolicyRestriction =
   | { readonly kind: 'present' }
   | { readonly kind: 'impossible'; readonly container: string; readonly reason: string }
@@ -21,8 +24,9 @@ export type PolicyRestriction =
     };
 
 /**
- * Derives conditions from the calls that the policy has kept, and from its present allow-lists. An entry that was added
- * since the promotion has no known caller, and stays allowed. Containers that have conditions stay as they are.
+ * Derives the rules of `--restrict` from a policy's allow-lists and the observations that it kept from its proposal. A
+ * path that was added after the promotion has no known caller, and stays allowed. Containers that are already
+ * restricted stay as they are.
  */
 export function restrictPolicy(policy: WorkloadPolicy, podSpec: unknown): PolicyRestriction {
   const { metadata, spec } = policy;
@@ -82,7 +86,10 @@ export function restrictPolicy(policy: WorkloadPolicy, podSpec: unknown): Policy
   return { kind: 'derived', container, rulesByContainer, warnings };
 }
 
-/** Conditions also list the interpreters that started listed programs, although the allow-list lacked them. */
+/**
+ * Returns a warning if `--restrict` allows programs that were not on the allow-list. Those are interpreters which
+ * learning saw start listed programs.
+ */
 function describeNewCallers(
   container: string,
   present: ExecutableRules,
@@ -95,7 +102,10 @@ function describeNewCallers(
   return [escapeUnprintable(text)];
 }
 
-/** A policy that denies drift already lists its files from outside the image. Entries that a user removed stay removed. */
+/**
+ * Applies the derived rules to a container's present rules. If the container already denies drift, its entries for
+ * files from outside the image are kept as they are, so that entries which a user removed do not return.
+ */
 function withConditionsOf(present: ExecutableRules, derived: ExecutableRules): ExecutableRules {
   if (!isEnabled(present, 'drift')) return derived;
   const {

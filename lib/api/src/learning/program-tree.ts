@@ -4,22 +4,25 @@ import { FIRST_PROGRAM, RUNTIME } from '../resources/exec-origin.ts';
 import { type Call, filesOf, isProgram, programsOf } from './call-graph.ts';
 import { programsOfCommand } from './hook-command.ts';
 
-/** A program, with the programs that it starts. If a program occurs twice in a part, only one node has children. */
+/**
+ * A program in the tree, with the programs that it starts. If a program occurs twice in one part of the tree, only one
+ * of its nodes has children.
+ */
 export interface ProgramNode {
   readonly executablePath: ExecutablePath;
-  /** The conditions put it into `allowedInScripts`. */
+  /** Whether `--restrict` puts the program into `allowedInScripts`, so that the application may not start it freely. */
   readonly restricted: boolean;
-  /** It is the interpreter of the script above it. At the top of the tree, that script is not known. */
+  /** Set if the program is the interpreter of its parent script. At the top of the tree, that script is unknown. */
   readonly interpreter?: true;
   readonly keepsRunning?: true;
-  /** The commands that the conditions list for this call. */
+  /** The commands that `--restrict` allows for this call. */
   readonly commands: readonly (readonly string[])[];
   readonly children: readonly ProgramNode[];
 }
 
 export interface ProgramTree {
   readonly startUp: readonly ProgramNode[];
-  /** Probes and hooks. */
+  /** The programs that probes and lifecycle hooks start. */
   readonly probes: readonly ProgramNode[];
   readonly application: readonly ProgramNode[];
 }
@@ -32,7 +35,7 @@ interface TreeFacts {
   readonly commandsOf: (call: Call) => readonly (readonly string[])[];
 }
 
-/** Arranges the calls of a container so that each appears at least once. */
+/** Arranges the calls of a container into a tree in which each call appears at least once. */
 export function createProgramTree(facts: TreeFacts): ProgramTree {
   const { application, restricted, commandsOf } = facts;
   const calls = belowScripts(facts);
@@ -41,7 +44,7 @@ export function createProgramTree(facts: TreeFacts): ProgramTree {
   );
   const shown = new Set<Call>();
 
-  // A restricted shell runs only its commands for the application. Its other calls belong to start-up.
+  // A restricted shell runs only its listed commands for the application, so its other calls are shown under startup.
   const programs = [...programsOf(inside)];
   const ofCommands = new Set(
     inside.flatMap((call) =>
@@ -60,7 +63,8 @@ export function createProgramTree(facts: TreeFacts): ProgramTree {
     .toSorted((one, other) => Number(children.has(one)) - Number(children.has(other)))
     .flatMap((path) => applicationPart.expandRoot(path));
 
-  // What a listed command explains belongs to the application, unless start-up continues through it.
+  // A call that a listed command explains is shown only under the application. It also stays under startup if its
+  // program starts further programs, or is the application itself.
   const callers = new Set<string>(inside.map(({ caller }) => caller));
   const isOfCommand = (call: Call): boolean =>
     shown.has(call) &&
@@ -77,12 +81,18 @@ export function createProgramTree(facts: TreeFacts): ProgramTree {
   };
 }
 
-/** A call, or the step from a script to its interpreter. Each script has a node of its own for the interpreter. */
+/**
+ * An edge of the tree: a call, or the step from a script to its interpreter. `node` identifies the interpreter of one
+ * script, so that scripts which share an interpreter do not share their children.
+ */
 interface Edge extends Call {
   readonly node?: string;
 }
 
-/** Moves the calls of an interpreter below the script that it ran. The application's own calls stay with it. */
+/**
+ * Returns the edges of the tree, with the calls of an interpreter moved below the script that it was running. If the
+ * interpreter is the application, its calls stay where they are.
+ */
 function belowScripts({ calls, application }: TreeFacts): Edge[] {
   const started = new Set<string>(calls.map(({ path }) => path));
   const interpreters = new Map<string, Edge>();
@@ -101,12 +111,12 @@ function belowScripts({ calls, application }: TreeFacts): Edge[] {
   return [...moved, ...interpreters.values()];
 }
 
-/** Draws one part of the tree. Each program is expanded once. */
+/** Builds one of the three parts of the tree. The children of each program are listed only once in it. */
 class TreePart {
   readonly #facts: TreeFacts;
   readonly #calls: readonly Edge[];
   readonly #callsByCaller: ReadonlyMap<string, readonly Edge[]>;
-  /** The calls that any part has drawn. */
+  /** The calls that are already in the tree. All three parts share this set. */
   readonly #shown: Set<Call>;
   readonly #expanded = new Set<string>();
 
@@ -117,14 +127,17 @@ class TreePart {
     this.#shown = shown;
   }
 
-  /** Empty if the program is already expanded. */
+  /** Returns the node for a program with all its descendants, or nothing if this part has listed them already. */
   expandRoot(path: ExecutablePath): ProgramNode[] {
     if (this.#expanded.has(path)) return [];
     this.#expanded.add(path);
     return [this.#toNode(path, this.#childrenOf(path))];
   }
 
-  /** What the runtime starts, and then the interpreters, which nothing in this part starts. */
+  /**
+   * Returns the nodes for the programs that the runtime starts. They are followed by the callers that nothing in this
+   * part starts, which are taken to be interpreters.
+   */
   expandFrom(runtime: string): ProgramNode[] {
     const nodes = this.#childrenOf(runtime);
     const left = this.#calls.filter((call) => !this.#shown.has(call));
@@ -139,7 +152,8 @@ class TreePart {
 
   #childrenOf(caller: string): ProgramNode[] {
     const calls = this.#callsByCaller.get(caller) ?? [];
-    // A program is expanded where it is nearest to the root.
+    // All children are marked before descending, so that a child is expanded here rather than below one of its
+    // siblings.
     const toExpand = calls.filter(({ path, node = path }) => !this.#expanded.has(node));
     for (const { path, node = path } of toExpand) this.#expanded.add(node);
     return calls.map((call) => {

@@ -4,32 +4,32 @@ import { type Concern, reviewProposal, WARNINGS } from './proposal-review.ts';
 import { earlier, later } from '../schema/timestamp.ts';
 import type { Observation, WorkloadPolicyProposal } from '../resources/workload-policy-proposal.ts';
 
-/** Bound of the annotation, in UTF-8 bytes: all annotations of an object share 256 KiB. */
+/** The size limit of the annotation, in UTF-8 bytes. All annotations of an object share 256 KiB. */
 export const MAX_EVIDENCE_BYTES = 4_096;
-/** Longer paths are counted, not written out. */
+/** The longest path that is written into the annotation. Warnings about longer paths are only counted. */
 const MAX_PATH_BYTES = 256;
 
 /** A summary of a proposal's observations at its promotion. */
 export interface PromotionEvidence {
   readonly proposalUid?: string | undefined;
-  /** When learning began. */
+  /** The creation time of the proposal, which is when learning began. */
   readonly since?: string | undefined;
   readonly paths: number;
-  /** Paths with an observation. */
+  /** The number of listed paths that have an observation. */
   readonly observedPaths: number;
   readonly execs: number;
   readonly firstSeen?: string;
   readonly lastSeen?: string;
-  /** How many of the paths were started in each way. */
+  /** The number of paths that were started from each origin, such as the entrypoint or a probe. */
   readonly origins: Readonly<Partial<Record<ExecOrigin, number>>>;
-  /** Nodes that are known by name: each observation keeps the first ten. */
+  /** The number of different nodes that the observations name. Each observation keeps only its first ten nodes. */
   readonly nodes: number;
-  /** Learning reached a limit. */
+  /** Whether the proposal had reached a size limit. */
   readonly full: boolean;
   readonly concerns: Readonly<Partial<Record<Concern, number>>>;
-  /** Paths with a warning, up to the size limit. */
+  /** The paths about which the review warns, as many as fit into the annotation. */
   readonly warnings: readonly EvidenceWarning[];
-  /** Paths with a warning that are not written out. */
+  /** The number of paths with a warning that are not in `warnings`. */
   readonly moreWarnings: number;
 }
 
@@ -39,7 +39,9 @@ export interface EvidenceWarning {
   readonly concerns: readonly Concern[];
 }
 
-/** The summary as the text of an annotation: JSON of at most {@link MAX_EVIDENCE_BYTES}. */
+/**
+ * Summarizes a proposal's observations for an annotation of its policy, as JSON of at most {@link MAX_EVIDENCE_BYTES}.
+ */
 export function promotionEvidence(proposal: WorkloadPolicyProposal): string {
   const { paths, full } = reviewProposal(proposal);
   const observations = paths.flatMap(({ observation }) => observation ?? []);

@@ -34,18 +34,18 @@ import { workloadOfProposal, type WorkloadReference } from '../resources/workloa
 import type { Writable } from '../base/writable.ts';
 import type { Settings } from '../resources/rule-settings.ts';
 
-/** Proposal condition: `True` while the requested promotion fails. */
+/** The type of the condition that is `True` on a proposal while its requested promotion fails. */
 export const PROMOTION_FAILED_CONDITION = 'PromotionFailed';
 
 const NAME_HASH_CHARACTERS = 10;
 
 export interface PromotionFailure {
   readonly reason: PromotionFailureReason;
-  /** One line of at most 1,024 characters, with the remedy. */
+  /** The cause and the remedy, in one line of at most 1,024 characters. */
   readonly message: string;
 }
 
-/** `PolicyRefused`: the API server or a third-party admission check rejects the policy. */
+/** The reasons why a promotion fails. `PolicyRefused` means that the API server or a webhook rejected the policy. */
 export type PromotionFailureReason =
   | 'InvalidMode'
   | 'NameTooLong'
@@ -58,7 +58,7 @@ export type PromotionDecision =
   | { readonly action: 'create'; readonly policy: WorkloadPolicy }
   | { readonly action: 'fail'; readonly failure: PromotionFailure };
 
-/** The mode that a proposal's promote label asks for, or why there is none. */
+/** Returns the mode that a proposal's promote label requests, or a failure if the label's value is not a mode. */
 export function requestedMode(label: string): PolicyMode | PromotionFailure {
   const mode = POLICY_MODES.find((each) => each === label);
   if (mode !== undefined) return mode;
@@ -68,7 +68,10 @@ export function requestedMode(label: string): PolicyMode | PromotionFailure {
   );
 }
 
-/** Decides a promotion from the stored proposal and the value of its promote label. */
+/**
+ * Returns the policy to create for a proposal, or the reason why it cannot be promoted. `input` is the proposal as it
+ * is stored, and `label` is the value of its promote label.
+ */
 export function decidePromotion(input: unknown, label: string): PromotionDecision {
   const mode = requestedMode(label);
   if (typeof mode !== 'string') return { action: 'fail', failure: mode };
@@ -86,7 +89,7 @@ export function decidePromotion(input: unknown, label: string): PromotionDecisio
   return { action: 'create', policy: { metadata: { ...metadata, annotations }, spec } };
 }
 
-/** An unrelated policy already has the proposal's name. */
+/** Returns the failure for a promotion whose policy name is already taken by an unrelated policy. */
 export function policyExists(name: string): PromotionFailure {
   return promotionFailure(
     'PolicyExists',
@@ -110,7 +113,10 @@ function promotionFailure(reason: PromotionFailureReason, message: string): Prom
   return { reason, message: truncate(message, MAX_MESSAGE_CHARACTERS) };
 }
 
-/** A proposal's name as a label value, and the default name of its policy. A long name is cut and ends with a hash. */
+/**
+ * Shortens a proposal's name so that it is valid as a label value and as the default name of its policy. A name that is
+ * too long is truncated, and ends with a hash of the whole name.
+ */
 export function shortName(proposalName: string): string {
   if (proposalName.length <= MAX_POLICY_NAME_CHARACTERS) return proposalName;
   const hash = createHash('sha256').update(proposalName).digest('hex').slice(0, NAME_HASH_CHARACTERS);
@@ -118,14 +124,20 @@ export function shortName(proposalName: string): string {
   return `${start.replace(/[.-]+$/, '')}-${hash}`;
 }
 
-/** The workload of a proposal. The prefix of a custom workload is configured, so only the owner identifies it. */
+/**
+ * Returns the workload of a proposal. A built-in workload follows from the proposal's name, such as `deploy-web`. The
+ * prefix for a custom kind is configurable, so such a workload is read from the owner reference.
+ */
 export function proposalWorkload({ metadata }: WorkloadPolicyProposal): WorkloadReference | undefined {
   const [owner] = metadata.ownerReferences;
   const kind = owner && customKind(owner);
   return owner && kind !== undefined ? { kind, name: owner.name } : workloadOfProposal(metadata.name);
 }
 
-/** Creates a policy with the proposal's allow-lists. If its name differs from the proposal's, it names the workload. */
+/**
+ * Creates a policy with a proposal's allow-lists. If the policy gets another name than the proposal, that name no
+ * longer identifies the workload, so `binding.workload` is set.
+ */
 export function promote(proposal: WorkloadPolicyProposal, mode: PolicyMode): Parsed<WorkloadPolicy> {
   const { name: source, namespace, annotations } = proposal.metadata;
   const requested = annotations.get(POLICY_NAME_ANNOTATION);
@@ -154,22 +166,27 @@ export function promote(proposal: WorkloadPolicyProposal, mode: PolicyMode): Par
   };
 }
 
-/** The obstacles that a user can remove. A container with any other obstacle keeps its rules, and gets a warning. */
+/**
+ * The obstacles to `--restrict` that a user can remove, and that therefore make the command fail. A container with any
+ * other obstacle keeps its rules, and gets a warning.
+ */
 const REPAIRABLE: ReadonlySet<Obstacle['kind']> = new Set(['noCallers', 'noStart', 'noPodSpec']);
 
-/** All texts are safe to print. */
+/** The result of applying `--restrict` to a proposal. All messages are escaped for printing. */
 export type Restriction =
   | {
       readonly ok: true;
       readonly proposal: WorkloadPolicyProposal;
-      /** Lines that state what is closed, and each listed command. */
+      /** The lines that say what `--restrict` denies, and which commands stay allowed. */
       readonly notes: readonly string[];
-      /** What the conditions leave open or may break. */
+      /** Warnings about what the restricted rules still allow, or may break. */
       readonly conditionWarnings: readonly string[];
     }
   | { readonly ok: false; readonly problems: readonly string[] };
 
-/** Writes the conditions that learning proposes into the rules of a proposal. */
+/**
+ * Applies `--restrict` to a proposal, by adding the rules on callers and arguments that follow from its observations.
+ */
 export function restrictProposal(proposal: WorkloadPolicyProposal, podSpec: unknown): Restriction {
   const containers = proposeConditions(proposal, podSpec);
   const blocked = containers.filter(({ obstacle }) => obstacle && REPAIRABLE.has(obstacle.kind));
@@ -197,7 +214,10 @@ export type Strengthened =
       })
   | Extract<Restriction, { ok: false }>;
 
-/** Gives a proposal the rules that its policy will have, and replays its observations against them. */
+/**
+ * Returns a proposal with the rules that its policy will have, which may include `--restrict` and `drift: Deny`. It
+ * also checks the learned execs against those rules, and returns warnings about what would be denied.
+ */
 export function strengthenProposal(
   learned: WorkloadPolicyProposal,
   podSpec: unknown,
@@ -231,8 +251,8 @@ export function strengthenProposal(
 }
 
 /**
- * The proposal with `drift: Deny` for each container that does not set the field, and with what it was seen to need then.
- * Conditions come first, so this leaves the containers that have them as they are.
+ * Returns the proposal with `drift: Deny` for each container that does not set `drift`, plus the entries that its
+ * learned files then need. Containers that `--restrict` has handled before already have both.
  */
 function withDriftDenied(
   proposal: WorkloadPolicyProposal,
@@ -242,7 +262,8 @@ function withDriftDenied(
     const observations = observationsOf(proposal, name);
     const { drift, libraries } = rules.executables;
     const settings: Writable<Settings> = { drift: drift ?? 'Deny' };
-    // An earlier agent does not learn libraries, so conditions leave them unchecked.
+    // Older agents do not learn libraries, and `drift: Deny` would deny those from outside the image. So `--restrict`
+    // leaves libraries unchecked if none were learned.
     const isUnlearned =
       libraries === undefined && drift === undefined && loadsOf(observations).fromStart === undefined;
     if (restricts && isUnlearned) settings.libraries = 'Allow';

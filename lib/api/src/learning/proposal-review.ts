@@ -7,9 +7,14 @@ import { handlersOf, observationsOf, withoutPersonalCalls } from './call-graph.t
 import type { Writable } from '../base/writable.ts';
 
 /**
- * Reasons to review a path. `dangerous`: can run or create anything. `interactive`: only started from outside, as by
- * `kubectl exec`. `writable`: in a world-writable directory. `once`: seen once. `oneNode`: other paths of the container ran
- * on more nodes. `noEvidence`: has no observation. `unused`: see `unusedPaths`.
+ * The reasons why a reviewer should look at a learned path.
+ * - `dangerous`: the program can run or create anything.
+ * - `interactive`: it was only started from outside the container, as by `kubectl exec`.
+ * - `writable`: it is in a world-writable directory.
+ * - `once`: it ran only once.
+ * - `oneNode`: it ran on one node, while other programs of the container ran on more.
+ * - `noEvidence`: it has no observation.
+ * - `unused`: it has not run recently (see `unusedPaths`).
  */
 export type Concern = 'dangerous' | 'interactive' | 'writable' | 'once' | 'oneNode' | 'noEvidence' | 'unused';
 
@@ -25,15 +30,15 @@ export interface ReviewedPath {
 }
 
 export interface ProposalReview {
-  /** In the order of the rules. */
+  /** The listed paths of all containers, in the order in which the rules list them. */
   readonly paths: readonly ReviewedPath[];
   /** How many paths have a concern that is a warning. */
   readonly warnings: number;
-  /** Learning reached a limit. */
+  /** Whether the proposal has reached a size limit, so that programs may be missing. */
   readonly full: boolean;
 }
 
-/** Evaluates the observations of each path in a proposal. */
+/** Returns each path of a proposal with its observation, and the reasons why a reviewer should look at it. */
 export function reviewProposal(
   proposal: WorkloadPolicyProposal,
   unused: readonly LearnedPath[] = [],
@@ -71,13 +76,13 @@ export function reviewProposal(
   };
 }
 
-/** By container, the allowed paths that only `kubectl exec` ran, and that no probe or hook may have started. */
+/** Returns, by container, the allowed paths that only `kubectl exec` ran and that no probe or hook may have started. */
 export function findSessionPaths(
   proposal: WorkloadPolicyProposal,
   podSpec: unknown,
 ): Map<string, ExecutablePath[]> {
   const found = new Map<string, ExecutablePath[]>();
-  // Only the spec shows that a container has no probe.
+  // Without the pod spec, any exec from outside may have been a probe, so no path is returned.
   const paths = podSpec === undefined ? [] : reviewProposal(proposal).paths;
   for (const [container, own] of Map.groupBy(paths, ({ containerName }) => containerName)) {
     const handlers = handlersOf(proposal, container, podSpec);
@@ -95,7 +100,10 @@ export function findSessionPaths(
   return found;
 }
 
-/** @param mostNodes the largest number of nodes on which a path of the container ran */
+/**
+ * Returns the reasons to review a path that follow from how often, where and how it ran.
+ * @param mostNodes the largest number of nodes on which any path of the container ran
+ */
 function evidenceConcerns(observation: Observation | undefined, mostNodes: number): Concern[] {
   if (observation === undefined) return ['noEvidence'];
   const { origins, count, nodes } = observation;

@@ -1,4 +1,5 @@
-// What a proposal may lack, and what it allows beyond single paths. All texts are safe to print.
+// The messages about what a proposal may be missing, and about rules that allow more than single paths. Unprintable
+// characters in the messages are escaped.
 import { entriesOf, isPattern, SWITCHES } from '../resources/rule-settings.ts';
 import type { WorkloadPolicyProposal } from '../resources/workload-policy-proposal.ts';
 import { escapeUnprintable } from '../schema/printable-text.ts';
@@ -16,7 +17,7 @@ export const CONCERN_TEXTS = {
   unused: 'unused',
 } as const satisfies Record<Concern, string>;
 
-/** What `protect` mode may deny because learning missed it. */
+/** Returns a message for each sign that learning missed something, which protect mode would then deny. */
 export function describeGaps({ startSeen, full, missingCommands }: ContainerCoverage): readonly string[] {
   const gaps: string[] = [];
   if (!startSeen)
@@ -35,7 +36,10 @@ export function describeGaps({ startSeen, full, missingCommands }: ContainerCove
   return gaps.map(escapeUnprintable);
 }
 
-/** Learning cannot have seen what a container runs only on an empty volume. Safe to print. */
+/**
+ * Returns a warning for each container with a persistent volume. Learning may have missed the programs that such a
+ * container runs only on an empty volume, or only on a filled one.
+ */
 export function volumeGaps(containers: readonly ContainerCoverage[]): readonly string[] {
   return containers
     .filter(({ persistentMounts }) => persistentMounts.length > 0)
@@ -56,7 +60,7 @@ export function suggestionNotes(patterns: readonly ReviewedPattern[]): readonly 
   });
 }
 
-/** Warnings about everything in a proposal that allows more than single paths. */
+/** Returns a warning for each setting of a proposal that allows more than single paths. */
 export function ruleWarnings(
   { spec, status }: WorkloadPolicyProposal,
   patterns: readonly ReviewedPattern[],
@@ -95,7 +99,9 @@ export function ruleWarnings(
   });
 }
 
-/** Why a pattern allows more than intended. Each text continues "the pattern". */
+/**
+ * Returns the ways in which a pattern may allow more than intended. Each is a clause that continues "the pattern ...".
+ */
 export function risksOf({ broad, writable }: ReviewedPattern): string[] {
   if (broad) return ['allows nearly every program'];
   const places = writable.map((directory) => (directory === '/' ? 'the root file system' : directory));

@@ -1,5 +1,7 @@
-// Derives the conditions of `--restrict` from a proposal, in three steps: collect the calls of a container, divide its
-// programs into open and restricted ones, and write the rules. The findings name what the result leaves open or may break.
+// Derives the rules that `--restrict` adds to a proposal. The code calls these rules on callers and arguments
+// "conditions". There are three steps: collect the calls of a container, divide its programs, and write the rules.
+// A program is "open" if any caller may start it, so it stays in `allowed`. It is "restricted" if it moves to
+// `allowedInScripts`, where the application can start it only with a listed command.
 import type { ExecutablePath } from '../paths/executable-path.ts';
 import { findPattern } from '../paths/path-pattern.ts';
 import { hasShellName, isLauncher, isShell } from '../shell/known-programs.ts';
@@ -48,15 +50,19 @@ import { isWorldWritable } from '../paths/world-writable.ts';
 import type { Writable } from '../base/writable.ts';
 
 /**
- * Why a container gets no conditions. `noCallers`: an earlier agent learned these paths. `noStart`: its start was not
- * observed. `noPodSpec`: it may have probes or hooks, and the pod's spec is unknown. `injected`: the same for a container
- * that the spec does not have. `hostFiles`: programs of the host look like the runtime.
+ * The reason why `--restrict` cannot derive rules for a container.
+ * - `noCallers`: an older agent learned these paths without their callers.
+ * - `noStart`: learning did not see the container start.
+ * - `noPodSpec`: the container may have probes or hooks, and the pod spec is unknown.
+ * - `injected`: the container may have probes or hooks, and is not in the pod spec.
+ * - `hostFiles`: it runs programs of the host, which look like the container runtime.
+ * - `tooManyCommands`: it needs more commands than a policy can list.
  */
 export type Obstacle =
   | { readonly kind: 'noCallers'; readonly paths: readonly ExecutablePath[] }
   | { readonly kind: 'noStart' | 'noPodSpec' | 'injected' | 'hostFiles' | 'tooManyCommands' };
 
-/** What a user should know before applying the conditions. condition-texts.ts explains each kind. */
+/** A warning that a user should read before applying `--restrict`. condition-texts.ts has the message for each kind. */
 export type ConditionFinding =
   | {
       readonly kind: 'openShell';
@@ -95,13 +101,14 @@ interface ContainerFacts {
   readonly listed: readonly ExecutablePath[];
   readonly observations: readonly Observation[];
   readonly handlers: Handlers;
-  /** What only the draft of its image knows. */
+  /** The calls that `--add-draft` found by reading the image's scripts. */
   readonly drafted: readonly Call[];
 }
 
 /**
- * Derives, for each container, who runs what, and the rules that keep the programs of start-up, probes and hooks from the
- * application and from `kubectl exec`. Every learned exec passes them, except those that only a person can have caused.
+ * Derives the rules of `--restrict` for each container of a proposal. They deny the programs of startup, probes and
+ * hooks to the application and to `kubectl exec`. They allow the learned execs, except those that only a person can
+ * have caused and the shell commands that the findings name.
  */
 export function proposeConditions(
   proposal: WorkloadPolicyProposal,
@@ -157,7 +164,7 @@ function deriveConditions(facts: ContainerFacts) {
   const division = dividePrograms(facts, graph);
   const { running, application, open, restricted } = division;
 
-  // An open program may start a restricted one only with the texts that were recorded.
+  // The application may start a restricted program, such as a shell, only with the commands that were recorded.
   const hasTexts = ({ caller, path, commands }: Call) =>
     commands !== undefined && open.has(caller) && restricted.has(path);
   const receivers = findReceivers(graph, graph.calls.filter(hasTexts));
@@ -185,14 +192,14 @@ function deriveConditions(facts: ContainerFacts) {
 }
 
 interface CallGraph {
-  /** What learning saw of the allowed programs, including what only a person has started. */
+  /** The calls of allowed programs that learning saw, including those that only a person made. */
   readonly observed: readonly Call[];
-  /** What the commands of probes and hooks name. */
+  /** The calls that the commands of probes and hooks imply. */
   readonly declared: readonly Call[];
-  /** The distinct calls that the conditions have to allow. */
+  /** The distinct calls that the derived rules must allow. */
   readonly calls: readonly Call[];
   readonly programs: ReadonlySet<ExecutablePath>;
-  /** Without the programs that ran only below probes, hooks and `kubectl exec`. */
+  /** The entries of `programs`, without those that only probes, hooks and `kubectl exec` started. */
   readonly ownPrograms: ReadonlySet<ExecutablePath>;
 }
 
@@ -202,7 +209,7 @@ function collectCalls(facts: ContainerFacts): CallGraph {
     .filter(({ executablePath: path }) => listed.includes(path) || isAllowedOnlyByPattern(facts, path))
     .flatMap(({ executablePath: path, callers = [] }) => callers.map((each) => toCall(path, each)));
   const declared = declaredCalls(handlers, listed);
-  // Of equal calls the last one stays, and only an observed one has texts.
+  // The map keeps the last of equal calls. Observed calls follow the drafted ones, because only they have commands.
   const kept = [...drafted, ...withoutPersonalCalls(observed, handlers), ...declared];
   const calls = [...new Map(kept.map((each) => [callKey(each), each])).values()];
   const ownPrograms = programsOf(calls.filter(({ outside }) => outside !== true));
@@ -214,21 +221,25 @@ function isAllowedOnlyByPattern({ rules, listed }: ContainerFacts, path: Executa
 }
 
 interface Division {
-  /** The programs that kept running. */
+  /** The programs whose processes were seen to keep running. */
   readonly running: ReadonlySet<ExecutablePath>;
   readonly application: ReadonlySet<ExecutablePath>;
   readonly isApplicationKnown: boolean;
-  /** The programs that every caller may start, each with the call that makes it so. */
+  /** The programs that every caller may start. Each is mapped to the call that requires this, if there is one. */
   readonly open: ReturnType<typeof reachFrom>;
   readonly restricted: ReadonlySet<ExecutablePath>;
   /** The listed paths that stay in `allowed`. */
   readonly allowed: readonly ExecutablePath[];
-  /** The listed paths that only a person has started. */
+  /** The listed paths that are removed, because only a person with `kubectl exec` started them. */
   readonly leftOut: readonly ExecutablePath[];
   readonly withoutCaller: readonly ExecutablePath[];
 }
 
-/** A program stays open if it may be the application or if a caller of it is unknown, and so does all that it starts. */
+/**
+ * Divides a container's programs into those that any caller may start and those that move to `allowedInScripts`. Any
+ * caller may start a program that may be the application or has an unknown caller, and whatever that program starts
+ * without a recorded command.
+ */
 function dividePrograms(
   facts: ContainerFacts,
   { observed, calls, programs, ownPrograms }: CallGraph,
@@ -253,7 +264,8 @@ function dividePrograms(
   const unrestrictable = [...programs].filter(
     (path) => isAllowedOnlyByPattern(facts, path) || !isRestrictable(path),
   );
-  // Under `drift: Deny`, a changed file cannot start a restricted program.
+  // Under `drift: Deny`, a changed file may not start a program of `allowedInScripts`. So whatever such a file started
+  // during learning must stay in `allowed`.
   const changed = findChangedFiles(observations);
   const changedCallers = calls.map(({ caller }) => caller).filter((caller) => changed.has(caller));
   const open = reachFrom(
@@ -274,13 +286,17 @@ function findChangedFiles(observations: readonly Observation[]): ReadonlySet<str
   return new Set([...programs.map(({ executablePath }) => executablePath), ...loads.map(({ path }) => path)]);
 }
 
-/** The programs that the application's texts name, and all that those start. A value can reach them. */
+/**
+ * Returns the programs that the application's shell commands name, and all programs that those start. The values that
+ * the application puts into a shell command can reach these programs.
+ */
 function findReceivers({ calls, programs }: CallGraph, withTexts: readonly Call[]): ReadonlySet<string> {
   const named = withTexts.flatMap(({ path: executablePath, commands = [] }) =>
     commands.flatMap((command) => programsOfText(structureOf({ executablePath, command, isCut: false }))),
   );
   const roots = [...programs].filter((path) => named.some((word) => isProgramOf(word, path)));
-  // A shell starts every program of every script, so what it starts shows nothing about one text.
+  // Calls by shells and wrappers are not followed. The same shell runs every script of the container, so its calls do
+  // not show what one command starts.
   return new Set(
     reachFrom(
       roots,
@@ -290,8 +306,10 @@ function findReceivers({ calls, programs }: CallGraph, withTexts: readonly Call[
 }
 
 /**
- * A restricted program may start every other one, also a shell. `shells: Deny` takes that from the programs that a listed
- * text starts, which could run its values. The other programs that were seen to start a shell keep it.
+ * Returns `shells: Deny` and `shellCallers` for a container whose application runs listed shell commands.
+ * A program in `allowedInScripts` may normally start a shell. A program that a listed command starts could then run a
+ * value from that command as code, which `shells: Deny` prevents. Other programs that were seen to start a shell are
+ * listed in `shellCallers`.
  */
 function toShellRules(
   { rules, observations }: ContainerFacts,
@@ -301,7 +319,7 @@ function toShellRules(
   if (rules.shells !== undefined || !withTexts.some(({ path }) => isShell(path))) return {};
   const unlisted = calls.filter((call) => hasShellName(call.path, 'restricted') && !withTexts.includes(call));
   const callers = unlisted.map(({ caller }) => caller);
-  // `shellCallers` can name neither.
+  // `shellCallers` cannot allow an unknown caller or a changed file, so `shells: Deny` would deny their shells.
   const changed = findChangedFiles(observations);
   if (callers.some((caller) => caller === UNKNOWN_CALLER || changed.has(caller))) return {};
   const needing = callers.filter(isProgram).filter((caller) => !hasShellName(caller, 'callers'));
@@ -338,12 +356,14 @@ function toConditionRules(
   if (allowedCommands.length > 0) result.allowedCommands = allowedCommands;
   if (allowedShellCommands.length > 0) result.allowedShellCommands = allowedShellCommands;
   result.unlistedCommands = 'Deny';
-  // The agents record texts anyway. With the arguments of a violation, a text that learning missed can be listed.
+  // The agents already record this container's shell commands. Recording the arguments of violations too lets the user
+  // allow a command that learning missed.
   const hasTexts = observed.some(({ commands, textVaries }) => commands !== undefined || textVaries === true);
   if (hasTexts) result.violationArguments ??= 'Record';
-  // Otherwise a program could rename its file to a restricted path.
+  // Without `drift: Deny`, a program could rename its file to a path in `allowedInScripts`, and gain that path's
+  // rights.
   result.drift = 'Deny';
-  // `drift` denies libraries too, and an earlier agent does not learn them.
+  // `drift: Deny` also denies libraries from outside the image. Older agents do not learn those, so they stay allowed.
   if (!wereLoadsLearned(observations) && !isEnabled(rules, 'libraries')) result.libraries = 'Allow';
   return result;
 }
@@ -352,7 +372,7 @@ function wereLoadsLearned(observations: readonly Observation[]): boolean {
   return loadsOf(observations).fromStart === true;
 }
 
-/** The ways in which the application may still get a shell. */
+/** Yields a warning for each way in which the application may still run arbitrary shell commands. */
 function* findWaysToShell(
   { observations }: ContainerFacts,
   { isApplicationKnown, open }: Division,
@@ -374,7 +394,7 @@ function* findWaysToShell(
   for (const { command } of texts.filter(readsWritableScript)) yield { kind: 'writableScript', command };
 }
 
-/** The paths that a user should check, by kind. */
+/** Returns the warnings about paths that a user should check before applying `--restrict`, one for each kind. */
 function findDoubtfulPaths(
   { observations }: ContainerFacts,
   { declared, programs, ownPrograms }: CallGraph,
@@ -395,7 +415,10 @@ function findDoubtfulPaths(
   return findings.filter(({ paths }) => paths.length > 0);
 }
 
-/** Agents are not trusted: a caller or text that no policy can hold counts as unknown. */
+/**
+ * Converts an agent's report of a caller to a call. Agents are not trusted, so a caller or a command that a policy
+ * cannot hold is treated as unknown.
+ */
 function toCall(path: ExecutablePath, observed: ObservedCaller): Call {
   const { commands, ...call } = observed;
   const { caller } = call;
@@ -416,7 +439,10 @@ function isListable(entry: AllowedCommand): boolean {
   return parseWith(allowedCommand, entry).ok;
 }
 
-/** A command that the kernel cannot compare as a whole is listed by its first arguments. */
+/**
+ * Returns the entry of `allowedCommands` for the command of a probe or a hook. If the command is too long for the
+ * kernel to compare in full, the entry has only its first arguments, and allows any further ones.
+ */
 export function toHandlerEntry(command: readonly string[]): AllowedCommand {
   const prefixes = Array.from({ length: MAX_PREFIX_ARGUMENTS }, (_, dropped) => ({
     command: command.slice(0, MAX_PREFIX_ARGUMENTS - dropped),
@@ -425,7 +451,7 @@ export function toHandlerEntry(command: readonly string[]): AllowedCommand {
   return [{ command }, ...prefixes].find(isListable) ?? { command };
 }
 
-/** The probes and hooks that {@link toHandlerEntry} can list only by their first arguments. */
+/** Returns a warning for each probe or hook that {@link toHandlerEntry} can list only by its first arguments. */
 export function findLongCommands(
   handlers: Iterable<readonly [string, readonly string[]]>,
 ): ConditionFinding[] {

@@ -1,4 +1,4 @@
-// Checks a policy before its promotion: decides everything that the proposal has learned under the future rules.
+// Checks the future policy of a proposal before the promotion, by running every learned exec through its rules.
 import { isCovered, isRestrictedPath } from '../policy/matcher.ts';
 import { describeCosts } from '../policy/setting-texts.ts';
 import { describeCaller, RUNTIME } from '../resources/exec-origin.ts';
@@ -23,19 +23,21 @@ import { execsOfProposal, simulate, type SimulatedExec } from './simulation.ts';
 import { AFTER_ALL_ENDS, resolveRules, type WrittenRules } from '../policy/effective-rules.ts';
 import type { ExecutableRules } from '../resources/container-rules.ts';
 
-/** All texts are safe to print. */
+/** The messages about how a future policy treats the execs that were learned. All are escaped for printing. */
 export interface Replay {
-  /** What the proposal has learned and the policy would deny. */
+  /** The learned execs that the policy would deny. */
   readonly denials: readonly string[];
-  /** What the policy allows for files that are not from the image, and what it leaves open or leaves out. */
+  /**
+   * Notes on what the policy allows for files from outside the image, and on what it leaves unchecked or leaves out.
+   */
   readonly notes: readonly string[];
-  /** Each file that the container has written, whether it is exempt from `drift`, and the evidence. */
+  /** A note for each program that the container wrote itself. It says whether the policy allows it, and how it ran. */
   readonly driftNotes: readonly string[];
   /** A summary of the other fields, in a few words each. */
   readonly remarks: readonly string[];
 }
 
-/** Collects the texts of a {@link Replay}. */
+/** Collects the messages of a {@link Replay}. */
 class Findings {
   readonly denials: string[] = [];
   readonly notes: string[] = [];
@@ -59,8 +61,8 @@ interface ReplayedContainer {
 }
 
 /**
- * Decides every observation of a proposal, with its callers and the state of its file, under the policy that it is about
- * to become. Conditions are meant to deny what only a person has run, so under conditions those execs are left out.
+ * Checks every observation of a proposal, with its callers and its file's state, against the proposal's future policy.
+ * `--restrict` is meant to deny what only a person ran, so those execs are skipped for a restricted container.
  */
 export function replayProposal(
   learned: WorkloadPolicyProposal,
@@ -98,7 +100,8 @@ function replayExecs(
     ({ executablePath: path, loadedAs }) => loadedAs !== undefined || needed.has(path) || listed.has(path),
   );
 
-  // The policy is meant to deny these files, so they are no denials of what was learned.
+  // A file that the container wrote and ran once, long after its start, is denied on purpose. It gets a note of its own
+  // instead of being reported as a learned exec that the policy would break.
   const strays = new Set<string>();
   for (const stray of isEnabled(rules, 'drift') ? findStrayFiles(observations) : []) {
     const path = stray.executablePath;
@@ -119,7 +122,7 @@ function replayExecs(
   }
 }
 
-/** What the promotion adds for files that are not from the image. */
+/** Adds notes on the entries that the promotion adds for files which are not from the image. */
 function reviewAdditions(
   { name, learnedRules, rules, observations }: ReplayedContainer,
   findings: Findings,
@@ -152,7 +155,7 @@ function reviewAdditions(
   }
 }
 
-/** The programs that ran, and that someone has removed from the proposal. */
+/** Adds a note on the programs that ran during learning but are not in the proposal, for example after an edit. */
 function reviewUnlisted({ name, learnedRules, proposal }: ReplayedContainer, findings: Findings): void {
   const isListed = (observation: Observation): boolean =>
     isCovered(learnedRules, observation.executablePath) ||
@@ -171,9 +174,10 @@ function reviewUnlisted({ name, learnedRules, proposal }: ReplayedContainer, fin
 }
 
 /**
- * Leaves out the calls that only a person has made. An observation without any other call is dropped, unless it holds
- * the loads of its container. A remaining call of the runtime may be a probe that names a link to the program, so the
- * call gets the commands of the probes that could not be resolved.
+ * Returns a container's observations without the calls that only a person made. An observation with no other call is
+ * dropped, unless it holds the container's loaded libraries.
+ * A remaining call by the runtime may be a probe whose command is a link to the program. Such a call therefore gets the
+ * commands of all probes that could not be resolved.
  */
 function withoutPersonal(
   proposal: WorkloadPolicyProposal,
@@ -200,8 +204,9 @@ function withoutPersonal(
 }
 
 /**
- * @param runs of the programs that one entry allows; empty for an interpreter, which has no exec of its own
- * @param all of the container
+ * Returns a clause that says how often a file ran, how long after the container's start, and who started it.
+ * @param runs the observations that one entry allows. An interpreter has none, because it has no exec of its own.
+ * @param all all observations of the container
  */
 function describeRuns(runs: readonly Observation[], all: readonly Observation[]): string {
   if (runs.length === 0) return 'it was loaded as an interpreter';

@@ -1,4 +1,5 @@
-// The evidence for an offer of shell exceptions: from a proposal, or from the violations of a policy.
+// Collects the shells that a workload started, from a proposal or from a policy's violations. The plugin suggests
+// exceptions for shells from this list.
 import { toRecordedArgument } from '../shell/redaction-mark.ts';
 import { hasShellName } from '../shell/known-programs.ts';
 import { FIRST_PROGRAM, RUNTIME } from '../resources/exec-origin.ts';
@@ -9,24 +10,24 @@ import { type Call, handlersOf, isProgram, observationsOf, withoutPersonalCalls 
 import type { Writable } from '../base/writable.ts';
 import type { RecordedExec } from '../policy/recorded-exec.ts';
 
-/** A program that starts within this time after a shell counts as started by it. */
+/** A program that a shell starts within this time after its own start is attributed to that start. */
 const CHILD_MS = 5_000;
 
 /** The starts of a shell or a wrapper by one caller, with the same arguments if those were recorded. */
 export interface ShellStart extends RecordedExec {
-  /** Of a violation. */
+  /** The action of the violation, if this start is known from a violation. */
   readonly action?: ViolationAction;
   readonly count: number;
-  /** RFC 3339. */
+  /** The time of the first start, in RFC 3339 format. */
   readonly firstSeen: string;
   readonly lastSeen: string;
-  /** The programs that the shell was seen to start at that time. */
+  /** The programs that the shell was seen to start just after `firstSeen` or `lastSeen`. */
   readonly children: readonly string[];
 }
 
 type Times = Pick<ShellStart, 'firstSeen' | 'lastSeen'>;
 
-/** The shells and wrappers that learning saw in a container. A person's `kubectl exec` does not count. */
+/** Returns the starts of shells and wrappers that learning saw in a container, except those from `kubectl exec`. */
 export function findLearnedStarts(
   proposal: WorkloadPolicyProposal,
   container: string,
@@ -46,7 +47,7 @@ export function findLearnedStarts(
       callers?.some((each) => each.caller === path && each.outside === outside),
     );
     for (const { command, count, firstSeen, lastSeen } of samplesOf(call, shell)) {
-      // A text already names its programs, so only the files that those programs have written are added.
+      // A recorded shell command already names its programs, so only files that the container wrote are listed with it.
       const shown = children.filter(({ fileState }) => command === undefined || isChanged(fileState));
       const exec: Writable<RecordedExec> = {
         containerName: container,
@@ -76,7 +77,10 @@ interface Sample extends Times {
   readonly count: number;
 }
 
-/** An earlier agent has counted only the shell, whatever its caller and text. */
+/**
+ * Returns the count and the times of each command with which one caller started a shell. Older agents did not count by
+ * command, so their commands get the totals of the shell.
+ */
 function samplesOf({ caller, outside, commands }: Call, shell: Observation): readonly Sample[] {
   const { count, firstSeen, lastSeen, shellStarts = [] } = shell;
   const own = outside === true ? [] : shellStarts.filter((each) => each.caller === caller);
@@ -86,7 +90,10 @@ function samplesOf({ caller, outside, commands }: Call, shell: Observation): rea
   return [...own, ...uncounted.map((command) => ({ command, count, firstSeen, lastSeen }))];
 }
 
-/** @param all the violations of the policy, among which are the programs that the shell started */
+/**
+ * Converts the violation of a shell to a {@link ShellStart}.
+ * @param all all violations of the policy, in which the programs that the shell started are looked up
+ */
 export function toReportedStart(record: ViolationRecord, all: readonly ViolationRecord[]): ShellStart {
   const times = timesOf(record);
   const children = all.filter(
@@ -108,7 +115,7 @@ function timesOf(record: ViolationRecord): Times {
   return { firstSeen: record.firstObservedTimestamp, lastSeen: record.lastObservedTimestamp };
 }
 
-/** Only the first and the last time of each are known. */
+/** Whether a program started just after a shell. Only the first and the last start of each are known and compared. */
 function follows(child: Times, shell: Times): boolean {
   const childTimes = [child.firstSeen, child.lastSeen].map((time) => Date.parse(time));
   return [shell.firstSeen, shell.lastSeen].some((time) =>

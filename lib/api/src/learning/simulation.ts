@@ -22,27 +22,29 @@ import { rulesForRecord, type EffectiveRules, type WrittenRules } from '../polic
 import { type RecordedContainer, subjectOf } from '../policy/exceptions/exceptions.ts';
 import type { Writable } from '../base/writable.ts';
 
-/** Its workload and image select the exceptions. */
+/** A recorded exec with the number of times that it occurred. Its workload and image decide which exceptions apply. */
 export interface CountedExec extends RecordedExec, RecordedContainer {
   readonly occurrences: number;
-  /** The calls that share this count. The first that violates the policy stands for all. */
+  /** The callers and arguments that share this count. If one of them violates the policy, the whole count does. */
   readonly calls?: readonly RecordedCall[];
 }
 
-/** It has a workload or an image only if an exception for that workload or image applies. */
+/** An exec with the policy's decision. Its workload or image is kept only if an exception that names it applies. */
 export interface SimulatedExec extends CountedExec {
   readonly decision: Decision;
 }
 
 export interface Simulation {
-  /** Violations first, then by container and path. */
+  /** The distinct execs. Violations come first, and the rest of the order is by container and path. */
   readonly execs: readonly SimulatedExec[];
-  /** Distinct execs, and how often they happened. */
+  /** The number of distinct execs that are not violations, and how often they occurred in total. */
   readonly passing: { readonly execs: number; readonly occurrences: number };
   readonly violating: { readonly execs: number; readonly occurrences: number };
 }
 
-/** Evaluates recorded execs against a policy as it is at one time, merging equal ones. */
+/**
+ * Decides recorded execs under a policy as it applies at `nowMs`. Execs that the rules cannot distinguish are merged.
+ */
 export function simulate(policy: WrittenRules, recorded: Iterable<CountedExec>, nowMs: number): Simulation {
   const rulesBySubject = new Map<string, EffectiveRules>();
   const merged = new Map<string, SimulatedExec>();
@@ -75,7 +77,7 @@ export function simulate(policy: WrittenRules, recorded: Iterable<CountedExec>, 
   return { execs, passing: total(false), violating: total(true) };
 }
 
-/** Leaves out what the rules do not look at, so that execs which differ only in such facts are merged. */
+/** Returns an exec without the facts that the rules ignore, so that execs which differ only in those can be merged. */
 function withDecidingFacts(given: CountedExec, { executables, exceptions }: EffectiveRules): CountedExec {
   const { podName: _podName, ...exec } = given;
   if (!hasConditions(executables)) {
@@ -99,7 +101,8 @@ export function execsOfViolations(violations: readonly ViolationRecord[]): Count
     const exec: Writable<CountedExec> = { containerName, executablePath, occurrences };
     if (record.reason !== undefined) exec.reason = record.reason;
     if (record.foreignRoot === true) exec.foreignRoot = true;
-    // A value of a later release stays, so that the exec counts as not understood.
+    // These fields are copied even if their values come from a newer release. Without them, the exec would be decided
+    // as if it were an ordinary one.
     if (record.fileState !== undefined) exec.fileState = record.fileState;
     if (record.loadedAs !== undefined) exec.loadedAs = record.loadedAs;
     return { ...exec, ...toFileFacts(record), ...toRecordedCall(record), ...toPlace(record) };
@@ -108,7 +111,10 @@ export function execsOfViolations(violations: readonly ViolationRecord[]): Count
 
 type Place = Omit<RecordedContainer, 'containerName'>;
 
-/** Copies what exceptions look at, if it is known. The pod's name gives the alias of its workload. */
+/**
+ * Returns the workload, pod name and image of a record, by which exceptions are matched. The pod's name is included
+ * because a second name of the workload can be derived from it.
+ */
 export function toPlace({ podName, workloadKind, workloadName, image }: Place): Place {
   const place: Writable<Place> = {};
   if (workloadKind && workloadName) {
@@ -120,7 +126,10 @@ export function toPlace({ podName, workloadKind, workloadName, image }: Place): 
   return place;
 }
 
-/** The execs of a proposal; a path without an observation counts once. `podSpec` has the commands of its probes. */
+/**
+ * Returns the execs that a proposal has learned, for {@link simulate}. A listed path without an observation counts
+ * once. `podSpec` supplies the commands of probes and hooks.
+ */
 export function execsOfProposal(proposal: WorkloadPolicyProposal, podSpec?: unknown): CountedExec[] {
   const observations = observationsOfRules(proposal);
   const listed = [...proposal.spec.rulesByContainer].flatMap(([containerName, { executables }]) =>
