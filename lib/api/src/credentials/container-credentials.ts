@@ -1,36 +1,42 @@
-// The credentials in the environment of one container, by which redaction finds them wherever they stand. The search of
-// one variable can take milliseconds, so it begins only when a record needs it, and can pause after each variable.
+// Finds the credentials in the environment variables of one container, so that redaction can recognize their values
+// anywhere in an exec's arguments. Searching one variable can take milliseconds, so the search begins only when a
+// record needs it, and can pause after each variable.
 import { credentialKindOf } from '../shell/credential-names.ts';
 import { mayHoldCredential } from './credential-places.ts';
 import { secretPartOf, type Span } from './credential-values.ts';
 import { findCredentialsIn, type KnownValues } from './redaction.ts';
 
-/** Each value is looked for in every recorded argument. */
+/**
+ * The most credentials that are handled for one container. Each of them must be looked for in every recorded argument.
+ */
 const MAX_VALUES = 256;
-/** The kernel reports no more of all arguments together. */
+/** The longest value that is searched. The kernel reports no more than this for all arguments of an exec together. */
 const MAX_VALUE_BYTES = 1024;
 const MAX_NAME_BYTES = 256;
-/** The rest of a variable is not searched. */
+/** The number of bytes at the start of a variable that are searched for credentials. The rest is ignored. */
 export const MAX_VARIABLE_BYTES = MAX_NAME_BYTES + MAX_VALUE_BYTES;
 
-/** A shorter value could be an ordinary word. */
+/** The shortest value that is treated as a credential. A shorter value could be an ordinary word. */
 export const MIN_VALUE_BYTES = 8;
-/** So could a slightly longer one of only small letters, as `postgres`. */
+/** Matches a short value of only lowercase letters, such as `postgres`, which could also be an ordinary word. */
 const SHORT_WORD = /^[a-z]{0,9}$/;
-/** A shorter end of a cut argument matches the start of a value by chance. */
+/** The fewest bytes of a credential that must end a truncated argument to be redacted. Fewer could match by chance. */
 const MIN_CUT_BYTES = 3;
-/** As `https://auth.example.org:8443/token`. */
+/** Matches a URL that has no user, password or query, such as `https://auth.example.org:8443/token`. */
 const URL_WITHOUT_CREDENTIAL = /^\w+:\/\/[\w.:/[\]-]*$/;
 
 export class ContainerCredentials implements KnownValues {
-  /** False if the container has further variables, whose credentials are found only by their place. */
+  /**
+   * Whether all variables of the container are searched. Credentials from further variables are redacted only where
+   * they stand in a recognizable position, such as after `--password`.
+   */
   readonly isComplete: boolean;
-  /** One character for each byte. The fields are private, so that no log and no JSON can show them. */
+  /** The credentials found so far, with one character for each byte. The field is private so that no log shows it. */
   readonly #values = new Set<string>();
-  /** Undefined once the search has ended. */
+  /** The variables that are still to be searched. It is undefined once the search has ended. */
   #unsearched: Iterator<Uint8Array, unknown> | undefined;
 
-  /** @param variables each is `NAME=VALUE`. They are read later, by the search. */
+  /** @param variables the container's variables as `NAME=VALUE`. They are not read until the search runs. */
   constructor(variables: Iterable<Uint8Array>, { isComplete } = { isComplete: true }) {
     this.#unsearched = variables[Symbol.iterator]();
     this.isComplete = isComplete;
@@ -40,7 +46,7 @@ export class ContainerCredentials implements KnownValues {
     return this.#unsearched === undefined;
   }
 
-  /** Searches one more variable. Several callers can take turns. */
+  /** Searches the next variable for credentials. Several callers may advance the same search. */
   searchNext(): void {
     const next = this.#unsearched?.next();
     if (next === undefined || next.done === true || this.#values.size > MAX_VALUES) {
@@ -51,8 +57,10 @@ export class ContainerCredentials implements KnownValues {
   }
 
   /**
-   * What `redactArguments` needs: undefined without a credential, and `unknown` with too many. Like `findIn`, it never
-   * answers from a part of the search, but runs the rest without a pause. To avoid that, call `searchNext` first.
+   * Returns the value that `redactArguments` takes as `known`. That is undefined if the container has no credential,
+   * and `unknown` if it has too many.
+   * Like `findIn`, this method first finishes the search without a pause. To avoid blocking, call `searchNext` until
+   * `isSearched` is true.
    */
   toKnown(): KnownValues | 'unknown' | undefined {
     const { size } = this.#finishSearch();
@@ -78,11 +86,14 @@ export class ContainerCredentials implements KnownValues {
   }
 }
 
-/** The value of a variable that has a credential's name, and the credentials within a URL or options. */
+/**
+ * Returns the credentials in one variable: its value if the name suggests a credential, and any password inside the
+ * value, such as in a URL or in command-line options.
+ */
 function findInVariable({ buffer, byteOffset, length }: Uint8Array): string[] {
   const text = Buffer.from(buffer, byteOffset, length).toString('latin1', 0, MAX_VARIABLE_BYTES);
   const valueAt = text.indexOf('=') + 1;
-  // A Secret that was made from a file often ends with a line break, which applications remove.
+  // A Secret that was made from a file often ends with a line break, which applications remove before they use it.
   const value = text.slice(valueAt, valueAt + MAX_VALUE_BYTES).replace(/\r?\n$/, '');
   const named = [secretPartOf(value, credentialKindOf(text.slice(0, valueAt - 1)))];
   if (!/[=: ]/.test(value) || URL_WITHOUT_CREDENTIAL.test(value) || !mayHoldCredential(value)) return named;
@@ -93,7 +104,7 @@ function isOrdinaryWord(value: string): boolean {
   return value.length < MIN_VALUE_BYTES || SHORT_WORD.test(value);
 }
 
-/** Where the text ends with the start of the value. */
+/** Returns the index at which a truncated argument ends with the beginning of `value`, or undefined if it does not. */
 function findCutValue(text: string, value: string): number | undefined {
   const start = value.slice(0, MIN_CUT_BYTES);
   for (let at = text.indexOf(start, text.length - value.length); at >= 0; at = text.indexOf(start, at + 1)) {
@@ -102,7 +113,9 @@ function findCutValue(text: string, value: string): number | undefined {
   return undefined;
 }
 
-/** An application decodes the password of a URL before it passes that password on. */
+/**
+ * Returns a value and its percent-decoded form, because an application decodes a URL's password before passing it on.
+ */
 function withDecoded(value: string): string[] {
   const decode = (_escape: string, hex: string): string => String.fromCharCode(Number.parseInt(hex, 16));
   return [value, value.replaceAll(/%([\da-f]{2})/gi, decode)];

@@ -1,18 +1,20 @@
-// Selects the variables of a container that can hold a credential. It runs while the runtime waits, on a tenant's input,
-// so it searches nothing: it drops what can never be a credential, and copies the rest. It compares bytes, because
-// a string for each variable would take several times as long.
+// Selects the environment variables of a container that could hold a credential, and copies them for a later search.
+// This runs on a tenant's input while the container runtime waits, so it only drops what can never be a credential. It
+// compares bytes, because creating a string for each variable would take several times as long.
 import { ContainerCredentials, MAX_VARIABLE_BYTES, MIN_VALUE_BYTES } from './container-credentials.ts';
 
-/** The kubelet puts the variables of Services after the container's own. */
+/**
+ * The most variables that are looked at. The kubelet puts those for Services last, so they are the first to be skipped.
+ */
 const MAX_VARIABLES = 4096;
-/** Bounds the memory of a container, and the work of its search. */
+/** The most bytes that are kept for one container. This bounds both the memory and the work of the search. */
 export const MAX_CANDIDATE_BYTES = 128 * 1024;
-/** In a message, a tag and a length stand between two variables. */
+/** The most bytes between two adjacent variables in the runtime's protobuf message, which are a tag and a length. */
 const MAX_GAP_BYTES = 3;
 
 const EQUALS = '='.charCodeAt(0);
 const SEARCH_PATH = Buffer.from('PATH=');
-/** The parts of an address that the kubelet adds for each Service, as `DB_PORT=tcp://10.0.0.1:5432`. */
+/** The endings of the variable names that the kubelet adds for each Service, as in `DB_PORT=tcp://10.0.0.1:5432`. */
 const SERVICE_ENDINGS = ['_HOST=', '_PORT=', '_ADDR=', '_TCP=', '_UDP=', '_SCTP='].map((each) =>
   Buffer.from(each),
 );
@@ -21,7 +23,7 @@ const IS_ADDRESS_BYTE = Uint8Array.from({ length: 256 }, (_, byte) =>
   Number('0123456789abcdef.:[]'.includes(String.fromCharCode(byte))),
 );
 
-/** A part of a message. */
+/** A range of bytes in the runtime's message, which holds one or more adjacent variables. */
 interface Range {
   readonly bytes: Uint8Array;
   readonly start: number;
@@ -29,14 +31,17 @@ interface Range {
 }
 
 export class CredentialCandidates {
-  /** Neighbouring candidates share a range, because one copy is much faster than thousands. */
+  /** The bytes to copy. Adjacent variables share a range, because one large copy is much faster than thousands. */
   readonly #ranges: Range[] = [];
-  /** For each candidate: the gap before it within its range, and its length. */
+  /** Two numbers for each kept variable: the bytes to skip before it in the copy, and its length. */
   readonly #sizes: number[] = [];
   #keptBytes = 0;
   #variableCount = 0;
 
-  /** The variable is `NAME=VALUE`, from `start` up to `end`. It is copied only by `toCredentials`. */
+  /**
+   * Considers the variable `NAME=VALUE` that lies between `start` and `end`. The bytes are not copied until
+   * `toCredentials` is called.
+   */
   add(bytes: Uint8Array, start: number, end: number): void {
     this.#variableCount++;
     if (this.#variableCount > MAX_VARIABLES || this.#keptBytes > MAX_CANDIDATE_BYTES) return;
@@ -53,8 +58,9 @@ export class CredentialCandidates {
   }
 
   /**
-   * The result finds what a search of the first 4,096 variables finds. It is undefined if there is nothing to search, and
-   * `unknown` if the candidates exceed their limit: the container's arguments must then be withheld.
+   * Copies the kept variables into an object that searches them for credentials. Returns undefined if there is nothing
+   * to search. Returns `unknown` if they exceed the size limit, in which case the container's arguments must not be
+   * recorded.
    */
   toCredentials(): ContainerCredentials | 'unknown' | undefined {
     if (this.#keptBytes > MAX_CANDIDATE_BYTES) return 'unknown';
@@ -77,7 +83,7 @@ function isCandidate(bytes: Uint8Array, start: number, end: number): boolean {
   return !isAddress(bytes, valueAt, end) || !hasServiceEnding(bytes, start, valueAt);
 }
 
-/** Returns `end` if the byte is missing. Unlike `indexOf`, it does not search the following variables. */
+/** Returns the index of a byte, or `end` if it is missing. Unlike `indexOf`, it does not search beyond `end`. */
 function findByte(bytes: Uint8Array, start: number, end: number, byte: number): number {
   let at = start;
   while (at < end && bytes[at] !== byte) at++;
@@ -107,7 +113,10 @@ function hasPrefix(bytes: Uint8Array, start: number, end: number, prefix: Uint8A
   return start + prefix.length <= end;
 }
 
-/** `Buffer.concat` would take a small result from a pool, and keep all of that pool in memory. */
+/**
+ * Copies the ranges into one new array. `Buffer.concat` is avoided because it takes a small result from a shared pool,
+ * which would keep the whole pool in memory.
+ */
 function copyAll(ranges: readonly Range[]): Uint8Array {
   const copy = new Uint8Array(ranges.reduce((sum, { start, end }) => sum + end - start, 0));
   let offset = 0;

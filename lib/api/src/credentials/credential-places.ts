@@ -1,5 +1,6 @@
-// The table of the places in which credentials are found. This file has the places that depend on other words of a
-// command, and word-places.ts has the others. The words have no shell quoting any more.
+// Finds credentials by their position in a command. Each such position is called a "place". This file has the places
+// that depend on other words, such as the word after `--api-key`. word-places.ts has those that a single word shows.
+// Shell quoting has already been removed from the words.
 import { fileNameOf } from '../paths/executable-path.ts';
 import {
   CREDENTIAL_HINT,
@@ -12,15 +13,17 @@ import { type Client, CLIENT_NAMES, findClients } from './password-clients.ts';
 import type { PipedText } from './piped-text.ts';
 import { skipScheme, WORD_PLACES } from './word-places.ts';
 
-/** A word with its surroundings. */
+/** One word of a command, with the context that is needed to decide whether it is a credential. */
 interface WordInCommand {
   readonly word: string;
-  /** Empty for the first word. */
+  /** The preceding word. It is empty for the first word, and if the preceding word is itself a credential. */
   readonly previous: string;
   readonly words: readonly string[];
   readonly index: number;
   readonly clients: readonly Client[];
-  /** The command prints the word for a program that reads a credential. */
+  /**
+   * Whether the word is piped to a program that reads a credential, as in `echo WORD | docker login --password-stdin`.
+   */
   readonly isReadAsCredential: boolean;
 }
 
@@ -29,7 +32,9 @@ interface CommandPlace extends CredentialPlace {
 }
 
 const OTHER_HINT = new RegExp(String.raw`:\/\/|@|IDENTIFIED|[iI]dentified|\b(?:${CLIENT_NAMES})\b`);
-/** For them, `--password` without `=` is a switch. */
+/**
+ * Matches the clients for which `--password` without `=` asks for a prompt, so that the next word is not a password.
+ */
 const PROMPTING_CLIENT = /^(?:psql|pg_\w+|mysql\w*|mariadb[\w-]*)$/;
 
 const OPTION = /^(?:-[a-zA-Z]|--[a-z][a-z-]*(?:=.*)?)$/s;
@@ -112,12 +117,17 @@ const COMMAND_PLACES: readonly CommandPlace[] = [
 
 export const CREDENTIAL_PLACES: readonly CredentialPlace[] = [...WORD_PLACES, ...COMMAND_PLACES];
 
-/** False if no word of the text can hold a credential by its place. That spares most commands the search. */
+/**
+ * A quick test whether a string may have a credential in a known position. Most commands fail it, and skip the search.
+ */
 export function mayHoldCredential(text: string): boolean {
   return CREDENTIAL_HINT.test(text) || OTHER_HINT.test(text);
 }
 
-/** For each word of a command, the credentials that the other words give away. */
+/**
+ * Returns, for each word of a command, the parts that its neighbours reveal as a credential, such as a password after
+ * `--password`.
+ */
 export function findInCommand(words: readonly string[], piped: PipedText | undefined): Span[][] {
   const clients = findClients(words);
   const read = piped?.receivers.some(readsCredential) === true ? piped.indexes : [];
@@ -125,7 +135,7 @@ export function findInCommand(words: readonly string[], piped: PipedText | undef
   for (const [index, word] of words.entries()) {
     const at: WordInCommand = {
       word,
-      // A credential that looks like an option has no value of its own.
+      // A credential may happen to look like an option. The word after it must not be taken for that option's value.
       previous: found.at(-1)?.length === 0 ? (words[index - 1] ?? '') : '',
       words,
       index,
@@ -142,13 +152,16 @@ export function findInCommand(words: readonly string[], piped: PipedText | undef
   return found;
 }
 
-/** The secret part of a value that begins at `start`, and ends with its word. */
+/** Returns the secret part of a value that runs from `start` to the end of the word, or undefined if it has none. */
 function toSpan(word: string, start: number, kind: CredentialKind | undefined): Span | undefined {
   const secret = secretPartOf(word.slice(start), kind);
   return secret === '' ? undefined : { start: word.length - secret.length, end: word.length };
 }
 
-/** Where the value of an option begins in this word, if the word has it. */
+/**
+ * Returns the index at which an option's value begins in this word: 0 for `-p VALUE`, and 2 in `-pVALUE`. Returns
+ * undefined if the word holds no value of the option.
+ */
 function findOptionValue(
   { word, previous }: WordInCommand,
   { option, isAttachedOnly }: Pick<Client, 'option' | 'isAttachedOnly'>,
@@ -157,7 +170,10 @@ function findOptionValue(
   return option.exec(word)?.[0].length;
 }
 
-/** The parts of the value of a client's password option. Each can be empty. */
+/**
+ * Locates the user and the password in the value of a known client's option, as in `curl -u USER:PASSWORD`. Either part
+ * can be empty.
+ */
 function findLogin(at: WordInCommand): { readonly user: Span; readonly passwordAt: number } | undefined {
   for (const client of at.clients) {
     const start = findOptionValue(at, client);
@@ -170,7 +186,10 @@ function findLogin(at: WordInCommand): { readonly user: Span; readonly passwordA
   return undefined;
 }
 
-/** As with `--password-stdin`, `--passphrase-fd 0`, `--with-token` and `vault login -`. */
+/**
+ * Whether a command reads a credential from its input, as with `--password-stdin`, `--passphrase-fd 0`, `--with-token`
+ * or `vault login -`.
+ */
 function readsCredential(words: readonly string[]): boolean {
   if (words.at(-1) === '-' && words.includes('login')) return true;
   return words.some((word) => {

@@ -1,4 +1,4 @@
-// Finds the entries of a policy that hold a credential in a known place, or a constant that looks like a token.
+// Finds the commands in a policy that contain a credential in a known position, or a value that looks like a token.
 import { isObject } from '../schema/validators.ts';
 import { WIDE_PLACEHOLDER } from '../shell/placeholders.ts';
 import { hasMark } from '../shell/redaction-mark.ts';
@@ -10,9 +10,9 @@ const ROTATE =
   'contains a credential, which is visible to everybody who can read the policy; rotate the credential';
 
 /**
- * A clause for each such entry. It names the entry by its field, because the rest of the entry can hold a second
- * credential that is not recognized.
- * @param value a spec, as it is stored or parsed
+ * Yields a warning for each command in a policy that contains a credential. The warning names the field instead of
+ * quoting the command, which could hold a second credential that is not recognized.
+ * @param value the policy's spec, either as stored or as parsed
  */
 export function* describeListedCredentials(value: unknown, field = 'spec'): Generator<string> {
   if (Array.isArray(value)) {

@@ -1,48 +1,50 @@
-// Divides a shell command into words, and keeps where each literal character of a word stands. Only those characters may
-// be redacted. The input is a tenant's and may be cut, so this is one pass that accepts any text.
-//
-// Shells differ in a few constructs, and this reader does not follow all of them. From such a construct on, quotes protect
-// nothing here, so a command that a shell would run cannot pass for a quoted value.
+// Splits a shell command into words, and records where each literal character of a word stands in the command. Only
+// those characters may be redacted. The input comes from a tenant and may be truncated, so any string is accepted.
+// Shells differ in a few constructs, such as here-documents, and this reader does not follow all of them. After such a
+// construct it ignores quotes, so that a command which a shell would run cannot be hidden as a quoted credential.
 import type { Quoting } from '../shell/placeholders.ts';
 
-/** In the text of a word, this stands for an expansion. */
+/** The character that replaces an expansion, such as `$HOME` or `$(date)`, in the `text` of a word. */
 export const EXPANSION = '\0';
 
-/** Characters that follow each other in the word and in the shell command. */
+/** A sequence of literal characters that is contiguous both in a word and in the original shell command. */
 export interface LiteralRun {
-  /** In the text of the word. */
+  /** The index of the first character in the word's `text`. */
   readonly offset: number;
   readonly length: number;
-  /** In the shell command. */
+  /** The index of the first character in the shell command. */
   readonly start: number;
-  /** The run is one character, and a backslash precedes it. */
+  /** Whether this is a single character that a backslash precedes. */
   readonly isEscaped: boolean;
   readonly quoting: Quoting;
 }
 
 export interface LiteralWord {
-  /** After quote removal. */
+  /** The word without its quotes, and with {@link EXPANSION} in place of each expansion. */
   text: string;
   readonly runs: LiteralRun[];
 }
 
 export interface WordList {
   readonly words: LiteralWord[];
-  /** False for the target of a redirection, a comment, and whatever follows a construct that is not understood. */
+  /**
+   * Whether the words form a command. They do not if they are the target of a redirection, are a comment, or follow a
+   * construct that this reader does not understand.
+   */
   isCommand: boolean;
-  /** The command that gets the output of this one by a pipe or a substitution, or that gets this here-string. */
+  /** The command that gets the output of this one by a pipe or a substitution, or that reads this here-string. */
   receiver: WordList | undefined;
 }
 
-/** What is being read, in the whole text or within one substitution. */
+/** The reader's state in the top-level command, or inside one substitution or subshell. */
 interface Level {
   readonly closing: ')' | '`' | undefined;
   quoting: Quoting;
   list: WordList;
   word: LiteralWord | undefined;
-  /** The operator whose target is the next word. */
+  /** The redirection operator that was just read, such as `>`. The next word is its target. */
   redirection: string | undefined;
-  /** The number of open `${`. */
+  /** The number of `${` that are not closed yet. */
   braces: number;
 }
 
@@ -53,12 +55,14 @@ const LITERAL: Readonly<Record<Quoting, RegExp>> = {
 };
 const VARIABLE = /\$(?:[a-zA-Z_]\w*|[\d@*#?$!-]|\{[#!]?\w*:?[-=+?]?|\(\([^'"`()]*\)\))/y;
 const REDIRECTION = /&?[<>]+[&|]?/y;
-/** A here-document, arithmetic, and `$'` with a backslash before its first quote. */
+/**
+ * Matches constructs that this reader does not follow: a here-document, arithmetic, and a `$'...'` that contains `\'`.
+ */
 const NOT_UNDERSTOOD = /<<(?!<)|\$?\(\(|\$\[|\$'[^']*\\'/y;
 const UNPROTECTED_TOKEN =
   /(?<end>[\n;&|()`])|(?<blank>[ \t<>])|['"\\]|\$\{?\w*|(?<literal>[^ \t\n;&|<>()`'"\\$]+)/g;
 
-/** The words of each simple command, also of those in substitutions. */
+/** Returns the words of each simple command in a shell command, including the commands inside substitutions. */
 export function readLiteralWords(text: string): WordList[] {
   return new WordReader(text).read();
 }
@@ -100,10 +104,11 @@ class WordReader {
 
   #isNotUnderstood(character: string): boolean {
     const { quoting, closing, braces, word } = this.#level;
-    // A shell looks for the closing backtick, and removes backslashes, before it reads the quotes between.
+    // Inside backticks, a shell first finds the closing backtick and removes backslashes, and only then reads quotes.
+    // This reader makes a single pass, so it cannot follow a backslash or a quoted backtick there.
     const isHidden = character === '\\' || (character === '`' && (quoting !== 'none' || closing !== '`'));
     if (isHidden && (closing === '`' || this.#outer.some((level) => level.closing === '`'))) return true;
-    // A pattern of `case` ends with a parenthesis that closes nothing.
+    // A pattern of `case` ends with an unmatched `)`, which would be mistaken for the end of the substitution.
     if (closing !== undefined && word?.text === 'case') return true;
     if (braces > 0 && character !== '}' && character !== '$') return true;
     return quoting !== 'single' && this.#measure(NOT_UNDERSTOOD) > 0;
@@ -155,7 +160,7 @@ class WordReader {
     const next = this.#text.charAt(this.#at + 1);
     if (next === '(') this.#openLevel(')', 2);
     else if (this.#level.quoting === 'none' && (next === "'" || next === '"')) this.#addExpansion(1);
-    // A shell joins a continued line before it reads what follows the dollar sign.
+    // A shell removes a backslash and line break before it reads what follows `$`, so this may begin a substitution.
     else if (this.#text.startsWith('\\\n', this.#at + 1)) this.#readUnprotected(this.#text.length);
     else this.#addLiteral(1);
   }
@@ -196,7 +201,8 @@ class WordReader {
 
   #readSeparator(character: string): void {
     const level = this.#level;
-    // The receiver is still to come after `|&`, and after a line break that follows a pipe.
+    // After `|&`, or a line break that follows `|`, the command that reads the pipe is still to come, so no new command
+    // begins here.
     if (level.list.isCommand && level.list.words.length === 0 && /[&\n]/.test(character)) return;
     const next = this.#addList({ isCommand: true, receiver: level.list.receiver });
     if (character === '|' && this.#text.charAt(this.#at + 1) !== '|') {
@@ -205,7 +211,10 @@ class WordReader {
     level.list = next;
   }
 
-  /** The commands whose output a pipe gets here: the last one, or those of the group `{ …; }` that it closes. */
+  /**
+   * Returns the commands whose output goes into the pipe at this position: the last command, or all commands of a group
+   * `{ ...; }` that has just ended.
+   */
   #findWriters(): WordList[] {
     const { list } = this.#level;
     if (list.words[0]?.text !== '}') return [list];
@@ -267,7 +276,7 @@ class WordReader {
     this.#at += length;
   }
 
-  /** The length of what a sticky pattern matches here, or 0. */
+  /** Returns the length of what a sticky pattern matches at the current position, or 0. */
   #measure(pattern: RegExp): number {
     pattern.lastIndex = this.#at;
     return pattern.test(this.#text) ? pattern.lastIndex - this.#at : 0;

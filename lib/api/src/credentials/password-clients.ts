@@ -1,15 +1,19 @@
-// The clients that take a password by a short option, which means something else to other programs.
+// Lists the client programs that take a password with a short option, as in `mysql -pSECRET`. The same option means
+// something else to other programs, so the option alone does not reveal a credential.
 import { fileNameOf } from '../paths/executable-path.ts';
 import { findProgramWords, isWrapper } from '../shell/known-programs.ts';
 
 /** How a client takes its password. */
 export interface Client {
   readonly name: RegExp;
-  /** Matches the option at the start of a word, also after switches as in `-rP`. The value follows in that word, or is the next word. */
+  /**
+   * Matches the password option at the start of a word, also after other flags as in `-rP`. The value is the rest of
+   * that word, or the next word.
+   */
   readonly option: RegExp;
-  /** Without an attached value, the client asks for the password. */
+  /** Set if the password must be attached to the option, as in `-pSECRET`. The next word is then never the password. */
   readonly isAttachedOnly?: true;
-  /** The value begins with a user's name and this character. */
+  /** The character between the user and the password, if the option takes both, such as `:` in `-u USER:PASSWORD`. */
   readonly afterUser?: string;
 }
 
@@ -40,14 +44,20 @@ const CLIENTS: readonly Client[] = [
   { name: /^(?:smbclient)$/, option: /^-U/, afterUser: '%' },
   { name: /^(?:sqlplus|expdp|impdp)$/, option: /^\w+\/(?=.+@)/, isAttachedOnly: true },
 ];
-/** The alternatives of a regular expression. */
+/** The names of all these clients, as alternatives for use in a regular expression. */
 export const CLIENT_NAMES = CLIENTS.map(({ name }) => name.source.slice(1, -1)).join('|');
 const ANY_CLIENT = new RegExp(`^(?:${CLIENT_NAMES})$`);
-/** Their `-p` is a port or a switch, also below sshpass, and their first operand is a host of any name. */
+/**
+ * Matches ssh and related programs. Their `-p` is never a password, even after `sshpass`, and their first operand is a
+ * host, which may be named like a client.
+ */
 const REMOTE_SHELL = /^(?:autossh|rsync|scp|sftp|ssh|ssh-copy-id)$/;
 const HOST_OR_USER_OPTION = /^(?:-[dhHuU]|--host)$/;
 
-/** For each word of a command, the clients whose option it may be. A client can follow any wrapper. */
+/**
+ * Returns, for each word of a command, the known clients that are named before it and whose option it may be. A client
+ * is recognized at any position, because any program can be a wrapper that starts it.
+ */
 export function findClients(words: readonly string[]): (readonly Client[])[] {
   const byWord: (readonly Client[])[] = [];
   let clients: readonly Client[] = [];
@@ -61,7 +71,10 @@ export function findClients(words: readonly string[]): (readonly Client[])[] {
   return byWord;
 }
 
-/** In `redis-cli -h mongo`, the name of a client is that of a host. In `sudo -H mysql`, it is not. */
+/**
+ * Whether a word that is named like a client is really a host or a user, as `mongo` is in `redis-cli -h mongo`. In
+ * `sudo -H mysql`, by contrast, `mysql` is the program.
+ */
 function isHostOrUser(words: readonly string[], index: number): boolean {
   const previous = words[index - 1] ?? '';
   if (!HOST_OR_USER_OPTION.test(previous)) return REMOTE_SHELL.test(previous);

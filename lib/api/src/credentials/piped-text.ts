@@ -1,25 +1,28 @@
-// Follows the text of `echo`, `printf` or a here-string to the commands that receive it. The receiver decides whether
-// that text is a shell command, a credential or other data. A text that passes through a file is not followed.
+// Follows the output of `echo` or `printf`, or a here-string, to the commands that read it. The reading command decides
+// whether that output is a shell command, a credential or other data. Output that passes through a file is not
+// followed.
 import { fileNameOf } from '../paths/executable-path.ts';
 import { findProgramWords, namesShell } from '../shell/known-programs.ts';
 import { EXPANSION, type WordList } from './literal-words.ts';
 
 export interface PipedText {
-  /** Which words of the command are passed on. */
+  /** The indexes of the words that the command prints. */
   readonly indexes: readonly number[];
-  /** Which word is a format of `printf` that puts those words into another text. */
+  /** The index of the format of `printf`, if that format embeds the printed words in further output. */
   readonly formatAt?: number;
-  /** The words of each later command of the pipeline, and of a command around it. */
+  /**
+   * The words of each command that receives the output: the rest of the pipeline, and a command that substitutes it.
+   */
   readonly receivers: readonly (readonly string[])[];
 }
 
-/** Bounds the work for a long pipeline. */
+/** The most receiving commands that are followed. It bounds the work for a long pipeline. */
 const MAX_RECEIVERS = 8;
-/** As in `bash -eo pipefail`. */
+/** Matches a shell option that takes the next word as its value, such as `-eo` in `bash -eo pipefail`. */
 const VALUED_OPTION = /^[-+][a-z]*[oO]$/;
 const PLAIN_FORMAT = /^%[bs](?:\\n)?$/;
 
-/** Undefined if the command prints none of its words, or if no command receives them. */
+/** Returns which words a command prints and which commands receive them, or undefined if there are none of either. */
 export function findPipedText(list: WordList): PipedText | undefined {
   if (list.receiver === undefined) return undefined;
   const printed = list.isCommand ? findPrinted(textsOf(list)) : { indexes: [0] };
@@ -31,7 +34,7 @@ export function findPipedText(list: WordList): PipedText | undefined {
   return { ...printed, receivers };
 }
 
-/** The indexes of the words that a known shell gets as its commands. */
+/** Returns the indexes of the words that are piped into a shell as its commands, as in `echo 'ls /' | sh`. */
 export function findPipedCommands(piped: PipedText | undefined): readonly number[] {
   if (piped?.receivers.some(runsInput) !== true) return [];
   return piped.formatAt === undefined ? piped.indexes : [piped.formatAt];
@@ -49,9 +52,12 @@ function findPrinted(words: readonly string[]): Omit<PipedText, 'receivers'> | u
   return { indexes: indexes.slice(1), formatAt: first };
 }
 
-/** A shell with a script or a constant command leaves its input to that, which may read a passphrase. */
+/**
+ * Whether a command starts a shell that runs its standard input. A shell that is given a script or a fixed command does
+ * not: it passes the input on, which may be a passphrase.
+ */
 function runsInput(words: readonly string[]): boolean {
-  // Any program can be a wrapper, as `ssh HOST sh` is.
+  // The shell is looked for in every word, because any program can be a wrapper, as in `ssh HOST sh`.
   const shellAt = words.findLastIndex(
     (word, index) => namesShell(word) || word === 'eval' || (index === 0 && /^(?:\.|source)$/.test(word)),
   );

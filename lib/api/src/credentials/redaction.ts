@@ -1,9 +1,8 @@
-// Redacts the credentials in the arguments of an exec. The agent calls `redactArguments` where it decodes the kernel's
-// record, so no later part sees a credential that it recognizes.
-//
-// A shell command is divided into words, and a word can be the shell command of a second shell. So the search descends from
-// text to words, and each level returns a mask of its text: which characters are hidden, and why. Quotes, operators,
-// expansions and the names of programs belong to no literal value, so they stay.
+// Redacts the credentials in the arguments of an exec. The agent calls `redactArguments` as soon as it decodes the
+// kernel's record, so no later code sees a credential that is recognized here.
+// A shell command is split into words, and a word can in turn be the command of a second shell, so the search is
+// recursive. Each level returns a "mask", which says for each character whether it is hidden, and why. Quotes,
+// operators, expansions and program names are never hidden.
 import { displayExecutable, fileNameOf } from '../paths/executable-path.ts';
 import { PLACEHOLDER, type Quoting } from '../shell/placeholders.ts';
 import { findProgramWords, isMultiCall, isShell, namesShell } from '../shell/known-programs.ts';
@@ -17,33 +16,43 @@ import { findInWord } from './word-places.ts';
 
 declare const redacted: unique symbol;
 
-/** Arguments as a record has them. Only {@link redactArguments} returns this type. */
+/**
+ * The redacted arguments of an exec, as they are stored in a record. Only {@link redactArguments} returns this type.
+ */
 export type RedactedArguments = readonly string[] & { readonly [redacted]: true };
 
-/** The credentials of one container. */
+/** The credentials from a container's environment variables, which are redacted wherever they appear. */
 export interface KnownValues {
-  /** @param text one character for each byte. If it is cut, it can end with the start of a value. */
+  /**
+   * Returns the ranges of `text` that hold one of the credentials.
+   * @param text a string with one character for each byte. If `isCut` is set, it may end in the middle of a credential.
+   */
   findIn(text: string, facts: { readonly isCut: boolean }): Span[];
 }
 
-/** The kernel reports at most 1 KiB of arguments, and an escaped byte takes four characters. */
+/**
+ * The longest recorded argument. The kernel reports at most 1 KiB of arguments, and an escaped byte takes 4 characters.
+ */
 export const MAX_ARGUMENT_CHARACTERS = 4096;
-/** Shell commands within one another. A deeper one is searched as a single word. */
+/** The deepest nesting of shell commands that is split into words. A deeper command is searched as a single word. */
 const MAX_DEPTH = 4;
 
-/** Why a character is hidden. The higher reason wins. */
+/**
+ * The reasons for hiding a character: it is part of a credential from the environment (`byValue`), or stands where a
+ * credential is expected (`byPlace`). If both apply, the higher number wins.
+ */
 const HIDDEN = { no: 0, byValue: 1, byPlace: 2 } as const;
 type Mask = Uint8Array;
 
 /**
- * What a program does with a word. `code` is that of an interpreter: like a shell command it is no literal value, but its
- * words name no programs.
+ * What a word of a command is used as. `code` is the inline code of an interpreter, as in `python -c CODE`. It is split
+ * into words like a shell command, but none of its words is taken for a program.
  */
 type Role = 'program' | 'shellCommand' | 'code' | 'data';
 
 interface Search {
   readonly known: KnownValues | undefined;
-  /** The text, or the last word, was longer. */
+  /** Whether the searched string, or the last of the searched words, was truncated. */
   readonly isCut: boolean;
   readonly depth: number;
 }
@@ -54,10 +63,10 @@ const JSON_START = /^[\s[]*\{\s*["']/;
 const SHELL_SYNTAX = /[ \t\n;&|(`]/;
 
 /**
- * The arguments of an exec for its record, with a redaction mark in place of each credential.
- * @param bytes each argument ends with a zero byte
- * @param exec if the container's environment is `unknown`, any argument but the first could be
- * a credential, so they are withheld, and count as cut.
+ * Returns the arguments of an exec as they are recorded, with each credential replaced by a marker.
+ * @param bytes the arguments, each terminated by a zero byte
+ * @param exec if `known` is `unknown`, any argument after the first could be a credential from the environment. Such
+ * arguments are not returned, and are reported as truncated.
  */
 export function redactArguments(
   bytes: Uint8Array,
@@ -70,18 +79,22 @@ export function redactArguments(
     readonly known: KnownValues | 'unknown' | undefined;
   },
 ): { readonly arguments?: RedactedArguments; readonly argumentsTruncated?: true } {
-  // Arguments need not be UTF-8, and the kernel can cut one within a character.
+  // Latin-1 keeps every byte. Arguments need not be UTF-8, and the kernel can truncate one in the middle of a
+  // character.
   const command = Buffer.from(bytes).toString('latin1').split('\0').slice(0, -1);
   if (known === 'unknown' && command.length > 1) return { argumentsTruncated: true };
   const escape = (part: string): string => displayExecutable(Buffer.from(part, 'latin1'), 'file');
   const marked = known === 'unknown' ? command : redactCommand(command, { ...exec, known });
   const recorded: readonly string[] = marked.map((each) => toRecordedArgument(each, escape));
-  // A redaction mark can be longer than its value.
+  // The marker for a credential can be longer than the credential, so the result can exceed the limit.
   if (recorded.some(({ length }) => length > MAX_ARGUMENT_CHARACTERS)) return { argumentsTruncated: true };
   return { arguments: recorded as RedactedArguments };
 }
 
-/** The same for a command that is text, as an earlier release has recorded it. A redacted command stays as it is. */
+/**
+ * Redacts the credentials in a command that is already decoded, such as one that an earlier release recorded. A command
+ * that already contains a redaction marker is returned unchanged.
+ */
 export function redactCommand(
   command: readonly string[],
   exec: {
@@ -93,7 +106,7 @@ export function redactCommand(
   return replaceCredentials(command, exec, toMark);
 }
 
-/** The same for an entry of `allowedShellCommands`. A value that has a placeholder is no credential. */
+/** Redacts the credentials in an entry of `allowedShellCommands`. A value with a placeholder is left as it is. */
 export function redactShellEntry(entry: string): string {
   const exec = { executablePath: '/bin/sh', isCut: false };
   const [, , shown = ''] = replaceCredentials(['sh', '-c', entry], exec, (written, quoting, foundBy) =>
@@ -102,7 +115,10 @@ export function redactShellEntry(entry: string): string {
   return shown;
 }
 
-/** The credentials that a value names, as the password of `DATABASE_URL` or an option in `JAVA_OPTS`. */
+/**
+ * Returns the credentials inside a variable's value, such as the password in `DATABASE_URL` or an option in
+ * `JAVA_OPTS`.
+ */
 export function findCredentialsIn(value: string): string[] {
   const search = { known: undefined, isCut: false, depth: 1 };
   const masks = [
@@ -118,7 +134,8 @@ function replaceCredentials(
   replace: typeof toMark,
 ): readonly string[] {
   const search = { known, isCut, depth: 0 };
-  // The caller chooses the first argument. Only a multi-call binary goes by it.
+  // The caller can pass any name as the first argument, so a shell is recognized by its file instead. Only a multi-call
+  // binary such as busybox acts on that name.
   const isShellFile = isShell(executablePath) && !isMultiCall(executablePath);
   const words = isShellFile ? ['sh', ...command.slice(1)] : command;
   if (command.length < 2 || command.some(hasMark) || !isWorthSearching(words.join(' '), search))
@@ -143,7 +160,7 @@ function replaceCredentials(
 
 function isWorthSearching(text: string, search: Search): boolean {
   if (mayHoldCredential(text)) return true;
-  // Quoting can change how a value is written.
+  // Quotes and backslashes can change how a known credential is written, so such a string is always searched.
   return search.known !== undefined && (/['"\\]/.test(text) || search.known.findIn(text, search).length > 0);
 }
 
@@ -175,7 +192,7 @@ function findRoles(words: readonly string[]): Role[] {
       /^-[a-zA-Z]?[ceEr]$/.test(words[index - 1] ?? '')
     )
       roles[index] = 'code';
-    // Any program can be a wrapper, as `kubectl exec POD -- sh -c …` is.
+    // A shell is looked for in every word, because any program can be a wrapper, as in `kubectl exec POD -- sh -c ...`.
     const name = fileNameOf(word);
     hasShell = !awaitsCommand && (hasShell || namesShell(word) || TAKES_COMMAND_OPTION.test(name));
     runsOperands ||= RUNS_OPERANDS.test(name);
@@ -184,7 +201,7 @@ function findRoles(words: readonly string[]): Role[] {
   return roles;
 }
 
-/** A word in which nothing is hidden has no mask. */
+/** Returns, for each word of a command, which characters to hide, or undefined if the word has no credential. */
 function maskWords(
   words: readonly string[],
   roles: readonly Role[],
@@ -204,7 +221,7 @@ function maskWord(word: string, role: Role, search: Search): Mask | undefined {
   if (role === 'program' || !isWorthSearching(word, search)) return undefined;
   const mayDescend = search.depth < MAX_DEPTH;
   if (role !== 'data' && mayDescend) return maskText(word, role, search);
-  // Data can be a shell command too, for a program that is not known to run it.
+  // A word with blanks may be a command for a program that is not known to run one, so it is also split into words.
   const ofWords =
     mayDescend && /[ \t\n]/.test(word) && !JSON_START.test(word) ? maskText(word, 'code', search) : undefined;
   const ofValues = hide(word, ofWords, search.known?.findIn(word, search) ?? [], HIDDEN.byValue);
@@ -213,9 +230,11 @@ function maskWord(word: string, role: Role, search: Search): Mask | undefined {
 
 function maskText(text: string, role: 'shellCommand' | 'code', search: Search): Mask | undefined {
   const mask = new Uint8Array(text.length);
-  // An application that does not quote a value can spread it over several words.
+  // If an application does not quote a credential that contains blanks, the credential spans several words. So known
+  // credentials are also looked for in the whole string.
   const spread = hide(text, undefined, search.known?.findIn(text, search) ?? [], HIDDEN.byValue);
-  // The text can be cut between the quotes and the backslash of `'\''`.
+  // The string may be truncated inside an escaped quote, `'\''`. Trailing quotes and backslashes are therefore skipped
+  // when deciding whether the last word is incomplete.
   const cutAt = search.isCut ? text.search(/(?<!['"\\])['"\\]*$/) : Infinity;
   for (const list of readLiteralWords(text)) {
     const { words, isCommand } = list;
@@ -238,7 +257,10 @@ function maskText(text: string, role: 'shellCommand' | 'code', search: Search): 
   return mask.some(Boolean) ? mask : undefined;
 }
 
-/** `printf` and `echo` print `\n` as a line break. The result has the same length, and the same known values. */
+/**
+ * Replaces each `\n` with a blank and a line break, because `printf` and `echo` print it as a line break. The length of
+ * the string stays the same, and a `\n` inside a known credential is left alone.
+ */
 function withLineBreaks(text: string, search: Search): string {
   const known = search.known?.findIn(text, search) ?? [];
   return text.replaceAll(/\\./g, (escape, at: number) =>

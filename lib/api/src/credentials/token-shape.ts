@@ -1,5 +1,6 @@
-// Recognizes a token by its shape, where no known place shows it. This guards only the way into a policy. An agent never
-// redacts by shape, because an attacker's encoded payload looks the same, and a responder needs it.
+// Recognizes a token by its random look, where its position does not reveal it. This is used only for commands that go
+// into a policy. An agent never redacts by look, because an attacker's encoded payload looks the same, and an incident
+// responder needs to see it.
 
 /** The settings that hold commands. */
 interface CommandLists {
@@ -7,31 +8,39 @@ interface CommandLists {
   readonly allowedCommands?: readonly { readonly command: readonly string[] }[];
 }
 
-/** A clause about an entry. */
+/** The warning for a command that is about to be allowed and seems to contain a token. */
 export const TOKEN_CAVEAT =
   'a value in the command looks like a token, and is visible to everybody who can read the policy; if the value is a credential, write {}{} in its place, or pass it in an environment variable or a file';
 
-/** They can look random, and are no secrets. */
+/** Match the parts of a command that can look random but are not secret. They are removed before the search. */
 const PUBLIC_PARTS = {
-  /** `3f2b8c1e-9d4a-4e7b-a1c6-5e8f0d2b7a93` */
+  /** A UUID, such as `3f2b8c1e-9d4a-4e7b-a1c6-5e8f0d2b7a93`. */
   uuid: /[\da-f]{8}(?:-[\da-f]{4}){3}-[\da-f]{12}/gi,
-  /** `sha256:9f86d0…`, or `sha512-z4PhNX…==` */
+  /** A digest that names its algorithm, such as `sha256:9f86d0…` or `sha512-z4PhNX…==`. */
   digest: /\b(?:sha-?(?:1|224|256|384|512)|md5|blake[23][bs]?)[:=/-](?:[\da-f]{32,}\b|[a-z\d+/]{22,})/gi,
-  /** `d1x7k2q9zb4w8m3f.example.net:8443` in a URL. Some clients take a token there, as in `slack://TOKEN/channel`. */
+  /**
+   * The host of a URL, such as `d1x7k2q9zb4w8m3f.example.net:8443`. It must contain a dot, because some clients take a
+   * token in place of the host, as in `slack://TOKEN/channel`.
+   */
   host: /(?<=:\/\/|@)[a-z\d-]+(?:\.[a-z\d-]+)+(?::\d+)?(?=[/\s'"?]|$)/g,
-  /** `.io` in `example.io/hooks` */
+  /** The top-level domain before a path, such as `.io` in `example.io/hooks`. */
   topLevelDomain: /\.[a-z]+(?::\d+)?(?=\/)/g,
-  /** `-k` in `-kVALUE` */
+  /** A short option before an attached value, such as `-k` in `-kVALUE`. */
   option: /(?<![^\s'"])-[a-z]/gi,
 } as const;
 
-/** Letters and digits, with the further characters of base64, also of its form for URLs. */
+/** Matches at least 16 characters of the Base64 alphabet, including its variant for URLs. */
 const ENCODED_RUN = /[\w+/-]{16,}/g;
 const PART = /[a-z\d]+/gi;
 const MIN_CHARACTERS = 16;
-/** Of the pairs of adjacent characters, about 0.7 are odd in base64, 0.5 in random letters, and 0.1 in names. */
+/**
+ * The share of unusual pairs of adjacent characters from which a string counts as random. That share is about 0.7 in
+ * Base64, 0.5 in random letters, and 0.1 in names.
+ */
 const MIN_ODD_SHARE = 0.4;
-/** A hexadecimal counter, such as `000000010000000A000000FF`, has fewer different characters. */
+/**
+ * The fewest different digits in a random hexadecimal token. A counter such as `000000010000000A000000FF` has fewer.
+ */
 const MIN_HEX_VARIETY = 9;
 /** Each letter, and the letters that often follow it in English words. */
 const FOLLOWERS =
@@ -44,8 +53,8 @@ const USUAL_PAIRS: ReadonlySet<string> = new Set(
 );
 
 /**
- * The parts of a text that look like random tokens. This is a guess: it misses short tokens, passwords that people have
- * chosen, and a random text that happens to resemble words. It also finds public keys, and hashes without a prefix.
+ * Returns the parts of a string that look like random tokens. This is a guess. It misses short tokens, passwords that
+ * people have chosen, and random strings that resemble words. It also reports public keys, and hashes without a prefix.
  */
 export function findTokens(text: string): string[] {
   if (text.search(ENCODED_RUN) < 0) return [];
@@ -54,7 +63,7 @@ export function findTokens(text: string): string[] {
   return (rest.match(ENCODED_RUN) ?? []).flatMap(splitAtWords).filter(isRandom);
 }
 
-/** The tokens in the entries for commands. */
+/** Returns the values that look like tokens in `allowedShellCommands` and `allowedCommands`. */
 export function findListedTokens({
   allowedShellCommands = [],
   allowedCommands = [],
@@ -62,7 +71,7 @@ export function findListedTokens({
   return [...allowedShellCommands, ...allowedCommands.flatMap(({ command }) => command)].flatMap(findTokens);
 }
 
-/** What remains of `/services/T1/x9Qz` without its words: `T1/x9Qz`. */
+/** Removes ordinary words from a string, and returns the pieces between them. `/services/T1/x9Qz` gives `T1/x9Qz`. */
 function splitAtWords(run: string): string[] {
   const isWord = (part: string): boolean =>
     /^[a-z]{3,}$/i.test(part) && countOddPairs(part) <= part.length / 8;
@@ -73,7 +82,8 @@ function splitAtWords(run: string): string[] {
 function isRandom(stretch: string): boolean {
   const parts = stretch.match(PART) ?? [];
   if (parts.some((part) => isRandomHex(part) || hasManyOddPairs([part]))) return true;
-  // Short parts count together only in base64. Those of `web-7d9f8b6c5d-x2k4p` are a generated name.
+  // Several short parts are checked together only if they mix upper and lower case, as Base64 does. Otherwise a
+  // generated name such as `web-7d9f8b6c5d-x2k4p` would count as a token.
   const changesOfCase = stretch.match(/[a-z]\d*[A-Z]/g) ?? [];
   return changesOfCase.length >= 2 && hasManyOddPairs(parts);
 }

@@ -1,5 +1,5 @@
-// The places of credentials that one word shows by itself: as `NAME=VALUE`, a header, a URL, JSON or SQL. The word has no
-// shell quoting any more.
+// Finds the credentials that a single word reveals by its form, such as `PASSWORD=VALUE`, a header, a URL, JSON or SQL.
+// Each such form is called a "place". Shell quoting has already been removed from the word.
 import { credentialKindOf } from '../shell/credential-names.ts';
 import {
   type CredentialPlace,
@@ -9,26 +9,26 @@ import {
   type Span,
 } from './credential-values.ts';
 
-/** The name of a credential within a word. */
+/** A name that suggests a credential, such as `password`, with what surrounds it in a word. */
 interface NameInWord {
-  /** The character before the name. Empty if the name begins the word, or a value as in `--env=TOKEN=…`. */
+  /** The character before the name. It is empty if the name begins the word or follows `=`, as in `--env=TOKEN=…`. */
   readonly before: string;
   readonly name: string;
   readonly separator: string;
-  /** What follows the separator. */
+  /** The rest of the word after the separator. */
   readonly rest: string;
 }
 
 interface NamedPlace extends CredentialPlace {
   readonly matches: (found: NameInWord) => boolean;
-  /** Where the value lies in `rest`. */
+  /** Returns the range of `rest` that holds the value. */
   readonly measure: (found: NameInWord) => Span;
 }
 
 interface PatternPlace extends CredentialPlace {
-  /** Its first group is the credential. */
+  /** Matches the credential with its context. The first capture group is the credential itself. */
   readonly pattern: RegExp;
-  /** The same at the end of a word that the kernel has cut. */
+  /** Matches the credential at the end of a word that the kernel has truncated, where the rest is missing. */
   readonly cutPattern?: RegExp;
   readonly accepts?: (value: string) => boolean;
 }
@@ -36,14 +36,17 @@ interface PatternPlace extends CredentialPlace {
 const NAME_AND_SEPARATOR = /(?<![\w.-])([\w.-]+)(["'\]]{0,2} ?(?:=>|[=:]) *)/g;
 const SCHEME = /^(?:basic|bearer|token|apikey)(?: +|$)/i;
 const QUOTED_VALUE = /^(?:"(?:[^"\\]|\\.)*|'(?:[^'\\]|\\.)*)/s;
-/** The next field of a form, or of a connection string. */
+/** Matches the start of the next field in a form or a connection string, such as `&user=`. */
 const NEXT_FIELD = /[&; ][a-zA-Z_]{2,}=/;
 const FIELD_NAME = /^[a-zA-Z][a-z_]+$/;
 const HEADER_NAME = /^(?:-H)?(?:x-|(?:proxy-)?authorization$|cookie$|private-token$)/i;
-/** Each `pattern` below needs one of these. */
+/** Matches the characters of which every `pattern` in `PATTERN_PLACES` needs one. Words without them are skipped. */
 const PATTERN_HINT = /[@'"]/;
 
-/** The first place that matches decides where a value ends. */
+/**
+ * The forms in which a value follows the name of a credential. The first form that matches decides where the value
+ * ends.
+ */
 const NAMED_PLACES: readonly NamedPlace[] = [
   {
     name: 'a field of a form',
@@ -89,7 +92,7 @@ const NAMED_PLACES: readonly NamedPlace[] = [
     example: 'mount -o user=app,password=VALUE,ro /mnt',
     matches: ({ before, separator, rest }) => {
       const hasOwnNames = /^[{[]/.test(rest);
-      // Words between blanks are read like those of a shell command.
+      // A `NAME=VALUE` after a blank is skipped here, because it is found when the string is split into words.
       const isOwnWord = /[ \t\n]/.test(before) && separator === '=';
       return !hasOwnNames && !isOwnWord && before !== '/';
     },
@@ -101,7 +104,7 @@ const PATTERN_PLACES: readonly PatternPlace[] = [
   {
     name: 'the password of a URL',
     example: 'pg_dump postgres://app:VALUE@db/shop',
-    // It ends at the last `@` before the path, or else holds a slash.
+    // The password ends at the last `@` before the path. The second alternative is for a password that contains `/`.
     pattern: /:\/\/[^/: [?"]*:([^/ ]+(?=@)|(?!\d+[/?])[^@ ]{1,128}(?=@))/dg,
     cutPattern: /:\/\/[^/: [?"]*:((?!\d+[/?])[^@ ]{1,128})$/dg,
   },
@@ -136,7 +139,7 @@ const PATTERN_PLACES: readonly PatternPlace[] = [
 
 export const WORD_PLACES: readonly CredentialPlace[] = [...NAMED_PLACES, ...PATTERN_PLACES];
 
-/** The credentials in the {@link WORD_PLACES} of a word. They can overlap. */
+/** Returns the ranges of a word that hold a credential in one of the {@link WORD_PLACES}. The ranges can overlap. */
 export function findInWord(word: string, { isCut }: { readonly isCut: boolean }): Span[] {
   const spans = findNamedValues(word);
   if (!isCut && !PATTERN_HINT.test(word)) return spans;
@@ -177,7 +180,7 @@ function isInQuery({ before }: NameInWord): boolean {
   return before === '?' || before === '&';
 }
 
-/** As `auth:8080` and `registry/token:latest`. */
+/** Whether a name and a colon belong to a host or an image, such as `auth:8080` or `registry/token:latest`. */
 function isHostOrImage({ before, name, separator }: NameInWord): boolean {
   return separator === ':' && !HEADER_NAME.test(name) && before !== '{' && before !== ',';
 }
@@ -187,7 +190,7 @@ function upTo(delimiter: RegExp, text: string, start = 0): Span {
   return { start, end: length < 0 ? text.length : start + length };
 }
 
-/** Where the credential begins in a value that may begin with `Bearer ` or the like. */
+/** Returns the index at which a credential begins, after skipping a scheme such as `Bearer ` at `start`. */
 export function skipScheme(text: string, start: number): number {
   return start + (SCHEME.exec(text.slice(start))?.[0].length ?? 0);
 }
