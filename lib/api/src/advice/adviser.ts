@@ -1,5 +1,6 @@
-// The one function that says what can be done about violations: their facts, and their options, narrowest first. Commands
-// and the browser page only format its answer, and places.ts says which options each of them may use.
+// Works out what a user can do about a violation: its cause, whether it looks like an attack, and the changes of the
+// policy that would resolve it. Those changes are called "options", and the narrowest comes first. Commands and the
+// browser page only format this answer. places.ts says which options each of them may show or apply.
 import { type ShellStart, toReportedStart } from '../learning/shell-starts.ts';
 import { isTrial, managerOf } from '../policy/applied-policies.ts';
 import { rulesForRecord } from '../policy/effective-rules.ts';
@@ -28,29 +29,46 @@ import {
 
 export type { AdvisedExec };
 
-/** What can be done about one exec under one policy. Its texts are clauses, and can quote a tenant's paths and texts. */
+/**
+ * What a user can do about one exec under one policy. The messages are clauses, and can contain a tenant's paths and
+ * shell commands.
+ */
 export interface Advice<Exec extends AdvisedExec = AdvisedExec> extends Question {
   readonly exec: Exec;
-  /** Whom an exception covers. Undefined: an option goes into the policy's own rules. */
+  /**
+   * The workload or image that an exception would name. If it is undefined, a change goes into the policy's own rules.
+   */
   readonly scope: NarrowScope | undefined;
   readonly isAllowed: boolean;
-  /** If it is set, the response to an attack comes before the options. */
+  /** The reason why the exec may be an attack. If it is set, how to respond to an attack is shown before any option. */
   readonly suspicion: Suspicion | undefined;
-  /** Such a program shares no command with another one. */
+  /**
+   * Whether the program descends from a shell of the application that is a violation too. Such a program is never
+   * combined with other programs in one suggested command.
+   */
   readonly isFromApplicationShell: boolean;
-  /** With the narrowest change and its cost. Undefined if the exec needs only its path listed. */
+  /**
+   * Why the exec is a violation, with the narrowest fix and its risks. Undefined if the exec is allowed, or if listing
+   * its path is enough.
+   */
   readonly cause: string | undefined;
-  /** How to change the application instead of the policy, or else what to know about the change. */
+  /**
+   * How to change the application instead of the policy. If no such way is known, a warning about the policy change.
+   */
   readonly hint: string | undefined;
-  /** For a shell of the application: its entry, which it shares with the starts that differ only in values. */
+  /**
+   * The suggested rule, if the application started a shell. Shell commands that differ only in values share one rule.
+   */
   readonly entry: OfferedEntry | undefined;
   readonly options: readonly Option[];
 }
 
-/** The only advice where no narrow option exists. That page has the command, and its cost. */
+/**
+ * The advice for a shell command that no narrow rule can allow. The manual's page has the wider rules and their risks.
+ */
 export const LAST_RESORT_PAGE =
   'for other ways to allow it, see the manual: docs/reference/remedies.md#texts-that-no-entry-can-list';
-/** What the user consents to by recording arguments, as a clause. */
+/** The risk that a user accepts by recording the arguments of violations, as a clause. */
 export const RECORDING_COST =
   'arguments can contain secrets, and everybody who can read violations sees them';
 const ANY_CODE = 'any process that can write to that directory can run any native code';
@@ -59,7 +77,7 @@ const LISTS_ANY_TEXT =
 
 type CauseAndOptions = Pick<Advice, 'cause' | 'options'>;
 
-/** The advice for each exec, in their order. */
+/** Returns what a user can do about each of the execs, in the same order. */
 export function advise<Exec extends AdvisedExec>(question: Question, execs: readonly Exec[]): Advice<Exec>[] {
   const all = question.policies.flatMap(recordsOf);
   const cases = execs.map((exec) => toCase(question, exec, all));
@@ -80,7 +98,7 @@ export function advise<Exec extends AdvisedExec>(question: Question, execs: read
   });
 }
 
-/** Only the `suspicion` that {@link advise} finds for each exec, in a small part of its time. */
+/** Returns, for each exec, only whether it may be an attack. This is much faster than {@link advise}. */
 export function findSuspicions<Exec extends AdvisedExec>(
   { policy, policies, nowMs }: Question,
   execs: readonly Exec[],
@@ -94,7 +112,10 @@ export function findSuspicions<Exec extends AdvisedExec>(
   });
 }
 
-/** An entry serves all the starts that its exception would cover, so it is the same whichever of them is asked about. */
+/**
+ * Returns the suggested rule for each exec that started a shell. A rule is derived from all shell violations that its
+ * exception would cover, so the suggestion does not depend on which of them the user asks about.
+ */
 function findEntries(cases: readonly Case[]): ReadonlyMap<AdvisedExec, OfferedEntry> {
   const entries = new Map<AdvisedExec, OfferedEntry>();
   const isShellLike = ({ executablePath }: AdvisedExec) => hasShellName(executablePath, 'restricted');
@@ -123,9 +144,13 @@ function findEntries(cases: readonly Case[]): ReadonlyMap<AdvisedExec, OfferedEn
   return entries;
 }
 
-/** If an exec that a user asks about has happened, one of the violations counts it. */
+/**
+ * Converts an exec to a {@link ShellStart}. An exec that a user only asks about gets the count 0: if it has happened,
+ * one of the violations counts it already.
+ */
 function toStart(exec: AdvisedExec, own: readonly ViolationRecord[]): ShellStart {
-  // A preview asks about the violations of other policies too, whose IDs can be equal.
+  // The ID alone is not enough. A preview also asks about the violations of other policies, which can have the same
+  // IDs.
   const record = own.find((each) => each.id === exec.id && isSameExec(each, exec));
   if (record !== undefined) return toReportedStart(record, own);
   return { count: exec.occurrences ?? 0, firstSeen: '', lastSeen: '', children: [], ...exec };
@@ -202,7 +227,9 @@ function answerForText(each: Case, entry: OfferedEntry): CauseAndOptions {
   if (entry.lastResort === undefined || isBesideInjection) return found;
   if (entry.kind === 'unlistable' && !isDeniedToday(each))
     options.push(toOption('lastResort', entry.lastResort));
-  // Texts that vary or are too long can come from a scanner, and so can any text in a trial.
+  // The preview of `--restrict` may allow any shell command for a learned shell, but only if that shell reads its input
+  // or was not recorded. Commands that vary or are too long can come from a vulnerability scanner, and so can any
+  // command that a trial reported.
   const readsInput = entry.kind === 'unlistable' && entry.cause === 'openShell';
   if (exec.isLearned === true && (readsInput || entry.kind === 'unrecorded'))
     options.push(toOption('learnedShell', entry.lastResort));
@@ -213,9 +240,10 @@ function answerForRecording({ policy, exec, rules }: Case): CauseAndOptions | un
   if (exec.arguments !== undefined || isEnabled(rules.executables, 'violationArguments')) return undefined;
   const cause =
     'the policy can allow this program only for specific commands, and the command is unknown because arguments are not recorded';
-  // Monitor mode has to see the weekly tasks too.
+  // In monitor mode, arguments are recorded for a week, so that the workload's weekly tasks are seen too.
   let extent: Option['extent'] = isTrial(policy) || policy.spec.mode === 'monitor' ? '7d' : '24h';
-  // A written Omit can be an exception, which the rules of a cluster policy do not override.
+  // Recording is enabled for the whole cluster policy only if `violationArguments` is unset. An explicit `Omit` can
+  // come from an exception, which would overrule the cluster policy's rules.
   const isUnset = rules.executables?.violationArguments === undefined;
   if (extent === '7d' && isUnset && managerOf(policy) !== undefined && !isTrial(policy)) extent = 'cluster';
   const settings = { violationArguments: 'Record' } as const;
@@ -233,7 +261,8 @@ function answerForFile(each: Case, suspicion: Suspicion | undefined): CauseAndOp
   const settings = joinSettings(restriction ?? {}, remedy.kind === 'change' ? remedy.settings : {});
   const { arguments: _text, ...withoutText } = exec;
   const { caller = '' } = toCallFacts(exec);
-  // A program of `allowedInScripts` may start a shell of that list with any text.
+  // If the caller and the shell are both in `allowedInScripts`, the caller could run any shell command. Listing the
+  // shell there would be no narrow fix, so no option is suggested.
   const isProgram = caller.startsWith('/') && !isLauncher(caller);
   if (remedy.kind === 'allowed' && isProgram && passes(restricted, {}, withoutText)) {
     const why = `the policy cannot limit the shell commands of ${caller}, because that program is in allowedInScripts`;
@@ -246,7 +275,7 @@ function answerForFile(each: Case, suspicion: Suspicion | undefined): CauseAndOp
   return { cause: `${LISTS_ANY_TEXT}; ${describeChange(settings, [])}`, options };
 }
 
-/** The gravest kind that applies. */
+/** Classifies the option that allows a file. If several kinds apply, the riskiest is returned. */
 function kindOfFile(
   { exec, rules, all }: Case,
   settings: Settings,

@@ -1,5 +1,5 @@
 // Decides what `policy allow NAME --from-violations -A` does: which shell commands it allows, why it leaves out the
-// others, and which settings would allow those after a person has read them.
+// others, and which settings would allow those after a person has reviewed them.
 import { finishSteps } from '../base/steps.ts';
 import { findListedTokens } from '../credentials/token-shape.ts';
 import { AFTER_ALL_ENDS, rulesForRecord, withSettings } from '../policy/effective-rules.ts';
@@ -26,21 +26,27 @@ import { offerWithoutTokens, type TokenOffer } from './token-offer.ts';
 export type { WorkloadEvidence };
 
 const PLACE = '--from-violations -A';
-/** The adviser itself refuses these entries, so they must not keep the other entries of their container from being written. */
+/**
+ * The causes for which `advise` already refuses to allow a shell command automatically. Such a command must not keep
+ * the other commands of its container from being allowed.
+ */
 const REFUSED_CAUSES: ReadonlySet<LeftCause> = new Set(['suspected', 'intrusion', 'denied']);
 
 /**
- * Why a shell command is not allowed automatically. These causes only call for a person's review:
- * - `suspected`: it adds to another shell command of its caller. `intrusion` and `denied`: see `Doubt`.
- * - `afterLoss`: it has an operator or a substitution, and the command to which it may add was lost.
- * - `addition`: it adds to a command that only learning, another caller or an earlier revision shows, or to a similar one.
- * - `droppedCaller`: a program that `kubectl exec` has copied into the container has started it.
- * - `token`: only that a constant of the entry looks like a token.
+ * The reason why a shell command is not allowed automatically. With these causes, a person can review and allow it:
+ * - `suspected`: it looks like an injection into another shell command of the same caller.
+ * - `intrusion`: the workload shows signs of an attack.
+ * - `denied`: protect mode has already denied it.
+ * - `afterLoss`: it has an operator or a substitution, and the record of a command that it extends may have been lost.
+ * - `addition`: it extends a command that only learning, another caller or an earlier version shows, or a similar one.
+ * - `droppedCaller`: its caller is a program that was copied into the container, for example with `kubectl exec`.
+ * - `token`: it contains a value that looks like a token, and none of the other causes applies.
  *
  * With these causes, no narrow rule exists:
- * - `noText`: the shell command is not known. `notPlain`: no entry lists it, or its entry has a cost.
+ * - `noText`: the shell command was not recorded.
+ * - `notPlain`: no rule can list it, or the rule would allow much more.
  * - `noScope`: the violation names neither a workload nor an image, so an exception would cover the namespace.
- * - `opensShell` and `tooLarge`: each entry is plain, but not all of them together.
+ * - `opensShell`, `tooLarge`: the container's rules together would allow any command, or exceed a size limit.
  */
 export type LeftCause =
   | 'suspected'
@@ -56,13 +62,13 @@ export type LeftCause =
   | 'opensShell'
   | 'tooLarge';
 
-/** A shell command, or several that differ only in values, which stays a violation. */
+/** A shell command that is not allowed automatically, or several such commands that differ only in values. */
 export interface LeftEntry {
   readonly cause: LeftCause;
   readonly entry: OfferedEntry;
-  /** What allows only this entry. Undefined if no narrow rule exists. */
+  /** The settings that would allow only this shell command, or undefined if no narrow rule exists. */
   readonly settings: Settings | undefined;
-  /** Set if a constant of `settings` looks like a token, whatever the cause. */
+  /** Set if `settings` contain a value that looks like a token, even if the command is left out for another cause. */
   readonly token?: { readonly alternative: TokenOffer | undefined } | undefined;
 }
 
@@ -71,30 +77,30 @@ interface PlainGrant {
   readonly settings: Settings;
 }
 
-/** For the containers that one exception covers. */
+/** What `policy allow --from-violations -A` does for one container of one workload or image, in a single exception. */
 export interface BulkGrant {
   readonly policy: WorkloadPolicy;
   readonly container: string;
   readonly scope: NarrowScope | undefined;
-  /** For all shells of their application, also those without arguments. */
+  /** The advice for every shell that the application started, including those without recorded arguments. */
   readonly steps: readonly Advice[];
-  /** What the bulk grant writes. */
+  /** The shell commands that are allowed automatically. */
   readonly entries: readonly OfferedEntry[];
-  /** They allow `entries`. */
+  /** The settings of the exception, which allow `entries`. */
   readonly settings: Settings;
   readonly left: readonly LeftEntry[];
-  /** The exec that may be an attack, if an entry is left out for the cause `intrusion`. */
+  /** The exec that may be an attack, if a shell command is left out with the cause `intrusion`. */
   readonly intrusion: AdvisedExec | undefined;
 }
 
 /**
- * What the bulk grant does in one namespace. Its `entries` hold no constant that looks like a token. They allow no file,
- * nothing in a workload that has an intruder, and no second command or substitution that was added to a recorded command,
- * also if the status has lost that one.
+ * Returns the exceptions that `policy allow --from-violations -A` writes in one namespace, and what it leaves out.
  *
- * They can hold an intruder's command that resembles no other, or one that adds only an option to a lost command.
- *
- * @param execs the active violations of the policy that have started a shell
+ * The exceptions allow no file, no value that looks like a token, and nothing in a workload with a suspected attack.
+ * They allow no second command or substitution that was injected into a recorded command, even if the status has lost
+ * that record. But they can allow an attacker's command that resembles no other, or that only adds an option to a lost
+ * command.
+ * @param execs the policy's active violations in which a shell was started
  */
 export function findBulkGrants(question: Question, execs: readonly AdvisedExec[]): BulkGrant[] {
   const known = listKnownExecs(question);
@@ -108,7 +114,8 @@ export function findBulkGrants(question: Question, execs: readonly AdvisedExec[]
   if (question.omitsSignedEntries !== true)
     return findBulkGrants({ ...question, omitsSignedEntries: true }, execs);
 
-  // A workload with too many entries must not block the others.
+  // The exceptions do not all fit into the policy. The smallest are added first, so that one workload with too many
+  // shell commands does not block the others.
   const grants: BulkGrant[] = [];
   for (const grant of wanted.toSorted((one, other) => one.entries.length - other.entries.length))
     grants.push(isWithinLimits(question.policy, [...grants, grant]) ? grant : leaveOut(grant, 'tooLarge'));
@@ -116,8 +123,9 @@ export function findBulkGrants(question: Question, execs: readonly AdvisedExec[]
 }
 
 /**
- * An exception for the image of a sidecar would also reach the neighbours in which that sidecar denies. The workloads that
- * still monitor it then get their entries by name.
+ * Returns the execs, changed so that some injected sidecars get an exception for their workload instead of their image.
+ * That is needed if protect mode has denied an exec of the same sidecar in another workload, because an exception for
+ * the image would also weaken that workload.
  */
 function besideDeniedSidecars({ policies }: Question, execs: readonly AdvisedExec[]): AdvisedExec[] {
   const denied = policies.flatMap(recordsOf).filter(({ action }) => action === 'protect');
@@ -162,7 +170,8 @@ function findBulkGrant(
   const entries = written.map(({ entry }) => entry);
   const grant = { policy, container, scope, steps, entries, settings: joinAll(written), left, intrusion };
 
-  // A user may run every printed command, so the entries have to be harmless together too.
+  // A user may also run every `policy allow` that is printed for the commands left out. So the written and the printed
+  // rules must be safe together, and not only one by one.
   const printed = left.filter(({ settings }) => settings !== undefined);
   if (written.length + printed.length === 0) return grant;
   const problem = findJointProblem(first, joinAll([...written, ...printed]));
@@ -175,7 +184,7 @@ function findBulkGrant(
   return { ...grant, left: withoutRefused };
 }
 
-/** The settings that allow the shell commands of one entry. Undefined if one of them needs anything wider. */
+/** Returns the settings that allow exactly the given shell commands, or undefined if one of them needs a wider rule. */
 function findNarrowSettings(steps: readonly Advice[]): Settings | undefined {
   const options = steps.flatMap((step) => listPrinted(step.options, 'left out by -A').slice(0, 1));
   const listsCommand = ({ settings }: Option): boolean =>
@@ -191,7 +200,10 @@ function findToken(entry: OfferedEntry, settings: Settings, { policy, exec }: Ad
   };
 }
 
-/** @param covered all that is known to have run in the containers of the exception */
+/**
+ * Returns the reason why a person should review a shell command although a narrow rule exists, if there is one.
+ * @param covered all known execs of the containers that the exception would cover
+ */
 function findDoubt(
   { starts }: OfferedEntry,
   step: Advice,
@@ -222,7 +234,8 @@ function findJointProblem({ policy, exec, scope }: Advice, settings: Settings): 
   if (scope === undefined) return 'noScope';
   const before = { ...rulesForRecord(policy.spec, exec, AFTER_ALL_ENDS), mode: 'protect' } as const;
   const after = withSettings(before, settings);
-  // A grant adds only entries, and asking about each known shell takes far longer than this test.
+  // Only an entry that accepts any command can give the application a free shell here. Testing for such an entry first
+  // is much faster than `shellAccessOf`, which checks every known shell.
   if (after.executables === undefined || !hasOpenCommand(after.executables)) return undefined;
   if (shellAccessOf([after]) === 'allowed' && shellAccessOf([before]) !== 'allowed') return 'opensShell';
   return undefined;
@@ -241,7 +254,10 @@ function leaveOut(grant: BulkGrant, cause: LeftCause): BulkGrant {
   return { ...grant, entries: [], settings: {}, left: [...unwritten, ...left] };
 }
 
-/** A shell command that may itself be an attack keeps that cause, which matters more to the reader. */
+/**
+ * Removes the suggested settings from a left-out shell command, and gives it a new cause. A command that may be an
+ * attack keeps the cause `suspected`, which matters more to the user.
+ */
 function withoutRule(left: LeftEntry, cause: LeftCause): LeftEntry {
   if (left.settings === undefined) return left;
   return { cause: left.cause === 'suspected' ? left.cause : cause, entry: left.entry, settings: undefined };

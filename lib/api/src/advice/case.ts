@@ -1,4 +1,4 @@
-// What the adviser is asked, and what a policy has for the container of each exec.
+// Defines the input of `advise`, and looks up the rules that a policy has for the container of each exec.
 import { type EffectiveRules, rulesForRecord, withSettings } from '../policy/effective-rules.ts';
 import { type NarrowScope, type PlacedContainer, scopeFor } from '../policy/exceptions/narrow-scope.ts';
 import { asViolation, decideRecorded } from '../policy/recorded-exec.ts';
@@ -11,51 +11,57 @@ import { causeOf } from '../status/violations/violation-alerts.ts';
 import { findRemedy, isOfSameContainer } from './remedy.ts';
 import type { SuspectedExec } from './suspicion.ts';
 
-/** A violation, a start that learning has seen, or an exec that a user asks about. */
+/** An exec on which advice is wanted: a violation, an exec that learning saw, or an exec that a user asks about. */
 export type AdvisedExec = SuspectedExec &
   PlacedContainer &
   Partial<Pick<ViolationRecord, 'id'>> & {
     readonly isLearned?: true;
-    /** The spec of the pod starts the file. */
+    /** Set if the pod's spec itself starts this file. */
     readonly isInSpec?: true;
   };
 
-/** What the proposals and the pods of a namespace add to its violations. */
+/** What the proposals and pods of a namespace show about its workloads, in addition to the violations. */
 export interface WorkloadEvidence {
-  /** The shells that learning has seen, and the files that the policy does not allow. */
+  /** The execs from learning that matter here: the shells, and the files that the policy does not allow. */
   readonly learned: readonly AdvisedExec[];
-  /** See `judgeSession`. */
+  /** Whether only `kubectl exec` can enter the exec's container, because it has no exec probe or hook, for example. */
   readonly isEnteredOnlyBySessions: (exec: AdvisedExec) => boolean;
   /**
-   * When the object of a workload, its pods and its proposals were created. Undefined if the object is missing, or if the
-   * user may not list all of them.
+   * Returns the creation times of a workload's object, its pods and its proposals. Returns undefined if the object is
+   * missing, or if the user may not list all of them.
    */
   readonly listCreationTimes: (workload: WorkloadReference) => readonly (string | undefined)[] | undefined;
 }
 
 export interface Question {
-  /** The policy that would be changed. Its active violations show which texts and directories vary. */
+  /** The policy that would be changed. Its active violations show which shell commands and directories vary. */
   readonly policy: WorkloadPolicy;
-  /** All policies of the namespace. Their violations show what has started an exec. */
+  /** All policies of the namespace. Their violations show which program started an exec. */
   readonly policies: readonly WorkloadPolicy[];
-  /** Without it, only violations show an intruder, and only a matched user shows a session. */
+  /**
+   * Facts from pods and proposals. Without them, attacks are recognized only from violations, and `kubectl exec` only
+   * from `matchedUsers`.
+   */
   readonly workloads?: WorkloadEvidence;
-  /** The policy has no room for the extra entries that let a credential begin with a sign, so none are suggested. */
+  /** Set if the policy is too full for the extra entries that allow a credential to begin with a sign such as `-`. */
   readonly omitsSignedEntries?: boolean;
   readonly nowMs: number;
 }
 
-/** An exec, and what the policy has for its container. */
+/** An exec on which advice is wanted, together with the policy's rules for its container. */
 export interface Case<Exec extends AdvisedExec = AdvisedExec> extends Question {
   readonly exec: Exec;
   readonly scope: NarrowScope | undefined;
   readonly rules: EffectiveRules;
-  /** For a shell that the allow-list lacks. Listing its path would allow every command, so it is restricted. */
+  /**
+   * The settings that add a shell to `allowedInScripts`, if the exec started a shell that is not listed. Adding it to
+   * `allowed` instead would allow every shell command. `restricted` has the rules with these settings applied.
+   */
   readonly restriction: Settings | undefined;
   readonly restricted: EffectiveRules;
-  /** That listing, if it is the plain remedy. */
+  /** The settings that put the shell on the allow-list instead, if that would resolve the violation. */
   readonly listing: Settings | undefined;
-  /** The active violations of the policy, and all violations of the namespace. */
+  /** The active violations of the policy. `all` has those of the whole namespace, including the acknowledged ones. */
   readonly own: readonly ViolationRecord[];
   readonly all: readonly ViolationRecord[];
 }

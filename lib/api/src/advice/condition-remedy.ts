@@ -11,10 +11,10 @@ import { toShellCommand } from '../policy/shell-offer/text-structure.ts';
 type CountedViolation = RecordedExec & { readonly occurrences?: number };
 
 /**
- * The changes that may let an exec pass under rules with conditions, from narrow to wide. None of them gives
- * the application a shell.
+ * Returns the changes that may allow an exec under rules on callers and arguments, from the narrowest to the widest.
+ * None of them lets the application run arbitrary shell commands.
  * @param listings the changes that put the file on the allow-list
- * @param similar the violations of the same container and workload
+ * @param similar the violations of the same container in the same workload
  */
 export function conditionalCandidates(
   exec: RecordedExec,
@@ -34,18 +34,21 @@ export function conditionalCandidates(
   const restricted = isNew && belongsToScripts(exec, rules) ? toRestriction(pattern ?? path) : [];
   const withCommand = (others: readonly Settings[]) =>
     others.flatMap((each) => commands.map((command) => ({ ...each, ...command })));
-  // An interpreter or a wrapper that is not restricted breaks the chain of scripts.
+  // A shell or a wrapper that is not in `allowedInScripts` may not start the programs of that list. So the fix can also
+  // be to add the caller to the list.
   const callers = isLauncher(caller) ? toRestriction(caller) : [];
   const candidates = [...commands, ...restricted];
-  // The application's own programs get varying arguments, which no command would fit.
+  // A fixed command is suggested with `allowedInScripts` only for shells, probes and hooks. The application's other
+  // programs get varying arguments, which no listed command would match.
   if (isShell(path) || caller === RUNTIME) candidates.push(...withCommand(restricted));
   if (!isShell(path)) candidates.push(...listings, ...withCommand(listings));
   return [...candidates, ...callers];
 }
 
 /**
- * The application must not be restricted, because it could then start every restricted program, also a shell. Any
- * program that an entrypoint script starts can be the application under a new name, but none of a probe or a session.
+ * Whether a new program can safely be added to `allowedInScripts`. The application must never be on that list, because
+ * it could then start every program on it, including a shell. A program that an entrypoint script starts may be the
+ * application under a new name, but a program of a probe or of `kubectl exec` is not.
  */
 function belongsToScripts(
   { executablePath: path, caller, origin }: RecordedExec,
@@ -59,7 +62,7 @@ function belongsToScripts(
   return !allowed.some((each) => nameOf(each) === nameOf(path));
 }
 
-/** If a remedy lists the program of a script for every caller: what that means, as a clause. */
+/** Returns a warning if a script needs a program, and the suggested fix lets the application start that program too. */
 export function describeUnrestricted(
   { caller = '', loadedAs }: RecordedExec,
   rules: Settings | undefined,
@@ -76,7 +79,7 @@ function toRestriction(text: string): { allowedInScripts: ListEntry[] }[] {
   return toMarked(text).map((entry) => ({ allowedInScripts: [entry] }));
 }
 
-/** The entry that lists the command of an exec, or a clause that says why there is none. */
+/** Returns the settings that allow the exact command of an exec, or a clause that says why no rule can list it. */
 function listCommand(
   exec: RecordedExec,
   rules: Settings | undefined,
@@ -87,7 +90,8 @@ function listCommand(
     return 'the policy does not record arguments, so the command is unknown. Set violationArguments: Record, or pass the command to "explain" after "--"';
   const { caller, command: unredacted = [] } = toCallFacts(exec);
   if (caller === RUNTIME || !hasShellName(exec.executablePath, 'restricted')) {
-    // The command of a probe stands in the pod's spec, and only a constant entry can list it.
+    // The command of a probe is already visible in the pod's spec, so it need not be redacted. It must be listed in
+    // full, because `allowedCommands` has no placeholders.
     const isFromSpec = caller === RUNTIME && exec.isCommandGiven === true;
     const command = isFromSpec ? unredacted : own.command;
     const constant = toConstant([{ ...own, command, count: 1 }]);
@@ -101,12 +105,12 @@ function listCommand(
     const command = isOfCaller && hasShellName(other.executablePath, 'restricted') && toShellCommand(other);
     return command ? { ...command, count: other.occurrences ?? 1 } : [];
   });
-  // If the exec has happened, one of the violations counts it.
+  // The exec gets the count 0, because if it has happened, one of the other violations counts it already.
   const answer = answerFor({ ...own, count: 0 }, others, rules);
   return answer.kind === 'listed' ? answer.settings : answer.why;
 }
 
-/** Why no candidate helps against a condition, as a clause. */
+/** Returns a clause that says why the command of an exec cannot be listed, or undefined if it can. */
 export function describeMissingCommand(
   exec: RecordedExec,
   rules: Settings | undefined,
@@ -118,7 +122,7 @@ export function describeMissingCommand(
   return typeof listed === 'string' ? listed : undefined;
 }
 
-/** Which condition an exec did not meet, as a clause. It never quotes arguments. */
+/** Returns a clause that says which rule on callers or arguments an exec violated. It never quotes the arguments. */
 export function describeCondition(
   exec: RecordedExec,
   reason: 'Caller' | 'Command',
@@ -131,7 +135,8 @@ export function describeCondition(
   const state = exec.callerChanged === true ? 'was changed in the container' : 'is not one of them';
   if (isDeniedShell(rules, exec.executablePath))
     return `only shells, wrappers and the programs in shellCallers may start this program, and ${name} ${state}`;
-  // Without the rules, either condition can be the cause.
+  // Without the rules, it is unknown whether `allowedInScripts` or `shells: Deny` denied a shell, so the message must
+  // fit both.
   const isEither = rules === undefined && hasShellName(exec.executablePath, 'restricted');
   if (!isEither) return `only the programs in allowedInScripts may start this program, and ${name} ${state}`;
   const what = isShell(exec.executablePath) ? 'a shell' : 'a program that can start a shell';

@@ -18,7 +18,8 @@ export function findNewlyDeniedCommands(
   nowMs: number,
 ): ViolationRecord[] {
   const { spec } = policy;
-  // A violation does not have the labels of its pod, so only its action shows that a canary pod has reported it.
+  // A violation does not have its pod's labels. So when `allowPodMonitorUntil` is removed, only the action `monitor`
+  // shows that the violation may come from a pod that this field kept in monitor mode.
   const endsCanary =
     Date.parse(spec.allowPodMonitorUntil ?? '') > nowMs && next.allowPodMonitorUntil === undefined;
   return recordsOf(policy).filter((record) => {

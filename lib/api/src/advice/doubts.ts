@@ -1,4 +1,5 @@
-// What speaks against an option, whatever its kind. places.ts says which places then withhold the option.
+// Finds the reasons against suggesting a change of a policy, such as an attack on the workload. They are called
+// "doubts". places.ts says which commands then hold the change back.
 import { isImplicit, isTrial } from '../policy/applied-policies.ts';
 import { rulesForRecord } from '../policy/effective-rules.ts';
 import { isInScope } from '../policy/exceptions/narrow-scope.ts';
@@ -16,10 +17,10 @@ import type { Suspicion } from './suspicion.ts';
 
 type CoveredPlace = Pick<Case, 'exec' | 'scope' | 'all'>;
 
-/** The cases of one question share their list of all violations. */
+/** Caches the suspected attacks of a namespace. All execs of one call of `advise` share the list that is the key. */
 const knownIntrusions = new WeakMap<Case['all'], readonly AdvisedExec[]>();
 
-/** @param settings those that allow the shell command of the exec */
+/** Returns the reasons against allowing the shell command of an exec with the given settings. */
 export function findDoubtsOnCommand(each: Case, settings: Settings): Doubt[] {
   const doubts: Doubt[] = [];
   if (findCoveredIntrusion(each) !== undefined) doubts.push('intrusion');
@@ -27,7 +28,7 @@ export function findDoubtsOnCommand(each: Case, settings: Settings): Doubt[] {
   return doubts;
 }
 
-/** @param settings those that allow the file of the exec */
+/** Returns the reasons against allowing the file of an exec with the given settings. */
 export function findDoubtsOnFile(each: Case, settings: Settings, suspicion: Suspicion | undefined): Doubt[] {
   const { exec, policies } = each;
   if (exec.isInSpec === true) return [];
@@ -44,7 +45,7 @@ export function findDoubtsOnFile(each: Case, settings: Settings, suspicion: Susp
   return doubts;
 }
 
-/** Whether protect mode has denied the exec, or would deny it now. The workload lives without it. */
+/** Whether protect mode has denied the exec or would deny it now, so that the workload already runs without it. */
 export function isDeniedToday({ exec, policies, all, nowMs }: Case): boolean {
   const denies = ({ spec }: WorkloadPolicy): boolean => {
     const rules = rulesForRecord(spec, exec, nowMs);
@@ -72,7 +73,10 @@ export function isIntendedDenial({
   return action === 'protect' && (isDropped || reason === 'Caller' || reason === 'Denied');
 }
 
-/** A pattern or a placeholder can also allow a denied exec that the user did not ask about. */
+/**
+ * Whether the settings would allow an exec that protect mode has denied. That can be the exec in question, or another
+ * one that a pattern or a placeholder also matches.
+ */
 function allowsDenied(each: Case, settings: Settings): boolean {
   const { exec, rules, all } = each;
   const denied = all.filter((record) => outcomeOf(record) === 'denied' && isCovered(each, record));

@@ -20,8 +20,9 @@ import {
 const DEVELOPER_PAGE = 'docs/guides/for-developers.md';
 
 /**
- * The cause of a violation for an Event, as a clause. It assumes the rules that the violation implies, quotes no
- * arguments, and names no change for a file that the container may have written.
+ * Returns the cause of a violation as a clause for a Kubernetes Event. The policy's rules are inferred from the
+ * violation. The clause quotes no arguments, and suggests no policy change for a file that the container may have
+ * written.
  */
 export function describeEventCause(exec: RecordedExec): string | undefined {
   if (isConditionReason(exec.reason)) return describeCondition(exec, exec.reason);
@@ -47,8 +48,8 @@ export function describeEventDetails(exec: RecordedExec): string[] {
 }
 
 /**
- * What a developer can do about a denial, as sentences. They need neither the plugin nor a right over policies, and
- * quote nothing of the exec.
+ * Returns the sentences that say what a developer can do about a denial. The steps need neither the plugin nor
+ * permission to edit policies, and the sentences quote nothing from the exec.
  */
 export function describeDeveloperStep(exec: RecordedExec): string {
   return `If the workload is meant to do this, ${findDeveloperStep(exec)}. If not, report the denial as a possible attack. See ${DEVELOPER_PAGE} in the manual of Runtime Enforcer.`;

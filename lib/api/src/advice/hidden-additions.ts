@@ -1,5 +1,6 @@
-// An injection shows only beside the command to which it adds. These questions find the shell commands that may be one
-// although the violations of their caller lack that command, or show only a similar one.
+// Finds shell commands that may be injections although the violations do not prove it. An injection such as
+// `ping a; id` is normally recognized by comparing it with the original command, `ping a`. The checks here are for
+// callers whose violations lack that command, or have only a similar one.
 import type { RecordedExec } from '../policy/recorded-exec.ts';
 import { listEntryExamples } from '../policy/shell-offer/command-offer.ts';
 import {
@@ -20,13 +21,20 @@ const OPERATOR_KINDS: ReadonlySet<Piece['kind']> = new Set([
   'comment',
   'expansion',
 ]);
-/** Such as the `$` of the program `"$(id)"`, or the `;` of `env sh -c 'date; id'`. */
+/**
+ * Matches an operator inside a word, such as the `$` in the program `"$(id)"`, or the `;` in `env sh -c 'date; id'`.
+ */
 const OPERATOR_CHARACTER = /[;&|<>`$\n]/;
 
-/** Such as `"$(id)"`. Without quotes, the parentheses and backquotes are separators. */
+/**
+ * Matches a command substitution inside quotes, such as `"$(id)"`. An unquoted one is already parsed as a separator.
+ */
 const SUBSTITUTION = /\$\(|`/;
 
-/** Whether a shell command has an operator or a substitution. Quoted ones count if a program may run them, as `su -c` does. */
+/**
+ * Whether a shell command contains an operator such as `;`, or a substitution. One inside quotes counts too if a
+ * program may run the quoted string as a command, as `su -c` does.
+ */
 export function hasOperator(exec: RecordedExec): boolean {
   const structure = findStructure(exec);
   if (structure === undefined) return false;
@@ -42,7 +50,10 @@ function mayRunOperands(program: string): boolean {
   return use !== 'data' && use !== 'unknown';
 }
 
-/** Whether it may add to another exec, or to an entry. That also holds for some honest commands, so it shows no intruder. */
+/**
+ * Whether a shell command may be an injection into one of `others`, or into a command that the rules list. Some
+ * legitimate commands look like that too, so the result is a reason for a review, and no proof of an attack.
+ */
 export function addsToAny(
   exec: RecordedExec,
   others: readonly RecordedExec[],
@@ -56,7 +67,10 @@ export function addsToAny(
   return [...bases, ...listed].some((base) => resemblesAddition(structure, base));
 }
 
-/** An injection can replace a word of the structure, as `rake x; id` does in `rake mail`, or come first, as in `id; rake mail`. */
+/**
+ * Whether a shell command looks like `base` with a further command injected. The injection may also replace a word or
+ * come first: both `rake x; id` and `id; rake mail` resemble `rake mail`.
+ */
 function resemblesAddition(structure: CommandStructure, base: CommandStructure): boolean {
   if (structure.inner && base.inner && resemblesAddition(structure.inner, base.inner)) return true;
   if (countCommands(structure) <= countCommands(base)) return false;
@@ -66,7 +80,7 @@ function resemblesAddition(structure: CommandStructure, base: CommandStructure):
   return missing.length <= 1 || missing.every(({ kind }) => kind === 'subcommand');
 }
 
-/** It grows with each further command or substitution. */
+/** Returns the number of separators and substitutions in a shell command, which grows with each further command. */
 function countCommands({ named }: CommandStructure): number {
   return named.filter(({ kind, raw }) => kind === 'separator' || SUBSTITUTION.test(raw)).length;
 }

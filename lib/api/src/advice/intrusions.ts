@@ -1,4 +1,5 @@
-// The one definition of an intruder, for the verdict on a workload and for the bulk grant.
+// Decides which execs count as a suspected attack, called an "intrusion" here. The check whether a workload is ready
+// for protect mode and `policy allow --from-violations -A` both use this definition.
 import { isWorldWritable } from '../paths/world-writable.ts';
 import { AFTER_ALL_ENDS, rulesForRecord } from '../policy/effective-rules.ts';
 import { recordsOf } from '../policy/links.ts';
@@ -17,13 +18,13 @@ type Evidence = Omit<Question, 'nowMs'>;
 const knownAdditions = new WeakMap<WorkloadPolicy, ReadonlySet<AdvisedExec>>();
 
 /**
- * Whether an exec shows an intruder in its workload. That is a program which the container may have written, or a shell
- * command that adds to another one of its caller. It counts whichever policy, or learning, has seen it, and also after
- * an acknowledgement, until `policy` allows it for good. What a session of `kubectl exec` ran does not count.
+ * Whether an exec is a suspected attack: a program that the container may have written, or a shell command that looks
+ * like an injection into another command of the same caller. It counts whether a policy or learning saw it, and even
+ * after an acknowledgement, until `policy` allows it permanently. Execs from `kubectl exec` do not count.
  *
- * False proves nothing: an intruder's shell command need not resemble another one, and a status can lose the other one.
- *
- * @param exec a violation must be the very object that the status of one of the policies holds
+ * A false result proves nothing. An attacker's command need not resemble another one, and a status can lose the record
+ * of the original command.
+ * @param exec if this is a violation, it must be the very object that the status of one of the policies holds
  */
 export function isIntrusion(exec: AdvisedExec, { policy, policies, workloads }: Evidence): boolean {
   const isDropped = mayBeDropped(exec) && !isUsualFile(exec);
@@ -33,17 +34,20 @@ export function isIntrusion(exec: AdvisedExec, { policy, policies, workloads }: 
   return !isAllowedBy(rulesForRecord(policy.spec, exec, AFTER_ALL_ENDS), exec);
 }
 
-/** The execs of a namespace for which {@link isIntrusion} holds. */
+/** Returns the violations and learned execs of a namespace that are suspected attacks (see {@link isIntrusion}). */
 export function findIntrusions(evidence: Evidence): AdvisedExec[] {
   return listKnownExecs(evidence).filter((exec) => isIntrusion(exec, evidence));
 }
 
-/** The violations of a namespace, also the acknowledged ones, and what learning has seen there. */
+/** Returns all violations of a namespace, including the acknowledged ones, and the execs that learning saw there. */
 export function listKnownExecs({ policies, workloads }: Evidence): AdvisedExec[] {
   return [...policies.flatMap(recordsOf), ...(workloads?.learned ?? [])];
 }
 
-/** Applications unpack libraries, and keep plugins on a volume of their own. No record distinguishes these from a payload. */
+/**
+ * Whether a file that the container may have written is of a kind that applications commonly use: an unpacked library,
+ * or a learned plugin on a volume. No record can distinguish such a file from an attacker's.
+ */
 export function isUsualFile({
   isLearned,
   loadedAs,

@@ -1,5 +1,6 @@
-// Decides whether the violations of a workload may lack one of its shell commands. An injection such as `ping a; id` is
-// recognised beside the record of `ping a`, so without that record it would pass for a command of the application.
+// Decides whether the violations of a workload may be missing one of its shell commands. An injection such as
+// `ping a; id` is recognized by comparing it with the record of `ping a`. Without that record, the injection would pass
+// for a command of the application.
 import { recordsOf } from '../policy/links.ts';
 import type { NarrowScope } from '../policy/exceptions/narrow-scope.ts';
 import { isPerRunKind, repositoryOfRecord, workloadOfRecord } from '../resources/pod-workload.ts';
@@ -13,14 +14,14 @@ import type { AdvisedExec, Case } from './case.ts';
 
 type Subject = Pick<Case, 'policy' | 'policies' | 'workloads' | 'exec' | 'scope'>;
 
-/** Finding the losses takes time in proportion to the whole policy, and every shell command needs them. */
+/** Caches each policy's lost violations. Finding them reads the whole policy, and they are needed for every command. */
 const knownGaps = new WeakMap<WorkloadPolicy, EvidenceGaps>();
 
 /**
- * Whether the status, or a node, may have lost a shell command of the containers that an exception covers. A loss does not
- * expire, because a rare command need not have run again. A loss of the whole namespace spares a workload that is newer.
- *
- * @param covered the known execs of these containers
+ * Whether the status or a node may have lost a shell command of the containers that an exception would cover. Such a
+ * loss never expires, because a rare command may not have run again. A loss that is recorded for the whole namespace
+ * does not affect a workload that was created later.
+ * @param covered the known execs of those containers
  */
 export function hasLostCommands(subject: Subject, covered: readonly AdvisedExec[]): boolean {
   const { policy, scope } = subject;
@@ -35,8 +36,9 @@ export function hasLostCommands(subject: Subject, covered: readonly AdvisedExec[
 }
 
 /**
- * Whether the exception names one workload, and all that is known of that workload is newer than the loss. The age of a Job
- * or of a generated Deployment proves nothing, because its predecessor ran the same commands under another name.
+ * Whether the exception is for one workload, and that workload's object, pods, proposals and violations are all newer
+ * than an entry of `lostEvidence`. A Job or a generated Deployment never qualifies, because its predecessor ran the
+ * same commands under another name.
  */
 function isNewerThan({ policies, workloads, exec, scope }: Subject, { lostAt }: LostEvidence): boolean {
   if (scope?.workload === undefined || exec.imageReason === 'revision') return false;
@@ -51,21 +53,23 @@ function isNewerThan({ policies, workloads, exec, scope }: Subject, { lostAt }: 
   return times.every((time) => time !== undefined && Date.parse(time) > Date.parse(lostAt));
 }
 
-/** The node had no room for the path, or for the arguments. */
+/** Whether a node could only count a violation, because it had no room to record the path or the arguments. */
 function isOnlyCounted(exec: AdvisedExec): boolean {
   if (exec.isLearned === true) return false;
   return exec.executablePath === '' || (exec.arguments === undefined && exec.argumentsTruncated === true);
 }
 
 /**
- * This errs towards yes, and so accepts more than {@link EvidenceGaps.of}. The readiness check knows the pods and the
- * relatives of a workload, but a violation may lack its image, and an exception by image also covers future workloads.
+ * Whether an entry of `lostEvidence` may concern the workload of an exec. When in doubt it returns true, so it matches
+ * more than {@link EvidenceGaps.of}. That method knows a workload's pods and predecessors. Here, a violation may lack
+ * its image, and an exception for an image also covers future workloads.
  */
 function mayConcern(loss: LostEvidence, exec: AdvisedExec, scope: NarrowScope | undefined): boolean {
   if (loss.workload === undefined) return loss.image === undefined || mayHaveImage(exec, loss.image);
   const workload = workloadOf(exec);
   if (scope?.workload === undefined) {
-    // An earlier run or revision had another name, and its loss does not show its image. Runs can also differ in kind.
+    // An exception for an image also covers earlier Jobs or versions, which had other names. The entry does not show
+    // their image, so any workload of the same kind counts, and so does any other kind of one-off pod.
     const { kind } = fromExceptedWorkload(loss.workload);
     if (kind === workload.kind || (mayBeRun(kind) && mayBeRun(workload.kind))) return true;
   }
@@ -76,7 +80,7 @@ function workloadOf(exec: AdvisedExec): PodWorkload {
   return workloadOfRecord(exec) ?? { kind: 'Pod', name: exec.podName ?? '' };
 }
 
-/** A node can report an image only by its ID. */
+/** Whether an exec may be from the given image. A violation whose image is known only by its ID may be from any. */
 function mayHaveImage(exec: AdvisedExec, image: string): boolean {
   if (repositoryOfRecord(exec) === undefined) return exec.isLearned !== true;
   return isOfImage(image, exec.image ?? '');

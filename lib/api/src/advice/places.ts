@@ -1,17 +1,22 @@
-// Which options each command and the browser page may print or apply. Safety comes from this table, and not from a guess
-// about who caused a violation.
+// Lists which suggested changes of a policy ("options") each command and the browser page may print or apply. The code
+// calls such a command or page a "place". This table is what keeps risky changes from being applied, so safety does not
+// depend on guessing who caused a violation.
 import type { Settings } from '../resources/rule-settings.ts';
 
 /**
- * - `record`: record the arguments.
- * - `program`: allow one file. `suspectProgram`: a shell of the application, or a written file, has started it.
- *   `writtenFile`: the container may have written it.
- * - `text`: an entry for a shell's text. `textBesideInjection`: another text of its caller adds to a known one.
- *   `wideText`: the entry has a cost of its own, such as a program that can run a value, or a script that was downloaded.
- * - `injection`: allow a text that adds to a known one, or a program that only such a text names.
- * - `flagged`: allow a changed program, or the host's files. `unchecked`: end a whole check.
- * - `directory`: allow every library beside one that the container wrote.
- * - `shellPath`, `lastResort` and `learnedShell` let a program give a shell any text.
+ * The kinds of changes that can be suggested for a violation.
+ * - `record`: record the arguments of violations.
+ * - `program`: allow one file.
+ * - `suspectProgram`: allow a file that the application's shell, or a file that the container wrote, has started.
+ * - `writtenFile`: allow a file that the container may have written.
+ * - `text`: allow a shell command.
+ * - `textBesideInjection`: allow a shell command whose caller also ran one that looks like an injection.
+ * - `wideText`: allow a shell command with a risky rule, for example one whose value a program can run as code.
+ * - `injection`: allow a shell command that looks like an injection, or a program that only such a command names.
+ * - `flagged`: allow a changed program or the host's files, which needs a flag on the command line.
+ * - `unchecked`: turn off a whole check, such as that of libraries.
+ * - `directory`: allow every library in a directory to which the container wrote one.
+ * - `shellPath`, `lastResort`, `learnedShell`: let a program run any shell command.
  */
 export type OptionKind =
   | (typeof EXPLAINED)[number]
@@ -25,35 +30,41 @@ const OF_TEXTS = ['text', 'textBesideInjection', 'wideText'] as const;
 const EXPLAINED = ['record', ...OF_FILES, ...OF_TEXTS, 'unchecked', 'directory'] as const;
 
 /**
- * What speaks against an option of any kind.
- * - `intrusion`: it allows a shell command in a workload that has a dropped program or an addition.
- * - `denied`: it allows a shell command or a written file that protect mode has denied.
- * - `intendedDenial`: protect mode has denied the program as a changed file, for its caller, or by `denied`.
- * - `suspectFile`: the file has a suspicion, and is neither a library nor a plugin that learning has seen.
+ * The reasons against a suggested change, whatever its kind.
+ * - `intrusion`: it allows a shell command in a workload that shows signs of an attack.
+ * - `denied`: it allows a shell command, or a file that the container wrote, that protect mode has denied.
+ * - `intendedDenial`: protect mode denied the program because it was changed, had the wrong caller, or is in `denied`.
+ * - `suspectFile`: the file may be part of an attack, and is neither a library nor a plugin that learning saw.
  */
 export type Doubt = 'intrusion' | 'denied' | 'intendedDenial' | 'suspectFile';
 
 export interface Option {
   readonly kind: OptionKind;
   readonly doubts?: readonly Doubt[];
-  /** They are added to the rules of the container. */
+  /** The settings that the change adds to the container's rules. */
   readonly settings: Settings;
-  /** What they allow beyond single files and texts, as clauses. */
+  /** The risks of the change, as clauses. They say what it allows beyond single files and shell commands. */
   readonly costs: readonly string[];
-  /** Without this option, `--from-violations` does not apply it. */
+  /** The command-line flag without which `--from-violations` does not apply this change. */
   readonly flag?: 'allow-drift' | 'foreign-root' | undefined;
-  /** How long a recording lasts. `cluster`: it goes into the rules of the cluster policy, and the user ends it. */
+  /**
+   * How long arguments are recorded, for the kind `record`. With `cluster`, the setting goes into the rules of the
+   * cluster policy, and stays until the user removes it.
+   */
   readonly extent?: '24h' | '7d' | 'cluster';
 }
 
 interface Row {
   readonly prints: readonly OptionKind[];
   readonly applies: readonly OptionKind[];
-  /** The place neither prints nor applies an option that has one of these. */
+  /** The reasons for which this command or page neither prints nor applies a change, whatever its kind. */
   readonly withholds?: readonly Doubt[];
 }
 
-/** Each list is in the order of preference. `--from-violations` and `--allow-learned` have always opened a shell. */
+/**
+ * The kinds of changes that each command or page may print and apply. `applies` is in order of preference.
+ * `--from-violations` and `--allow-learned` may allow arbitrary shell commands, as they did in earlier releases.
+ */
 export const PLACES = {
   explain: { prints: EXPLAINED, applies: [] },
   violations: { prints: ['record', 'program', ...OF_TEXTS], applies: [], withholds: ['intendedDenial'] },
@@ -66,15 +77,19 @@ export const PLACES = {
     applies: ['shellPath', ...OF_FILES, 'text', 'textBesideInjection', 'injection'],
   },
   '--from-violations -A': { prints: ['record'], applies: ['text'], withholds: ['intrusion', 'denied'] },
-  /** The list at the end of that command. Each printed command stands below the shell command that it allows. */
+  /**
+   * The list at the end of `--from-violations -A`. It shows each shell command with the command that would allow it.
+   */
   'left out by -A': { prints: ['text', 'textBesideInjection', 'injection'], applies: [] },
-  /** A team may paste the whole list. */
+  /** The preview of `protect`. It prints no doubtful change, because a team may paste the whole list unread. */
   preview: {
     prints: ['record', 'program', 'writtenFile', 'flagged', 'text', 'unchecked'],
     applies: [],
     withholds: ['intrusion', 'denied', 'intendedDenial', 'suspectFile'],
   },
-  /** A yes to its question applies the same as `--allow-learned`. */
+  /**
+   * The preview of `protect --restrict`. Answering yes to its question applies the same changes as `--allow-learned`.
+   */
   'preview of --restrict': {
     prints: ['record', ...OF_TEXTS, 'lastResort'],
     applies: ['text', 'learnedShell'],
@@ -83,19 +98,19 @@ export const PLACES = {
 
 export type Place = keyof typeof PLACES;
 
-/** The options that a place may print, narrowest first. */
+/** Returns the suggested changes that the given command or page may print, the narrowest first. */
 export function listPrinted(options: readonly Option[], place: Place): Option[] {
   const kinds: readonly OptionKind[] = PLACES[place].prints;
   return withoutDoubted(options, place).filter(({ kind }) => kinds.includes(kind));
 }
 
-/** The one option that a place applies. */
+/** Returns the one suggested change that the given command or page applies, if it may apply any. */
 export function findApplied(options: readonly Option[], place: Place): Option | undefined {
   const usable = withoutDoubted(options, place);
   return PLACES[place].applies.flatMap((wanted) => usable.filter(({ kind }) => kind === wanted))[0];
 }
 
-/** The options, of any kind, that a place does not withhold for a doubt. */
+/** Returns the suggested changes without those that the given command or page holds back because of their `doubts`. */
 export function withoutDoubted(options: readonly Option[], place: Place): Option[] {
   const { withholds = [] }: Row = PLACES[place];
   return options.filter(({ doubts = [] }) => !doubts.some((doubt) => withholds.includes(doubt)));

@@ -1,5 +1,5 @@
-// Finds the narrowest change of a policy that lets a violation pass. It tries candidates from narrow to wide with the
-// matcher.
+// Finds the narrowest change of a policy that allows the exec of a violation. It tries candidate changes from the
+// narrowest to the widest, and checks each by deciding the exec under the changed rules.
 import type { Writable } from '../base/writable.ts';
 import type { ExecutablePath } from '../paths/executable-path.ts';
 import { generatedPattern } from '../paths/generated-name.ts';
@@ -34,9 +34,9 @@ import { conditionalCandidates, describeCondition, describeMissingCommand } from
 
 export type Remedy =
   | { readonly kind: 'allowed' }
-  /** `settings` are added to the rules of the container. */
+  /** Adding `settings` to the container's rules allows the exec. */
   | { readonly kind: 'change'; readonly settings: Settings }
-  /** `why` is a clause. */
+  /** No change is suggested. `why` is a clause that gives the reason. */
   | { readonly kind: 'none'; readonly why: string };
 
 export const LEFT_BY_INIT = 'an init container left the file on a volume';
@@ -48,7 +48,10 @@ interface KnownCause {
   readonly advice: string;
 }
 
-/** The suite of real applications shows each piece of advice to work. */
+/**
+ * Well-known causes of violations, each with advice on how to avoid it. The tests with real applications show that the
+ * advice works.
+ */
 const KNOWN_CAUSES: readonly KnownCause[] = [
   {
     matches: ({ initFile }) => initFile === 'Changed',
@@ -102,9 +105,9 @@ export type WorkloadExec = RecordedExec & {
 };
 
 /**
- * The narrowest change of a policy that lets a violation pass at the next start, also under a new generated name.
- * @param others the policy's violations. They show which directories of a volume, and which values of a shell's
- * text, vary.
+ * Returns the narrowest change of a policy that allows a violation's exec the next time, even if the file then has a
+ * new generated name.
+ * @param others the policy's violations, which show the directories and the values in shell commands that vary
  */
 export function findRemedy(
   rules: EffectiveRules,
@@ -142,7 +145,7 @@ export function findRemedy(
   return none(condition && missing ? `${condition}; ${missing}` : `no rule can allow it (${reason})`);
 }
 
-/** From narrow to wide. */
+/** Returns the changes that might allow an exec, from the narrowest to the widest. */
 function candidates(
   exec: RecordedExec,
   current: ExecutableRules | undefined,
@@ -151,16 +154,18 @@ function candidates(
 ): Settings[] {
   const listings =
     current && hasConditions(current) ? conditionalCandidates(exec, current, plain, similar) : plain;
-  // An absent `libraries` follows `drift`, and must keep its effect.
+  // If `libraries` is not set, it follows `drift`. Allowing drift would then also allow libraries, so the present value
+  // is written out.
   const drift: Writable<Settings> = { drift: 'Allow' };
   if (current?.libraries === undefined && isEnabled(current, 'libraries')) drift.libraries = 'Deny';
   const path = listablePath(exec) ?? '';
   const [pattern] = plain.flatMap(({ allowedPatterns = [] }) => allowedPatterns);
-  // In allowedDrift a star is always a wildcard.
+  // `allowedDrift` treats every `*` as a wildcard, so a path that contains one is not suggested for that list.
   const exempt = (path.includes('*') ? [] : toMarked(pattern ?? path)).map((entry) => ({
     allowedDrift: [entry],
   }));
-  // A listed file needs only the exemption, unless its next name is generated.
+  // A file that is already listed needs only an entry in `allowedDrift`. If its name is generated, the next name must
+  // be allowed as well, so that candidate is not tried first.
   const exemptAlone = pattern === undefined ? exempt : [];
   return [
     ...initCandidates(exec, current, similar),
@@ -177,7 +182,10 @@ function candidates(
   ];
 }
 
-/** An entry for the path of an init container's file would also allow what another container writes there. */
+/**
+ * Returns the changes that allow a file which an init container left on a volume. `initFiles` is preferred to listing
+ * the path, which would also allow whatever another container writes there.
+ */
 function initCandidates(
   exec: RecordedExec,
   current: ExecutableRules | undefined,
@@ -190,7 +198,10 @@ function initCandidates(
   return [initFiles, ...calls.flatMap((call) => [call, { ...call, ...initFiles }])];
 }
 
-/** What allows every library in the directory of one that the container wrote, if that helps. Only a person chooses it. */
+/**
+ * Returns the settings that allow every library in the directory of one that the container wrote, if they would allow
+ * the exec. They are only shown to the user, and never applied automatically.
+ */
 export function findDirectoryRemedy(rules: EffectiveRules, exec: RecordedExec): Settings | undefined {
   return toMarked(libraryEntriesOf(exec)?.directory ?? '')
     .map((entry) => ({ allowedLibraries: [entry] }))
@@ -212,21 +223,24 @@ function listingsOf(
   const isLibrary = exec.loadedAs === 'Library';
   const pattern = findFilePattern(path, exec, current, others);
   const program: Settings = pattern === undefined ? { allowed: [path] } : { allowedPatterns: [pattern] };
-  // In allowedLibraries a star is always a wildcard.
+  // `allowedLibraries` treats every `*` as a wildcard, so a path that contains one is not suggested for that list.
   const library = parseMarkedEntry(pattern ?? path);
   return isLibrary && library.ok && !path.includes('*')
     ? [{ allowedLibraries: [library.value] }, program]
     : [program];
 }
 
-/** A pattern that also matches the file's next path, if that path will be another one. */
+/**
+ * Returns a pattern for a file whose path is likely to differ next time, because its name or directory is generated.
+ */
 function findFilePattern(
   path: ExecutablePath,
   exec: WorkloadExec,
   current: ExecutableRules | undefined,
   others: readonly WorkloadExec[],
 ): PathPattern | undefined {
-  // A tenant's file name must not become a wildcard.
+  // A file of the image keeps its path. A path with `*` gets no pattern, or a tenant's file name would become a
+  // wildcard.
   if (exec.fileState === 'Image' || path.includes('*')) return undefined;
   const isLibrary = exec.loadedAs === 'Library';
   const file = {
@@ -247,7 +261,10 @@ function findFilePattern(
   );
 }
 
-/** The files on writable volumes that the container of an exec has used in the same way. */
+/**
+ * Returns the paths on writable volumes from the container's violations: those of libraries if the exec loaded a
+ * library, and otherwise those of programs.
+ */
 function findPathsOnVolumes(exec: WorkloadExec, others: readonly WorkloadExec[]): string[] {
   const isAlike = (other: WorkloadExec): boolean =>
     isOfSameContainer(other, exec) &&
@@ -260,7 +277,7 @@ function findPathsOnVolumes(exec: WorkloadExec, others: readonly WorkloadExec[])
     .filter((path) => !path.includes('*'));
 }
 
-/** Whether two execs are of the same container in any pods of one workload. */
+/** Whether two execs happened in containers of the same name in the same workload, even in different pods. */
 export function isOfSameContainer(one: WorkloadExec, other: WorkloadExec): boolean {
   const ownerOf = ({ workloadName = '', podName }: WorkloadExec) =>
     workloadName === '' ? podName : workloadName;
@@ -273,7 +290,7 @@ function findDenied(settings: Settings | undefined, exec: RecordedExec): string 
   return settings?.denied?.find((entry) => entry === path) ?? (path && findPattern(patterns, path));
 }
 
-/** If a remedy adds a pattern for a file on a writable volume: what that means, as a clause. */
+/** Returns a warning if the settings add a pattern for a file on a writable volume. */
 export function describeWritable(exec: RecordedExec, settings: Settings): string | undefined {
   const { allowedPatterns = [], allowedLibraries = [], allowedInScripts = [] } = settings;
   const pattern = [...allowedPatterns, ...allowedLibraries, ...allowedInScripts].find((each) =>
@@ -284,13 +301,18 @@ export function describeWritable(exec: RecordedExec, settings: Settings): string
     : undefined;
 }
 
-/** How to change the application instead of the policy, if the cause is a known one. */
+/**
+ * Returns advice on how to avoid a violation, usually by changing the application, if its cause is a well-known one.
+ */
 export function findHint(exec: RecordedExec): string | undefined {
   const known = KNOWN_CAUSES.filter(({ matches }) => matches(exec));
   return known.length === 0 ? undefined : known.map(({ advice }) => advice).join('; ');
 }
 
-/** The cause and remedy of a violation, as a clause. Undefined if it is allowed now, or needs only its path listed. */
+/**
+ * Returns a clause with the cause of a violation and its remedy. Returns undefined if the exec is allowed now, or if
+ * listing its path is enough.
+ */
 export function describeRemedy(
   exec: WorkloadExec,
   rules: EffectiveRules,
@@ -303,7 +325,8 @@ export function describeRemedy(
   const advice = findHint(exec);
   if (Object.keys(settings).join() === 'allowed') return exec.initFile === undefined ? undefined : advice;
   const costs = [...describeCosts(settings), describeWritable(exec, settings) ?? []].flat();
-  // An absent `memoryFiles` follows `libraries`. Writing it would also deny the shared mappings that pass today.
+  // If `memoryFiles` is not set, it follows `libraries`, so this change also allows memory files, and the user is
+  // warned. Writing `memoryFiles: Deny` instead would deny the shared mappings that are allowed today.
   if (settings.libraries === 'Allow' && allowsSharedMappings(rules.executables))
     costs.push(SWITCHES.memoryFiles.opens);
   const condition = advice === undefined ? 'if that is intended' : `${advice}; otherwise`;

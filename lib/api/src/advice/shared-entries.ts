@@ -1,5 +1,5 @@
-// The shell commands that one image needs in several namespaces, as with a namespace for each pull request. An exception
-// for each namespace misses the next one.
+// Finds the shell commands that one image needs in several namespaces, for example when each pull request gets its own
+// namespace. An exception for each namespace would miss the next one, so one for all namespaces is suggested.
 import { scopeKey } from '../policy/exceptions/waiting.ts';
 import { repositoryOfRecord } from '../resources/pod-workload.ts';
 import { clusterException, type PolicyException } from '../resources/policy-exception.ts';
@@ -12,7 +12,7 @@ export const ALL_NAMESPACES_COST =
   'everybody who can create a pod with that image and container name, in any namespace, can run these shell commands';
 
 export interface SharedEntries {
-  /** The managed policy of one of the namespaces. */
+  /** The cluster policy's copy in one of the namespaces. */
   readonly policy: WorkloadPolicy;
   readonly image: string;
   readonly container: string;
@@ -20,12 +20,11 @@ export interface SharedEntries {
 }
 
 /**
- * The plain entries that `steps` need for one image in two namespaces, or that another namespace was granted already. An
- * exception for a workload does not name an image, so there the same workload name stands for the same image. The result
- * is only an offer: no command applies it unasked.
- *
- * @param steps under one cluster policy
- * @param exceptions of that policy
+ * Returns the shell commands that one image needs in at least two namespaces, or that an exception already allows in
+ * another namespace. An exception for a workload names no image, so the same workload name is taken to mean the same
+ * image. The result is only a suggestion, which no command applies by itself.
+ * @param steps the advice for violations of one cluster policy
+ * @param exceptions the exceptions of that cluster policy
  */
 export function findSharedEntries(
   steps: readonly Advice[],
@@ -54,7 +53,7 @@ export function findSharedEntries(
       settings: joinSettings(shared.get(keyOf(need))?.settings ?? {}, need.settings),
     });
   }
-  // A tenant can write any text as an image.
+  // A tenant can write any string as an image, so images that are not valid in an exception are dropped.
   return [...shared.values()].filter(({ image }) => parseWith(clusterException, { image }).ok);
 }
 

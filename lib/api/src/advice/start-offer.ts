@@ -1,5 +1,6 @@
-// The offer for the shells that the application of one container has started: the answers of command-offer.ts, each
-// checked against the rules and given its evidence, and the starts that have no recorded command.
+// Suggests rules for the shells that a container's application has started. command-offer.ts derives a rule for the
+// recorded commands. This file checks each rule against the policy, adds counts and times, and reports the shells whose
+// command was not recorded.
 import type { ShellStart } from '../learning/shell-starts.ts';
 import { type EffectiveRules, withSettings } from '../policy/effective-rules.ts';
 import { asViolation, decideRecorded, type RecordedExec } from '../policy/recorded-exec.ts';
@@ -17,10 +18,10 @@ import { PLACEHOLDER } from '../shell/placeholders.ts';
 import { hasShellName, isLauncher } from '../shell/known-programs.ts';
 
 /**
- * Starts without a command.
- * - `unrecorded`: no text of their caller was recorded.
- * - `recordedSince`: other texts are known. They began before the recording, or a kept text covers theirs.
- * - `notKept`: their shell commands were too long or too many, so they may fit no entry.
+ * The reason why a group of shells has no recorded command.
+ * - `unrecorded`: no shell command of their caller was recorded.
+ * - `recordedSince`: other commands are known. These shells ran before the recording, or a known command covers them.
+ * - `notKept`: their commands were too long or too many, so they may match no suggested rule.
  */
 interface Textless {
   readonly kind: 'unrecorded' | 'recordedSince' | 'notKept';
@@ -28,16 +29,19 @@ interface Textless {
 
 export type OfferedEntry = (Answer | Textless) & {
   readonly starts: readonly ShellStart[];
-  /** The entry, or else one of the commands. Undefined if none was recorded. */
+  /** The suggested entry, or one of the shell commands if there is no entry. Undefined if none was recorded. */
   readonly text: string | undefined;
   readonly count: number;
   readonly firstSeen: string;
   readonly lastSeen: string;
-  /** What the shell then started. */
+  /** The programs that the shell command names, or that the shell was seen to start. */
   readonly programs: readonly string[];
-  /** For `unlistable` and `unrecorded`: what gives the caller a shell for any text, also an injected one. */
+  /**
+   * The settings that let the caller run any shell command, including an injected one. They are set only for the kinds
+   * `unlistable` and `unrecorded`.
+   */
   readonly lastResort: Settings | undefined;
-  /** A text of its caller is left out. */
+  /** Whether the same caller also ran a shell command that looks like an injection. */
   readonly isBesideInjection: boolean;
 };
 
@@ -48,9 +52,9 @@ const TOO_MANY: Answer = {
 };
 
 /**
- * The entries for the starts in one container of one workload. It ignores a start unless the rules deny it only because
- * the application has started a shell, and an exception can allow that.
- * @param findAddition what a start adds to a text that is not among these starts
+ * Returns the suggested rules for the shells that were started in one container of one workload. A shell is considered
+ * only if the rules deny it because of its caller, and an exception could allow it.
+ * @param findAddition describes what a shell command injects into a command that is not among `starts`, if anything
  */
 export function findShellOffer(
   rules: EffectiveRules,
@@ -81,7 +85,7 @@ export function findShellOffer(
       );
     }
 
-    // Accepting an offer removes its violations, so only the rules show that there were texts.
+    // Allowing a shell command removes its violations. After that, only the rules show that commands were recorded.
     const hasListed =
       isEnabled(rules.executables, 'violationArguments') && listedTexts(rules.executables).length > 0;
     const hasTexts = seen.length > 0 || hasListed;
@@ -92,7 +96,10 @@ export function findShellOffer(
   return entries;
 }
 
-/** Without `shells: Deny`, only `allowedInScripts` guards the shell, and its programs may start each other. */
+/**
+ * Adds a warning to a suggested entry with a placeholder, unless the rules have `shells: Deny`. Without that setting, a
+ * program in `allowedInScripts` that receives the placeholder's value may start a shell itself.
+ */
 function withReceiverCaveat({ executables }: EffectiveRules, answer: Answer): Answer {
   if (answer.kind !== 'listed' || !answer.text.includes(PLACEHOLDER) || isEnabled(executables, 'shells'))
     return answer;
@@ -113,7 +120,7 @@ function findLastResort(rules: EffectiveRules, exec: RecordedExec): Settings | u
   const { caller = '' } = exec;
   const callers = caller.includes('*') ? [] : toMarked(caller);
   const candidates: Settings[] = [...callers.map((each) => ({ shellCallers: [each] })), { shells: 'Allow' }];
-  // Only the programs of `allowedInScripts` may start a shell of that list with any text.
+  // If the shell is in `allowedInScripts`, `shellCallers` is not enough: the caller must be on that list too.
   if (exec.arguments !== undefined && !isLauncher(caller))
     candidates.push(...callers.map((each) => ({ allowedInScripts: [each], shellCallers: [each] })));
   return candidates.find((settings) => passes(rules, settings, exec));

@@ -1,4 +1,5 @@
-// The facts that put the response to an attack first: a violation's file, its text, or the program that has started it.
+// Decides whether a violation may be an attack, from its file, its shell command and the program that started it. For
+// such a violation, the plugin shows how to respond to an attack before it shows how to allow the exec.
 import { setNewest } from '../base/bounded-map.ts';
 import { fileNameOf } from '../paths/executable-path.ts';
 import {
@@ -14,7 +15,7 @@ import { hasShellName } from '../shell/known-programs.ts';
 import { causeOf } from '../status/violations/violation-alerts.ts';
 import { isOfSameContainer, type WorkloadExec } from './remedy.ts';
 
-/** A program counts as started by a violation until this long after the last occurrence of that violation. */
+/** How long after the last occurrence of a violation another program can still count as started by it. */
 const CHILD_MS = 5_000;
 const CACHED_COMPARISONS = 32;
 
@@ -22,11 +23,14 @@ const comparisons = new Map<string, ReadonlyMap<string, string>>();
 
 export interface Suspicion {
   /**
-   * - `injection`: the text adds to another text of its caller, or such a text has started the program.
-   * - `startedBySuspect`: a dropped program or an application's shell has started the program.
+   * The sign of an attack.
+   * - `injection`: the shell command looks like an injection into another one, or such a command started the program.
+   * - `droppedProgram`: the container may have written the file.
+   * - `applicationShell`: the application started a shell.
+   * - `startedBySuspect`: a `droppedProgram` or an `applicationShell` started the program.
    */
   readonly kind: 'injection' | 'droppedProgram' | 'applicationShell' | 'startedBySuspect';
-  /** A clause. It can quote a tenant's paths and texts. */
+  /** A clause that explains the sign to the user. It can contain a tenant's paths and shell commands. */
   readonly why: string;
 }
 
@@ -35,9 +39,10 @@ export type SuspectedExec = WorkloadExec &
   Partial<Pick<ViolationRecord, 'matchedUsers' | 'firstObservedTimestamp' | 'lastObservedTimestamp'>>;
 
 /**
- * Undefined if the exec looks like a gap in the allow-list. That does not prove it harmless.
+ * Returns the reason why an exec may be an attack. Returns undefined if the exec looks like an omission in the
+ * allow-list, which does not prove that it is harmless.
  * @param all the violations of all policies in the namespace
- * @param rules their listed texts show what the application usually runs
+ * @param rules the container's rules, whose listed shell commands show what the application usually runs
  */
 export function findSuspicion(
   exec: SuspectedExec,
@@ -70,7 +75,7 @@ export function findSuspicion(
   };
 }
 
-/** What the text of a shell adds to another text of its caller, as a clause. */
+/** If a shell command looks like an injection into another command of its caller, returns a clause on what it adds. */
 export function findInjection(
   exec: WorkloadExec,
   all: readonly ViolationRecord[],
@@ -84,7 +89,7 @@ export function isStartedByApplicationShell(exec: SuspectedExec, all: readonly V
   return findAncestors(exec, all).some((each) => causeOf(each) === 'applicationShell');
 }
 
-/** The texts of the exec's caller that add to another text, each with a clause that says what it adds. */
+/** Returns the shell commands of the exec's caller that look like injections, each with a clause on what it adds. */
 export function findInjectedTexts(
   exec: WorkloadExec,
   all: readonly ViolationRecord[],
@@ -93,7 +98,7 @@ export function findInjectedTexts(
   return findAdditionsAmong(findShellStarts(exec, all), rules);
 }
 
-/** {@link findInjectedTexts} for the shells that one caller has started. */
+/** Returns those of one caller's shell commands that look like injections, each with a clause on what it adds. */
 export function findAdditionsAmong(
   starts: readonly WorkloadExec[],
   rules: Settings | undefined,
@@ -103,7 +108,7 @@ export function findAdditionsAmong(
     const command = toShellCommand(start);
     if (command !== undefined) commands.set(JSON.stringify(command), { ...command, count: 1 });
   }
-  // Comparing the texts takes quadratic time, and each violation of the caller asks for the same result.
+  // The result is cached, because comparing the commands takes quadratic time and each of their violations needs it.
   const key = [...commands.keys()].sort().join() + JSON.stringify(listedTexts(rules));
   const injected = comparisons.get(key) ?? compareTexts([...commands.values()], rules);
   setNewest(comparisons, key, injected, CACHED_COMPARISONS);
@@ -115,7 +120,7 @@ function compareTexts(
   rules: Settings | undefined,
 ): ReadonlyMap<string, string> {
   const injected = new Map<string, string>();
-  // An offer also builds entries, which takes far longer than this test.
+  // `offerCommands` also builds rules, which is slow. This quick test skips it when no injection is possible.
   const structures = seen.map(structureOf);
   const hasAddition = structures.some((one) =>
     structures.some((base) => findAddition(one, base) !== undefined),
@@ -128,13 +133,18 @@ function compareTexts(
   return injected;
 }
 
-/** The exec, and the other shells that its caller has started in the same container of the workload. */
+/**
+ * Returns the shells that the exec's caller started in the same container of the workload, including the exec itself.
+ */
 function findShellStarts(exec: WorkloadExec, all: readonly ViolationRecord[]): WorkloadExec[] {
   const others = all.filter((each) => each.caller === exec.caller && isOfSameContainer(each, exec));
   return [exec, ...others].filter(({ executablePath }) => hasShellName(executablePath, 'restricted'));
 }
 
-/** Whether a shell has an injected text that names the program, and none of the usual texts names it. */
+/**
+ * Whether an injection started the program: the shell's command looks like an injection and names the program, and none
+ * of the caller's usual commands names it.
+ */
 function isAddedBy(
   { executablePath }: SuspectedExec,
   shell: ViolationRecord,
@@ -150,7 +160,7 @@ function isAddedBy(
   return injected.has(text) && !texts.some((each) => !injected.has(each) && namesIt(each));
 }
 
-/** The violations that ran in the same container, and may have started the exec directly or through each other. */
+/** Returns the violations in the same container that may have started the exec, directly or through each other. */
 function findAncestors(exec: SuspectedExec, all: readonly ViolationRecord[]): ViolationRecord[] {
   const { podName, containerName, firstObservedTimestamp = '', lastObservedTimestamp = '' } = exec;
   const [firstMs, lastMs] = [Date.parse(firstObservedTimestamp), Date.parse(lastObservedTimestamp)];
@@ -162,7 +172,7 @@ function findAncestors(exec: SuspectedExec, all: readonly ViolationRecord[]): Vi
       Date.parse(each.firstObservedTimestamp) <= lastMs &&
       Date.parse(each.lastObservedTimestamp) + CHILD_MS >= firstMs,
   );
-  // The loop also visits the callers that it adds.
+  // Iterating over a Set also visits the entries that are added meanwhile, so this follows the whole chain of callers.
   const callers = new Set([exec.caller]);
   for (const caller of callers) {
     for (const each of running) if (each.executablePath === caller) callers.add(each.caller);

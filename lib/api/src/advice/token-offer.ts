@@ -1,4 +1,5 @@
-// The alternative to an entry whose constant looks like a token: the offer for the same commands, with the token redacted.
+// Suggests an alternative rule for a shell command that seems to contain a token. The rule has a placeholder in place
+// of the token, so that the token is not written into the policy.
 import type { EffectiveRules } from '../policy/effective-rules.ts';
 import { offerCommands, type SeenCommand } from '../policy/shell-offer/command-offer.ts';
 import { toShellCommand } from '../policy/shell-offer/text-structure.ts';
@@ -8,22 +9,26 @@ import { type OfferedEntry, passes } from './start-offer.ts';
 
 export interface TokenOffer {
   readonly settings: Settings;
-  /** Clauses. */
+  /** The warnings about the suggested settings, as clauses. */
   readonly caveats: readonly string[];
 }
 
-/** Undefined if no plain entry can have a placeholder there, as in the name of a program or in a script. */
+/**
+ * Returns settings that allow the same shell commands with placeholders in place of the tokens. Returns undefined if a
+ * placeholder cannot safely stand there, for example in the name of a program or in a script.
+ */
 export function offerWithoutTokens(
   { starts }: OfferedEntry,
   tokens: readonly string[],
   rules: EffectiveRules,
 ): TokenOffer | undefined {
-  // A token has no other special character. The parts of a JWT, and the padding of base64, belong to one value.
+  // `+` is the only character of a token that is special in a regular expression.
   const anyToken = `(?:${tokens
     .toSorted((one, other) => other.length - one.length)
     .join('|')
     .replaceAll('+', String.raw`\+`)})`;
-  // So do adjacent parts that happen to look like words, unless they begin an option.
+  // A value can be longer than the token that was found. It includes the dot-separated parts of a JWT, the padding of
+  // Base64, and adjacent parts that look like words, unless those begin an option.
   const part = String.raw`(?:(?<![\w+-])\w[\w+-]*)?${anyToken}[\w+-]*`;
   const value = new RegExp(String.raw`${part}(?:\.${part})*={0,2}`, 'g');
   const redact = (argument: string): string =>

@@ -1,5 +1,6 @@
-// Decides whether the advice on a denied shell may show a time in monitor mode. That reveals all shell commands of a
-// release at once, whereas a recording in protect mode reveals one for each crash.
+// Decides whether the plugin may suggest temporary monitor mode for a workload whose shells are denied after a release.
+// Monitor mode reveals all shell commands of the release at once. Recording arguments in protect mode would reveal only
+// one command for each crash.
 import { isTrial, managerOf } from '../policy/applied-policies.ts';
 import { rulesForRecord } from '../policy/effective-rules.ts';
 import { isInScope, type NarrowScope } from '../policy/exceptions/narrow-scope.ts';
@@ -13,33 +14,37 @@ import { causeOf, outcomeOf } from '../status/violations/violation-alerts.ts';
 import type { Advice } from './adviser.ts';
 import { findIntrusions } from './intrusions.ts';
 
-/** A first denial belongs to a revision for this long. That covers the pull of an image, and the first requests. */
+/**
+ * How long after a new version of a workload its first denial is still attributed to that version. This allows for
+ * pulling the image, and for the first requests.
+ */
 const RELEASE_MS = 3_600_000;
 
-/** A workload whose unknown shell commands a cluster policy denies. */
+/** A workload whose shells a cluster policy denies, while their commands are not recorded. */
 export interface BlockedWorkload {
   readonly workload: WorkloadReference;
-  /** Its denied shells. */
+  /** The workload's active violations for denied shells. */
   readonly active: readonly ViolationRecord[];
   readonly acknowledged: readonly ViolationRecord[];
 }
 
-/** Times of creation, in milliseconds since 1970. */
+/** The creation times of a workload's versions and pods, in milliseconds since 1970. */
 export interface WorkloadHistory {
-  /** Of the workload itself, and of each stored revision. */
+  /** The creation times of the workload itself, and of each of its stored revisions. */
   readonly revisionsMs: readonly number[];
-  /** Of the pods that still exist, by name. */
+  /** The creation times of the pods that still exist, by name. */
   readonly podsMs: ReadonlyMap<string, number>;
 }
 
 /**
- * The workload of a violation, if an opening of this one policy and the bulk grant can repair it, and no policy has a
- * sign of an intruder in it. An injection whose command was not recorded leaves no such sign.
+ * Returns the workload of a denied shell, if temporary monitor mode in this one policy and then
+ * `policy allow --from-violations -A` can repair it. Returns undefined if any policy shows signs of an attack on the
+ * workload. An injection whose command was not recorded leaves no such sign.
  */
 export function findBlockedWorkload(advice: Advice<ViolationRecord>): BlockedWorkload | undefined {
   const { policy, policies, exec, scope, options, nowMs } = advice;
   if (!isDeniedShellStart(exec) || !options.some(({ kind }) => kind === 'record')) return undefined;
-  // Only a cluster policy has the bulk grant, and only a workload can be opened.
+  // `policy allow --from-violations -A` works only for a cluster policy, and temporary monitor mode needs a workload.
   if (managerOf(policy) === undefined || isTrial(policy) || scope?.workload === undefined) return undefined;
   if (rulesForRecord(policy.spec, exec, nowMs).mode !== 'protect') return undefined;
 
@@ -55,9 +60,9 @@ export function findBlockedWorkload(advice: Advice<ViolationRecord>): BlockedWor
 }
 
 /**
- * Whether the first denial followed a new workload or revision within an hour, and no older pod has one. An acknowledged
- * denial counts unless it had ended an hour before the active ones began, as that of a repaired release has.
- * This compares only times: it does not show that the release has caused the denials.
+ * Whether the first denial came within an hour after the workload or a new revision was created, and no older pod has a
+ * denial. Acknowledged denials count too, unless they ended more than an hour before the active ones began, as those of
+ * an earlier, repaired release did. Only times are compared, so this does not prove that the release is the cause.
  */
 export function beganWithRelease(
   { active, acknowledged }: BlockedWorkload,
@@ -75,7 +80,7 @@ export function beganWithRelease(
   );
 }
 
-/** Where shell commands were granted. */
+/** The policy, container and workload or image for which shell commands were just allowed. */
 export interface GrantedPlace {
   readonly policy: WorkloadPolicy;
   readonly container: string;
@@ -83,8 +88,9 @@ export interface GrantedPlace {
 }
 
 /**
- * The shells without a recorded command, whose alert no entry can end. Empty unless protect mode has denied one of them,
- * and if the policy has a sign of an intruder there. It is not known that they ran the granted commands.
+ * Returns a container's shell violations without a recorded command. Allowing commands cannot end their alerts, because
+ * it is unknown which commands they ran. Returns none unless protect mode denied one of them, and none if the policy
+ * shows signs of an attack on those containers.
  */
 export function findLeftStarts({ policy, container, scope }: GrantedPlace): ViolationRecord[] {
   const left = (policy.status?.violations ?? []).filter(
@@ -99,8 +105,9 @@ export function findLeftStarts({ policy, container, scope }: GrantedPlace): Viol
 }
 
 /**
- * A grant of shell commands allows no file, but an opening lets every file run. So besides the intrusions, an active
- * violation counts if its file is a dropped library, is on the denied list, or is from outside the container.
+ * Whether a workload shows any sign of an attack that speaks against temporary monitor mode. Monitor mode lets every
+ * file run, so this is stricter than `isIntrusion`. It also counts an active violation whose file is a library that the
+ * container may have written, is listed in `denied`, or is from outside the container.
  */
 function hasSignOfIntruder(advice: Advice, scope: NarrowScope): boolean {
   const isSuspect = (record: ViolationRecord): boolean =>
