@@ -4,7 +4,7 @@ const MAX_CAUSES = 8;
 /** An error in the command line that the user typed. The message says what was expected. */
 export class UsageError extends Error {
   override readonly name = 'UsageError';
-  /** What to do, unless the message implies it. */
+  /** Advice on how to fix the command line, unless the message already implies it. */
   readonly remedy: string | undefined;
 
   constructor(message: string, remedy?: string, options?: ErrorOptions) {

@@ -8,7 +8,7 @@ export interface Rate {
 }
 
 export interface TokenBucket {
-  /** Time until the next token; 0 if one is available. */
+  /** Returns the milliseconds until the next token is available, or 0 if one is available now. */
   waitMs(nowMs: number): number;
   /** Takes a token. Returns false if none is available. */
   take(nowMs: number): boolean;

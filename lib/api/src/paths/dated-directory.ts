@@ -16,7 +16,7 @@ export interface LookedUpPath {
   readonly shortened: boolean;
 }
 
-/** Removes the kubelet's dated directory; undefined if the path has none. */
+/** Removes the kubelet's timestamped directory from a path. Returns undefined if the path has none. */
 export function withoutDatedDirectory(path: ExecutablePath): ExecutablePath | undefined {
   if (!path.includes('/..')) return undefined;
   const [, volume, file] = DATED_DIRECTORY.exec(path) ?? [];
@@ -25,7 +25,7 @@ export function withoutDatedDirectory(path: ExecutablePath): ExecutablePath | un
   return short.ok ? short.value : undefined;
 }
 
-/** The path that the kernel program looks up, assuming that the file is in a kubelet volume. */
+/** Returns the path as the kernel looks it up in a volume, which is without the kubelet's timestamped directory. */
 export function lookedUpInVolume(path: ExecutablePath): LookedUpPath {
   return { path: withoutDatedDirectory(path) ?? path, shortened: true };
 }

@@ -27,7 +27,7 @@ const DELETED_SUFFIX = ' (deleted)';
 const EXPECTED = 'an absolute path of 2 to 4,095 bytes, as the kernel resolves it';
 /** Matches an absolute path whose components are neither empty nor `.` or `..`. */
 const WELL_FORMED = /^(?:\/(?!\.{1,2}(?:\/|$))[^/]+)+$/;
-/** Matches most paths, and only valid ones. These need no further checks. */
+/** Matches the common form of a path, which is always valid and so needs no further checks. */
 const ORDINARY = /^(?:\/[\w+-][\w.+-]*)+$/;
 const PLAIN_ASCII = /^[ -[\]-~]*$/;
 const UNPRINTABLE = /[\p{Cc}\p{Cf}\p{Co}\p{Cs}\p{Zl}\p{Zp}]|(?! )\p{Zs}/u;
@@ -214,7 +214,7 @@ function isPrintableAscii(byte: number): boolean {
   return byte >= 0x20 && byte < 0x7f;
 }
 
-/** Length of the valid UTF-8 sequence at an offset (RFC 3629, section 4), or 0. */
+/** Returns the length of the valid UTF-8 sequence at `start` (RFC 3629, section 4), or 0 if there is none. */
 function sequenceLength(bytes: Uint8Array, start: number): number {
   const lead = bytes[start] ?? 0;
   if (lead < 0x80) return 1;

@@ -28,7 +28,7 @@ const SUBTREE = '**';
 const PLAIN_ASCII = /^[ -[\]-~]*$/;
 const EXPECTED = 'a path with one or two wildcards: "*" within a component, or a final "/**"';
 
-/** Where the wildcards of a pattern are. Patterns that differ only in their literal bytes have the same shape. */
+/** The positions of a pattern's wildcards, called its shape. `/a/x*` and `/a/y*` have the same shape. */
 export interface PatternShape {
   /** For each `*`, the number of bytes before it and after it within its path component. */
   readonly stars: readonly (readonly [prefix: number, suffix: number])[];

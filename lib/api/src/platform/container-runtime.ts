@@ -40,7 +40,7 @@ export function hasValidator(runtime: ContainerRuntime): boolean | undefined {
   return isSince(runtime, VALIDATOR_SINCE);
 }
 
-/** The setting that enables NRI; undefined for an unknown runtime. */
+/** Returns the line of a runtime's configuration that enables NRI, or undefined for an unknown runtime. */
 export function nriSetting({ name }: ContainerRuntime): RuntimeSetting | undefined {
   return isRuntime(name) ? NRI_SETTINGS[name] : undefined;
 }

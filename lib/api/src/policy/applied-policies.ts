@@ -146,7 +146,8 @@ export function selectRoles(
     policy !== undefined && isRestricted(policy.spec, container)
       ? [{ role, name: policy.metadata.name }]
       : [];
-  // A pod cannot escape the namespace default by naming a policy that applies to all pods anyway.
+  // Ignore a label that names a policy for all pods. That policy applies anyway, so a pod could otherwise name it to
+  // escape the namespace's default policy.
   const canBeOwn = ({ name }: { readonly name: string }): boolean =>
     [namespaceWide, clusterWide, clusterTrial].every((each) => each?.metadata.name !== name);
   const own =
@@ -200,7 +201,7 @@ export function selectPolicies<P extends Selectable = WorkloadPolicy>(
   return { isExempt: false, isRefusable, applied };
 }
 
-/** {@link selectPolicies} for a caller that has all policies of the pod's namespace. */
+/** Returns the policies that apply to a container, given all policies of its namespace. See {@link selectPolicies}. */
 export function selectAmong(
   subject: SelectedContainer,
   policies: readonly WorkloadPolicy[],

@@ -29,7 +29,7 @@ import type { Writable } from '../base/writable.ts';
 export const MANAGED_POLICY_NAME = 'cluster-policy';
 export const TRIAL_POLICY_NAME = 'cluster-policy-trial';
 
-/** The API server sets this label on every namespace, and keeps it from changing. */
+/** The label that holds a namespace's name. The API server sets it on every namespace, and it cannot be changed. */
 export const NAMESPACE_NAME_LABEL = 'kubernetes.io/metadata.name';
 
 /** A namespace name that stands for every namespace which no exception of the cluster policy names. */

@@ -32,7 +32,7 @@ export interface RuleSubject extends Omit<ExceptionSubject, 'nowMs'> {
   readonly labels?: ReadonlyMap<string, string> | undefined;
 }
 
-/** What one policy demands of one container at one time. */
+/** The rules that one policy has for one container at one time, with all defaults and exceptions applied. */
 export interface EffectiveRules {
   readonly container: string;
   /**
@@ -43,7 +43,7 @@ export interface EffectiveRules {
   readonly executables: ExecutableRules | undefined;
   /** The mode in force, after applying the container's own mode, the exceptions and `allowPodMonitorUntil`. */
   readonly mode: PolicyMode;
-  /** The mode that the container's entry or an exception sets in place of the policy's. */
+  /** The mode that the container's own rules or an exception set in place of the policy's mode, if any. */
   readonly ownMode: PolicyMode | undefined;
   /** The exceptions that were applied, in order. */
   readonly exceptions: readonly PolicyException[];

@@ -91,7 +91,7 @@ const APPLICATION = '';
 
 export function readInitLayout(spec: InitSpec): InitLayout {
   const initContainers = spec.initContainers?.slice(0, MAX_LAYOUT_ITEMS) ?? [];
-  // In one PID namespace, a process reaches the mounts of another container through /proc.
+  // If the containers share a PID namespace, any sidecar can write another container's volumes through /proc.
   const sharesProcesses = spec.shareProcessNamespace === true || spec.hostPID === true;
   const writable = initContainers.map(
     ({ volumeMounts = [] }) =>
@@ -136,7 +136,8 @@ export function readStatusRun({ initContainers }: InitLayout, status: InitStatus
     if (Number.isNaN(atMs)) break;
     starts.push(...[...sidecars, name].map((container) => ({ container, atMs })));
     sidecars = [];
-    // While the init containers run again, the later ones still have the state of the previous run.
+    // When a pod restarts, its later init containers still show the previous run for a while. So a container counts as
+    // succeeded only if it started after the one before it had finished.
     const hasSucceeded = terminated?.exitCode === 0 && startedMs >= (finishedMs ?? 0);
     finishedMs = toMs(terminated?.finishedAt);
     if (!hasSucceeded || Number.isNaN(finishedMs)) break;

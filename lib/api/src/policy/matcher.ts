@@ -119,7 +119,7 @@ export function decide(
 }
 
 export interface JointDecision {
-  /** The strictest of `decisions`. If several are equally strict, the first. */
+  /** The strictest decision among all policies. If several are equally strict, the first one is used. */
   readonly decision: Decision;
   /** The decision of each policy, in the order of the policies. Each policy reports its own violation. */
   readonly decisions: readonly Decision[];

@@ -46,7 +46,7 @@ export interface RuleSettings {
   readonly ownMode?: PolicyMode;
   /** The policy's `allowPodMonitorUntil`, in milliseconds since 1970. */
   readonly monitorUntilMs?: number;
-  /** The fingerprint of the policy's exceptions, so that the digest covers them. */
+  /** A hash of the policy's exceptions, so that editing an exception changes the policy's digest. */
   readonly exceptions?: string;
 }
 
@@ -135,10 +135,10 @@ export function toNodeEntries(settings: Settings): Pick<NodeRule, 'paths' | 'pat
   return { paths: [...paths, ...POSIX_SHELL_ENTRIES], patterns, shellTable: table };
 }
 
-/** A container with its settings and the digest of its allow-list. */
+/** The input to a policy's digest for one container: its name, its settings, and the digest of its allow-list. */
 export type RuleDigest = readonly [container: string, settings: RuleSettings, list: string];
 
-/** The digest that an agent reports for a fully loaded policy. */
+/** Returns the digest that an agent will report once it has fully loaded this policy. */
 export function policyDigest(spec: EnforcedSpec): string {
   return finishSteps(digestInSteps(spec));
 }

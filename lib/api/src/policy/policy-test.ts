@@ -127,7 +127,7 @@ const policyTest: Check<PolicyTest> = mapped(
   ({ apiVersion: _apiVersion, kind: _kind, metadata, ...fields }) => ({ name: metadata.name, ...fields }),
 );
 
-/** Reads a PolicyTest from what YAML yields. Every unknown field is an error. */
+/** Validates a PolicyTest that was parsed from YAML. An unknown field is an error. */
 export function parsePolicyTest(input: unknown): Parsed<PolicyTest> {
   return parseWith(policyTest, input);
 }

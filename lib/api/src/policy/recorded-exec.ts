@@ -36,7 +36,7 @@ const CALL_FACTS = ['caller', 'callerChanged', 'arguments', 'argumentsTruncated'
 /** Replaces a recorded argument that was truncated or is not valid text. No allowed command can contain this value. */
 export const UNKNOWN_ARGUMENT = '\0';
 
-/** An exec as a violation or an observation describes it. */
+/** One exec, as a violation or a proposal has recorded it. */
 export interface RecordedExec extends FileFacts, RecordedCall {
   readonly containerName: string;
   /** The path as it is shown to users. It can be text that no rule can list, such as the path of a deleted file. */

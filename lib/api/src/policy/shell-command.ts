@@ -5,7 +5,7 @@ import { dangerOf } from './dangerous-executables.ts';
 import type { AllowedCommand } from '../resources/allowed-command.ts';
 import { isLauncher, isMultiCall, namesShell, parseWrapperCall } from '../shell/known-programs.ts';
 
-/** Only this much of an inline script is read. */
+/** The most characters of an inline script that are analysed. */
 const MAX_SCRIPT_CHARACTERS = 4_096;
 /** The deepest nesting of wrappers, shells and command substitutions that is followed. */
 const MAX_DEPTH = 8;
@@ -98,7 +98,7 @@ export function kindOfCommand({ command }: AllowedCommand, path = ''): CommandKi
   return kindOf([isLauncher(path) && !isMultiCall(path) ? path : name || 'sh', ...rest], MAX_DEPTH);
 }
 
-/** Whether a command is known to give its user a shell. */
+/** Whether a command is known to give its user a shell or an interpreter that runs anything, as a bare `bash` does. */
 export function isOpenShell(entry: AllowedCommand): boolean {
   return kindOfCommand(entry) === 'input';
 }
@@ -127,7 +127,7 @@ function kindOfSu(args: readonly string[], depth: number): CommandKind {
 function kindOfWrapped(wrapper: string, command: readonly string[], depth: number): CommandKind {
   if (wrapper === 'env' && command.length === 0) return 'unknown';
   const kind = kindOf(command, depth);
-  // xargs takes arguments from its input.
+  // xargs takes further arguments from its input, so its own arguments never fully determine what runs.
   return wrapper === 'xargs' ? widest([kind, 'unknown']) : kind;
 }
 

@@ -33,7 +33,7 @@ class WrittenFiles {
   }
 }
 
-/** What one listed command does with files. */
+/** The scripts that one allowed command runs, and the files that it may write. */
 interface FileUses {
   /**
    * Set if this command alone lets the application choose what runs. It holds the reason, as a clause for a message.
@@ -114,7 +114,7 @@ function usesOf(command: Command): FileUses {
 /** The context of one command within a shell command: the whole string, the working directory and the nesting depth. */
 interface Surroundings {
   readonly text: string;
-  /** The operand of the latest `cd`. */
+  /** The working directory, as the latest `cd` in the shell command has set it. It is empty if there was no `cd`. */
   directory: string;
   readonly depth: number;
 }
@@ -163,7 +163,8 @@ function readText(text: string, uses: FileUses, { directory, depth }: Surroundin
 function readScript(script: string, uses: FileUses, { directory }: Surroundings): void {
   if (script === '') return;
   const path = script.startsWith('/') || directory === '' ? script : `${directory}/${script}`;
-  // A download or an archive can put any name into the working directory.
+  // A download or an unpacked archive can put any file into the working directory, so it could supply a script that has
+  // a relative path.
   const mayBeUnpacked = !script.startsWith('/') && uses.written.directories.size > 0;
   uses.scripts.push(path);
   if (path.includes('$') || PATTERN.test(path) || hasBraces(path))

@@ -9,7 +9,9 @@ import {
   withoutServerDefault,
 } from './rule-settings.ts';
 
-/** `monitor` reports what is not on the allow-list; `protect` also denies it with EPERM. */
+/**
+ * A policy's mode. `monitor` only reports the execs that are not allowed, and `protect` also denies them with EPERM.
+ */
 export type PolicyMode = (typeof POLICY_MODES)[number];
 
 export const POLICY_MODES = ['monitor', 'protect'] as const;

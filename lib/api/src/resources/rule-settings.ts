@@ -218,7 +218,7 @@ const COMMAND_LISTS = {
 
 export const SETTINGS = { ...LISTS, ...COMMAND_LISTS, ...SWITCHES };
 
-/** The settings under which the decision can depend on the caller of an exec. */
+/** The settings that make the decision about an exec depend on its caller. */
 export const CONDITIONS = [
   'allowedInScripts',
   'unlistedCommands',
@@ -229,7 +229,7 @@ export type ListName = keyof typeof LISTS;
 export type AnyListName = ListName | keyof typeof COMMAND_LISTS;
 export type SwitchName = keyof typeof SWITCHES;
 export type SettingName = keyof typeof SETTINGS;
-/** A setting that has a flag in the kernel. */
+/** The name of a setting that the kernel stores as one of a policy's flags. */
 export type FlagSetting = {
   [N in SettingName]: (typeof SETTINGS)[N] extends { flag: string } ? N : never;
 }[SettingName];
@@ -363,7 +363,7 @@ export function findMissing(present: Settings | undefined, wanted: Settings): Se
   return plain.length === 0 ? rest : joinSettings(rest, { allowed: plain });
 }
 
-/** Whether `wanted` would add nothing to `present`. */
+/** Whether `present` already contains all entries and on/off values of `wanted`. */
 export function hasSettings(present: Settings | undefined, wanted: Settings = {}): boolean {
   return hasNoSettings(findMissing(present, wanted));
 }

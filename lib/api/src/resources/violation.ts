@@ -207,7 +207,7 @@ export function toExecFacts(source: object): ExecFacts {
   return known;
 }
 
-/** Whether every fact that is set has a known value. */
+/** Whether this release knows the value of each of the {@link ExecFacts} that are set in `source`. */
 export function hasValidFacts(source: Readonly<Record<string, unknown>>): boolean {
   return FACTS.every(([fact, check]) => source[fact] === undefined || parseWith(check, source[fact]).ok);
 }

@@ -83,7 +83,7 @@ const observedCaller = object(
     caller: programText,
   },
   {
-    /** The exec descends from a probe, a hook or `kubectl exec`. */
+    /** True if the exec was made by a descendant of a probe, a hook or `kubectl exec`. */
     outside: flag,
     /** The arguments of every exec that this caller made of the program. */
     commands: list<readonly string[]>(textCommand, { max: MAX_OBSERVED_TEXTS }),
@@ -174,7 +174,7 @@ export const observation = withDefaults(
       callers: list(observedCaller, { max: MAX_OBSERVED_CALLERS }),
       /** For a shell or a wrapper, the commands with which it was started. Absent if an older agent reported it. */
       shellStarts: list(observedShellStart, { max: MAX_OBSERVED_SHELL_STARTS }),
-      /** The programs that kept running in the containers whose first program this was. */
+      /** The programs that kept running in the container. They are recorded on the container's first program. */
       processes: list(observedProcess, { max: MAX_OBSERVED_PROCESSES }),
       /**
        * How the file relates to the image. If several states were seen, this is the one that differs most from the
@@ -201,7 +201,7 @@ export const proposalStatus = withDefaults(
         max: MAX_LEARNED_PATHS,
         key: ({ containerName, executablePath: path }) => `${containerName} ${path}`,
       }),
-      /** The latest report for each container that has exec probes or lifecycle hooks. */
+      /** The programs of each container's exec probes and lifecycle hooks, as an agent last reported them. */
       hookCommands: list(object({ containerName: dnsLabel, commands: hookCommandList }, {}), {
         max: MAX_CONTAINERS,
       }),

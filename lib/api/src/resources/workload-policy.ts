@@ -78,7 +78,7 @@ const specFields = withDefaults(
       unlistedContainers: oneOf(UNLISTED_CONTAINERS),
       /** The rules of containers that `rulesByContainer` does not name. */
       defaultRules: containerRules,
-      /** Until this time (RFC 3339), pods with the mode label are only monitored. */
+      /** Until this time (RFC 3339), a pod can choose monitor mode for itself with the label `…/mode: monitor`. */
       allowPodMonitorUntil: timestamp,
       binding: policyBinding,
       /** The rules of each container as they are written. `rulesOf` and `mergedRules` apply `extendsDefault`. */

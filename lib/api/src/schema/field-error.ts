@@ -11,7 +11,7 @@ export interface FieldError {
   readonly segments: readonly PathSegment[];
   readonly message: string;
   readonly expected: string;
-  /** What to do, when that does not follow from `expected`. */
+  /** Advice on how to fix the error, if that does not follow from `expected`. */
   readonly remedy?: string;
 }
 

@@ -44,7 +44,10 @@ export function positionBefore(stepIndex: number): number {
   return stepIndex * PLACES;
 }
 
-/** Returns the positions that are reached by reading one more symbol, in ascending order. None means a mismatch. */
+/**
+ * Advances the match of a shell command by one symbol. Returns the positions in the entry's steps that can be reached,
+ * in ascending order. An empty result means that the command does not match.
+ */
 export function advance(steps: readonly EntryStep[], positions: readonly number[], symbol: number): number[] {
   const next: number[] = [];
   for (const position of positions) {

@@ -2,7 +2,7 @@ import { fileNameOf } from '../paths/executable-path.ts';
 
 /** How a wrapper is called: `WRAPPER [OPTION...] [OPERAND...] [NAME=VALUE...] COMMAND...`. */
 interface WrapperSyntax {
-  /** The options whose value is the next word, separated by spaces. */
+  /** The wrapper's options that take the next word as their value, as a space-separated string. */
   readonly valued?: string;
   /** The number of operands before the command, such as 1 for the duration in `timeout 5 ls`. */
   readonly operands?: number;

@@ -83,7 +83,7 @@ export function toUsualName(program: string): string {
 export function operandUseOf(program: string): OperandUse {
   const name = toUsualName(program);
   const names = [name, name.replace(VERSION, '')];
-  // busybox takes an applet under every name that begins with its own.
+  // busybox treats its first argument as a tool under any name that begins with `busybox`.
   if (isMultiCall(name) || name.startsWith('busybox')) return 'applet';
   if (PLAIN_WRAPPERS.has(name)) return 'wrapper';
   if (names.some((each) => namesShell(each) || INTERPRETERS.has(each))) return 'script';

@@ -10,7 +10,7 @@ export class Refusal extends Error {}
 export const REACH = { none: 0, plain: 1, wide: 2 } as const;
 
 export class PlaceholderFindings {
-  /** What an attacker's value could still do although the entry is accepted, as clauses for warnings. */
+  /** What an attacker could still do by choosing a placeholder's value, although the entry is accepted. */
   readonly risks = new Set<string>();
   /** The programs and scripts that can receive a placeholder's value, and whose behaviour is not known. */
   readonly unknownPrograms = new Set<string>();

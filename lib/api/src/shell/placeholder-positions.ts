@@ -72,8 +72,8 @@ type Piece =
   | { readonly kind: 'pattern'; readonly text: string };
 
 /**
- * Returns the placeholders of an entry with their positions, or the reason why one is not known to be safe. An entry
- * without placeholders is accepted without being parsed.
+ * Returns the placeholders in an entry of `allowedShellCommands` with their positions, or the reason why one is not
+ * known to be safe. An entry without placeholders is accepted without being parsed.
  */
 export function locatePlaceholders(entry: string): PlaceholderPositions {
   if (!entry.includes(PLACEHOLDER))

@@ -36,7 +36,8 @@ const WIDE_VALUE: Readonly<Record<Quoting, RegExp>> = {
 const MARKS_OF_BASH = ['\x01', '\x7f'];
 
 /**
- * Returns the marker that replaces a credential. It records which placeholders would match the value.
+ * Returns the marker that replaces a credential in a recorded shell command. The marker also notes which placeholders
+ * would match the hidden value, so that the command can still be compared with rules.
  * @param written the value as it stands in the shell command, including its backslashes
  */
 export function toMark(written: string, quoting: Quoting, foundBy: 'place' | 'value'): string {

@@ -37,8 +37,8 @@ export function findNewerSyntax(entry: string): string | undefined {
 }
 
 /**
- * Rewrites an entry for release 0.4.0 by replacing `{}{}` with `{}`, which matches fewer commands. Returns undefined if
- * that release would still reject the entry.
+ * Rewrites an entry of `allowedShellCommands` for release 0.4.0 by replacing `{}{}` with `{}`, which matches fewer
+ * commands. Returns undefined if that release would still reject the entry.
  */
 export function toReleasedEntry(entry: string): string | undefined {
   const plain = entry

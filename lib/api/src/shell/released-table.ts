@@ -29,7 +29,7 @@ export interface PairTransition {
   readonly state: number;
   /** The number of the pair, which covers the bytes `2 * pair` and `2 * pair + 1`. */
   readonly pair: number;
-  /** The next state for the even byte in the low 16 bits, and for the odd byte in the high ones. */
+  /** The two next states: for the even byte in the low 16 bits, and for the odd byte in the high 16 bits. */
   readonly nextStates: number;
 }
 

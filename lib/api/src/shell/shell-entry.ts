@@ -28,7 +28,8 @@ export type EntryReview =
   | {
       readonly ok: true;
       /**
-       * What an attacker's value could still do, as clauses. They are shown as warnings whenever the entry is written.
+       * What an attacker could still do by choosing a placeholder's value. Users see these texts as warnings whenever
+       * they write the entry into a policy.
        */
       readonly risks: readonly string[];
       /**
@@ -41,7 +42,10 @@ export type EntryReview =
       readonly isNewer: boolean;
     };
 
-/** Checks whether an entry's placeholders are in safe positions, and returns the risks that remain. */
+/**
+ * Checks whether the placeholders in an entry of `allowedShellCommands` are in safe positions, and returns the risks
+ * that remain.
+ */
 export function reviewEntry(entry: string): EntryReview {
   const problem = findTextProblem(entry);
   if (problem !== undefined) return { ok: false, reason: problem.message };
@@ -129,7 +133,10 @@ export interface Mismatch {
   readonly rest: string;
 }
 
-/** Matches a command against an entry. Returns the length of the matching beginning, and whether all of it matches. */
+/**
+ * Matches a shell command against an entry of `allowedShellCommands`. Returns the length of the matching beginning, and
+ * whether the whole command matches.
+ */
 function follow(entry: string, text: string, passMark = advanceOverMark): { length: number; fits: boolean } {
   const steps = toSteps(entry);
   let positions = [positionBefore(0)];
@@ -152,8 +159,8 @@ function follow(entry: string, text: string, passMark = advanceOverMark): { leng
 }
 
 /**
- * Whether it depends on the redacted values if a command matches an entry. That is the case, for example, if the entry
- * has fixed text where the command has a redacted value.
+ * Whether only the redacted values of a shell command could show if it matches an entry of `allowedShellCommands`. That
+ * is the case, for example, if the entry has fixed text where the command has a redacted value.
  */
 export function dependsOnRedacted(entry: string, text: string): boolean {
   if (!hasMark(text) || fitsShellEntry(entry, text)) return false;
@@ -173,12 +180,15 @@ function advanceAsIfFitting(
   const fitting = { ...mark, fit: mark.fit === 'wide' ? 'wide' : 'plain', isSigned: false } as const;
   const reached = advanceOverMark(steps, positions, fitting);
   if (reached.length > 0 || (mark.isSigned && mark.fit !== 'unfit')) return reached;
-  // The placeholder may follow a sign, as in `PGPASSWORD=-{}{}?`.
+  // The entry may have a fixed sign before its placeholder, as in `PGPASSWORD=-{}{}?`, so try again after each sign.
   const afterSign = NOT_AT_WORD_START.flatMap((sign) => advance(steps, positions, sign));
   return advanceOverMark(steps, afterSign, fitting);
 }
 
-/** Whether a shell command matches an entry. With redacted values, it must match whatever those values were. */
+/**
+ * Whether a shell command matches an entry of `allowedShellCommands`. If the command has redacted values, it must match
+ * whatever those values were.
+ */
 export function fitsShellEntry(entry: string, text: string): boolean {
   return follow(entry, text).fits;
 }
@@ -207,8 +217,8 @@ export function fitsShellEntries(entries: readonly string[], text: string): bool
 }
 
 /**
- * Finds the entry that comes closest to matching a command. Returns undefined if one matches, or if there are no
- * entries.
+ * Finds the entry of `allowedShellCommands` that comes closest to matching a shell command. Returns undefined if an
+ * entry matches, or if the list is empty.
  */
 export function findMismatch(entries: readonly string[], text: string): Mismatch | undefined {
   let furthest: Mismatch | undefined;

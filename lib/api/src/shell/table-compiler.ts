@@ -32,8 +32,8 @@ export interface CompiledTable extends ShellTable {
 const tablesByEntries = new Map<string, CompiledTable | undefined>();
 
 /**
- * Compiles entries into the kernel's lookup table. Their order does not matter, and invalid entries are ignored.
- * Returns undefined if the table exceeds a limit, in which case no command matches.
+ * Compiles the entries of `allowedShellCommands` into the kernel's lookup table. Their order does not matter, and
+ * invalid entries are ignored. Returns undefined if the table exceeds a limit, in which case no command matches.
  */
 export function compileShellCommands(entries: readonly string[]): CompiledTable | undefined {
   return finishSteps(compileInSteps(entries));

@@ -10,7 +10,7 @@ import { reviewEntry } from '../../shell/shell-entry.ts';
 import { isOpenShell } from '../shell-command.ts';
 import { findChosenCode, listApplicationCommands } from '../shell-scripts.ts';
 
-/** The longest command that a kernel before Linux 5.11 can compare. */
+/** The longest command, in bytes, that a kernel before Linux 5.11 can compare. */
 const PORTABLE_COMMAND_BYTES = 506;
 const SHOWN_CHARACTERS = 60;
 const LOADER = /\/ld-[^/]*$/;

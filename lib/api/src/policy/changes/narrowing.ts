@@ -42,7 +42,7 @@ const EXEMPTING_LISTS: ReadonlySet<string> = new Set([
   'shellCallers',
 ]);
 
-/** These settings decide which code a process may load, and not which programs it may start. */
+/** The settings that decide which libraries a process may load, as opposed to which programs it may start. */
 const LOAD_SETTINGS: ReadonlySet<SettingName> = new Set(['libraries', 'memoryFiles', 'allowedLibraries']);
 /**
  * The settings that decide which files may run. Under `shells: Deny`, they do not change which shell commands are
@@ -61,7 +61,7 @@ const FILE_SETTINGS: ReadonlySet<SettingName> = new Set([
 type Scope = Omit<ExceptionScope, 'namespace'>;
 
 export interface NarrowedScope extends Scope {
-  /** Set if the earlier rules already reported every shell command that the later rules report. */
+  /** Set if the stricter rules report no shell command that the earlier rules did not already report. */
   readonly shellsUnaffected?: true;
 }
 

@@ -35,7 +35,7 @@ import { findExcessShape, type PathPattern } from '../../paths/path-pattern.ts';
 import type { WorkloadPolicySpec } from '../../resources/workload-policy.ts';
 import type { Writable } from '../../base/writable.ts';
 
-/** Stands for `defaultRules` wherever a command takes or prints a container name. */
+/** The container name that stands for `defaultRules` wherever a command of the plugin takes or prints a name. */
 export const OTHER_CONTAINERS = '*';
 
 type RuleSpec = Pick<WorkloadPolicySpec, 'rulesByContainer' | 'defaultRules'>;
@@ -273,7 +273,7 @@ function withEntry(
 }
 
 function toSettings({ paths = [], patterns = [], settings = {} }: RuleEntries): Settings {
-  // New shell commands are stored in sorted order.
+  // Sort the new shell commands, because the policy stores them in the order in which they are added here.
   const allowedShellCommands = settings.allowedShellCommands?.toSorted() ?? [];
   return joinSettings(
     {},

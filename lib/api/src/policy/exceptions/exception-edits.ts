@@ -23,7 +23,7 @@ import { endWaiting } from './waiting.ts';
 
 type Exceptions = readonly PolicyException[];
 
-/** Whether `outer` covers every container that `inner` covers. */
+/** Whether an exception with the scope `outer` applies to every container to which one with `inner` applies. */
 export function containsScope(outer: ExceptionScope, inner: ExceptionScope): boolean {
   if (outer.namespace !== undefined && outer.namespace !== inner.namespace) return false;
   if (outer.container !== undefined && outer.container !== inner.container) return false;

@@ -52,7 +52,7 @@ function endMsOf({ until }: PolicyException): number {
   return until === undefined ? Infinity : Date.parse(until);
 }
 
-/** Stands for every container that the policy does not name. */
+/** A container name that stands for every container which the policy does not name. */
 const OTHER_CONTAINER = '';
 
 /** Returns the rules, before any exceptions are applied, of each container to which the exception can apply. */

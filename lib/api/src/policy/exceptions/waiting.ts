@@ -44,7 +44,8 @@ export function toWaitingScopes({
   isWhole,
 }: WaitingWorkload): ExceptionScope[] {
   const byImage = containers.map(([container, image]) => ({ namespace, image, container }));
-  // A tenant can write any text as an image, and one invalid exception would stop the switch of the whole cluster.
+  // Fall back to the workload's name if an image is not valid in an exception. A tenant can write any text as an image,
+  // and one invalid exception would keep the whole cluster from switching to protect mode.
   if (naming !== 'lasting' && byImage.every((scope) => parseWith(clusterException, scope).ok)) return byImage;
   const byName = { namespace, workload: toExceptedWorkload(workload) };
   return isWhole ? [byName] : containers.map(([container]) => ({ ...byName, container }));

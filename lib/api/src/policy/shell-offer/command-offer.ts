@@ -445,9 +445,7 @@ function isLongestList(structure: CommandStructure, all: readonly KnownCommand[]
   return lengths.size >= LIST_LENGTHS && lengthOf(structure) === Math.max(...lengths);
 }
 
-/**
- * Whether a rule with these placeholders could let `rm` delete any path. A few fixed paths do not justify such a rule.
- */
+/** Whether a suggested rule could let `rm` delete any path, because a placeholder has no fixed directory before it. */
 function deletesAnywhere(structure: CommandStructure, placeholders: readonly ValuePattern[]): boolean {
   return (
     programsOf(structure).some((program) => toUsualName(program) === 'rm') &&

@@ -10,8 +10,8 @@ import { SIGNS } from '../../shell/symbols.ts';
 import { compileShellCommands } from '../../shell/table-compiler.ts';
 
 /**
- * The share of a container's and a policy's limits up to which extra rules are added. The rest is left for shell
- * commands that have not been seen yet.
+ * The extra rules for credentials that begin with a sign may fill a container or policy up to this share of its limits.
+ * The rest is left for shell commands that have not been seen yet.
  */
 const USABLE_SHARE = 0.75;
 /** The limit for all shell commands of a policy, counting repeats. Kubernetes stores at most 1.5 MiB for an object. */

@@ -67,7 +67,7 @@ function findStart(words: readonly string[]): number {
 
 function findTasks(words: readonly string[], launcherAt: number): number[] {
   let at = findOperandAfter(words, launcherAt);
-  // No task begins with a slash, so that is the value of an option, as in `rake -f /app/Rakefile`.
+  // Skip paths, because no task begins with a slash. Such a word is an option's value, as in `rake -f /app/Rakefile`.
   while (/^\.*\//.test(words[at] ?? '')) at = findOperandAfter(words, at);
   const start = `${fileNameOf(words[launcherAt] ?? '')} ${words[at]}`;
   const [, count = 1] = TASK_WORDS.find(([pattern]) => pattern.test(start)) ?? [];

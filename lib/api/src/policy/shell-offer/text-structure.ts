@@ -33,7 +33,7 @@ export interface Piece {
   readonly setBy?: 'shell' | 'wrapper';
 }
 
-/** How a shell or a wrapper was started. */
+/** The executable and the arguments with which a shell or a wrapper was started. */
 export interface ShellCommand {
   readonly executablePath: string;
   readonly command: readonly string[];
@@ -44,7 +44,7 @@ export interface ShellCommand {
 export interface CommandStructure {
   /** The tokens of the string after `-c` and of any later arguments. Without `-c`, the tokens of all arguments. */
   readonly pieces: readonly Piece[];
-  /** The pieces without blanks and operands. */
+  /** The tokens of `pieces` without whitespace and operands, which leaves programs, options and operators. */
   readonly named: readonly Piece[];
   /** The index of the argument that holds the shell command, such as 2 in `sh -c ls`. Undefined if there is none. */
   readonly textIndex: number | undefined;
@@ -238,7 +238,7 @@ function findChoosingOperand(program: string, operands: readonly string[]): numb
   return isCode ? -1 : first;
 }
 
-/** The programs that a command names. */
+/** Returns the programs that a shell command names, including wrappers and scripts. */
 export function programsOf({ pieces }: CommandStructure): string[] {
   const programs = pieces.filter(({ kind }) => kind === 'program').map(({ raw }) => removeQuotes(raw));
   return programs.filter((program) => !precedesProgram(program));
