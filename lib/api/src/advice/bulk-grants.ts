@@ -27,8 +27,8 @@ export type { WorkloadEvidence };
 
 const PLACE = '--from-violations -A';
 /**
- * The causes for which `advise` already refuses to allow a shell command automatically. Such a command must not keep
- * the other commands of its container from being allowed.
+ * The causes for leaving out a shell command that point to an attack or an earlier denial. If only such commands make a
+ * container's rules unsafe together, the container's other commands are still allowed.
  */
 const REFUSED_CAUSES: ReadonlySet<LeftCause> = new Set(['suspected', 'intrusion', 'denied']);
 

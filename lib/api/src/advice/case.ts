@@ -1,4 +1,5 @@
-// Defines the input of `advise`, and looks up the rules that a policy has for the container of each exec.
+// Defines the input of `advise`, the function that suggests how to resolve violations. It also looks up the rules that
+// a policy has for the container of each exec.
 import { type EffectiveRules, rulesForRecord, withSettings } from '../policy/effective-rules.ts';
 import { type NarrowScope, type PlacedContainer, scopeFor } from '../policy/exceptions/narrow-scope.ts';
 import { asViolation, decideRecorded } from '../policy/recorded-exec.ts';
@@ -43,7 +44,10 @@ export interface Question {
    * from `matchedUsers`.
    */
   readonly workloads?: WorkloadEvidence;
-  /** Set if the policy is too full for the extra entries that allow a credential to begin with a sign such as `-`. */
+  /**
+   * Set if the policy is nearly full. A placeholder for a credential normally gets extra entries, so that the
+   * credential may begin with a sign such as `-`. With this flag, those entries are not suggested.
+   */
   readonly omitsSignedEntries?: boolean;
   readonly nowMs: number;
 }

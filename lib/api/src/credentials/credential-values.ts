@@ -51,7 +51,9 @@ export function secretPartOf(value: string, kind: CredentialKind | undefined): s
   return isMadeOfWords(path) ? '' : path;
 }
 
-/** Whether a token stands where a client expects the name of a user. A token that reads like words is missed. */
+/**
+ * Whether a user name looks like an access token, as in `https://TOKEN@host`. A token that reads like words is missed.
+ */
 export function isTokenAsUser(user: string): boolean {
   return user.length >= MIN_TOKEN_CHARACTERS && !isMadeOfWords(user);
 }

@@ -183,7 +183,8 @@ class WordReader {
       this.#openLevel(')', 1);
       level.list = this.#addList({ isCommand: true, receiver: level.list.receiver });
       if (!isSubstitution) {
-        // A subshell reads from the pipe before it, and writes to the pipe after it.
+        // A subshell in a pipeline reads the output of the command before it, and writes to the command after it. Both
+        // links are recorded, so that a piped credential is followed through the parentheses.
         before.receiver = this.#level.list;
         this.#level.list.receiver = level.list;
       }

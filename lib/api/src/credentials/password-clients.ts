@@ -3,7 +3,7 @@
 import { fileNameOf } from '../paths/executable-path.ts';
 import { findProgramWords, isWrapper } from '../shell/known-programs.ts';
 
-/** How a client takes its password. */
+/** Describes the option with which a client program, such as `mysql` or `curl`, takes a password. */
 export interface Client {
   readonly name: RegExp;
   /**

@@ -69,7 +69,7 @@ export function mayBeApplication(path: string): boolean {
   return !isLauncher(path) && !path.endsWith('/sleep');
 }
 
-/** Whether `allowedInScripts` can name exactly this file. */
+/** Whether a path can be listed in `allowedInScripts`. It must not be too long, and must not look like a pattern. */
 export function isRestrictable(path: string): boolean {
   const entry = parseMarkedEntry(path);
   return entry.ok && !isPattern(entry.value);

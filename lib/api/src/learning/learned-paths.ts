@@ -49,7 +49,7 @@ export type ExecTraits = Pick<
   | 'loads'
 >;
 
-/** Execs of one executable in one container that learning saw. */
+/** The execs of one executable in one container, as an agent reports them during learning. */
 export interface LearnedExec extends ExecTraits {
   readonly containerName: string;
   readonly path: Uint8Array;

@@ -30,7 +30,7 @@ export type TextFinding =
   | { readonly kind: 'textCaveat'; readonly text: string; readonly caveat: string }
   | { readonly kind: 'textsNotKept'; readonly caller: string; readonly count: number };
 
-/** The commands with which one program may start another. */
+/** The command lines with which the program `caller` may start the program `path`. */
 interface CommandsOfCaller {
   readonly path: string;
   readonly caller: string;

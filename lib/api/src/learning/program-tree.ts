@@ -111,7 +111,10 @@ function belowScripts({ calls, application }: TreeFacts): Edge[] {
   return [...moved, ...interpreters.values()];
 }
 
-/** Builds one of the three parts of the tree. The children of each program are listed only once in it. */
+/**
+ * Builds one section (startup, probes or application) of the tree that shows which program starts which. The children
+ * of each program are listed only once in a section.
+ */
 class TreePart {
   readonly #facts: TreeFacts;
   readonly #calls: readonly Edge[];

@@ -33,7 +33,7 @@ export interface Replay {
   readonly notes: readonly string[];
   /** A note for each program that the container wrote itself. It says whether the policy allows it, and how it ran. */
   readonly driftNotes: readonly string[];
-  /** A summary of the other fields, in a few words each. */
+  /** Short phrases that summarize the denials and notes, such as "would deny learned programs". */
   readonly remarks: readonly string[];
 }
 

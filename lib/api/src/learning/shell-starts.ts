@@ -13,7 +13,10 @@ import type { RecordedExec } from '../policy/recorded-exec.ts';
 /** A program that a shell starts within this time after its own start is attributed to that start. */
 const CHILD_MS = 5_000;
 
-/** The starts of a shell or a wrapper by one caller, with the same arguments if those were recorded. */
+/**
+ * A group of execs in which one caller started the same shell or wrapper, with the same arguments if they were
+ * recorded.
+ */
 export interface ShellStart extends RecordedExec {
   /** The action of the violation, if this start is known from a violation. */
   readonly action?: ViolationAction;

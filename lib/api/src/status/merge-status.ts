@@ -48,7 +48,7 @@ export interface StatusInput {
   readonly readyNodes?: number;
   /** The nodes that run pods of the policy but cannot have an agent, with the reason. They are not in `verdicts`. */
   readonly excluded?: ReadonlyMap<string, ExclusionReason>;
-  /** Nodes on which enforcement is weaker than it should be, and why. */
+  /** The nodes that cannot fully enforce the policy, each with the reason. They make the condition `Degraded` true. */
   readonly weaknesses: ReadonlyMap<string, string>;
   /** The number of pods that use the policy. */
   readonly pods: number;

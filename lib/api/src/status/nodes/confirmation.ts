@@ -145,7 +145,8 @@ export function findExclusionProblem(
     if (selectedExclusion === undefined) return undefined;
     return { kind: 'unsupported', note: describeExclusion(selectedExclusion) };
   }
-  // A status may still list the node as excluded although it has an agent by now.
+  // A status may still say that the node cannot have an agent. That is outdated if the node has a ready agent by now,
+  // and cannot be relied on while the controller is down.
   if (outage !== undefined || node.hasReadyAgent === true) return undefined;
   const reason =
     node.exclusion ?? policies.map(({ status }) => listedExclusion(status, node.name)).find(Boolean);
@@ -199,7 +200,7 @@ export function isReported({ metadata, status }: WorkloadPolicy): boolean {
   return status?.phase !== undefined && status.observedGeneration === metadata.generation;
 }
 
-/** The issue that a policy's status reports for a node, if any. */
+/** Returns the entry for a node in `nodesWithIssues` or `nodesTransitioning` of a policy's status, if there is one. */
 export function issueOnNode({ status }: WorkloadPolicy, nodeName: string | undefined): NodeIssue | undefined {
   if (nodeName === undefined) return undefined;
   return (

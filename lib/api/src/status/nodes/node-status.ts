@@ -73,10 +73,10 @@ export const UNREACHABLE: NodeVerdict = {
 };
 
 /**
- * Returns the state of a node with the message that the node is unreachable. This is for a node that may still run pods
- * of the policy, such as a DaemonSet's, so the code stays as it is.
- * The reason `Unreachable` is added only to the code `Missing`. With the code `Transitioning`, that reason would make
- * the policy's phase ignore the node.
+ * Replaces the message in a node's state with "the node is unreachable". The node may still run pods of the policy,
+ * such as a DaemonSet's, so its status code (`Transitioning` or `Missing`) stays as it is.
+ * Only a `Missing` node also gets the reason `Unreachable`. A `Transitioning` node with that reason would be ignored,
+ * and the policy could become `Ready` without it.
  */
 export function withUnreachableCause({ code }: NodeVerdict): NodeVerdict {
   return code === 'Missing' ? { ...UNREACHABLE, code } : { code, message: UNREACHABLE.message };
@@ -156,7 +156,7 @@ export interface NamedVerdict extends NodeVerdict {
   readonly nodeName: string;
 }
 
-/** The node fields of a policy's status. */
+/** The fields of a policy's status that count and list its nodes. */
 export type NodeStatus = Pick<
   WorkloadPolicyStatus,
   | 'totalNodes'

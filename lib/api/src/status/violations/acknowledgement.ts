@@ -41,7 +41,7 @@ type Lists = Pick<WorkloadPolicyStatus, 'violations' | 'acknowledgedViolations'>
 export interface Acknowledged extends Lists {
   /** The violations that this call has acknowledged. */
   readonly taken: readonly AcknowledgedViolation[];
-  /** Requests that match neither an active nor an acknowledged record. */
+  /** The requests whose id matches neither an active nor an acknowledged violation. */
   readonly unknown: readonly AcknowledgementRequest[];
 }
 

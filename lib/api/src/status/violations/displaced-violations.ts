@@ -50,7 +50,10 @@ export function withDisplaced(
   return displacedViolations.length === 0 ? others : { ...others, displacedViolations };
 }
 
-/** Returns one of `records` for each alert that no record in `others` belongs to. */
+/**
+ * Returns the violations whose alert is raised by `records` but not by `others`. Several violations can share one
+ * alert, and only the first of them is returned.
+ */
 function alertsOnlyIn(
   records: readonly ViolationRecord[],
   others: readonly ViolationRecord[],

@@ -35,7 +35,10 @@ export interface EvidenceSubject {
 
 export interface EvidenceGap {
   readonly cause: GapCause;
-  /** The time of the gap, in milliseconds since 1970. For a temporary exception it is the end, which may be to come. */
+  /**
+   * The time up to which violations may be missing, in milliseconds since 1970. For a temporary exception this is its
+   * end, which can be in the future.
+   */
   readonly lostMs: number;
   /** The violation that lacks its path or its shell command, if that is the cause of the gap. */
   readonly record?: ViolationRecord | undefined;
@@ -60,7 +63,7 @@ export class EvidenceGaps {
   readonly isUntracked: boolean;
 
   /**
-   * Collects the gaps from a policy's status and from its temporary exceptions.
+   * Collects the reasons why violations may be missing, from a policy's status and from its temporary exceptions.
    * @param spec the rules that protect mode would enforce
    * @param reporting the rules that were in force while the status was written
    */
@@ -83,7 +86,7 @@ export class EvidenceGaps {
     }
   }
 
-  /** Returns the gaps that concern one workload, the latest first. */
+  /** Returns the reasons why the status may be missing violations of one workload, the latest first. */
   of(subject: EvidenceSubject): EvidenceGap[] {
     return this.#losses
       .filter(({ loss }) => concerns(loss, subject))
@@ -129,7 +132,7 @@ export class EvidenceGaps {
   }
 }
 
-/** Describes a gap and its time, as a clause for the message that says why a workload is not ready. */
+/** Returns a clause that says why and when violations were missed, for the message on why a workload is not ready. */
 export function describeGap({ cause, lostMs }: EvidenceGap): string {
   return `${GAP_DESCRIPTIONS[cause]} at ${new Date(lostMs).toISOString().slice(0, 19)}Z`;
 }

@@ -5,15 +5,15 @@ import type { ViolationRecord } from '../../resources/violation.ts';
 import { list, object, oneOf, text, wholeNumber, type Check } from '../../schema/validators.ts';
 
 /**
- * The most sessions that are stored. This many fit into a ConfigMap even with the longest names, and the controller of
- * 0.2.0 discards a longer list.
+ * The most `kubectl exec` and `kubectl debug` sessions that are stored. This many fit into a ConfigMap even with the
+ * longest names, and the controller of 0.2.0 discards a longer list.
  */
 const MAX_SESSIONS = 500;
 const MAX_SESSIONS_OF_NAMESPACE = 100;
 const MINUTE_MS = 60_000;
-/** How long each kind of session is assumed to last. The webhook sees when a session starts, but not when it ends. */
+/** How long a `kubectl exec` or `kubectl debug` is assumed to last. The webhook sees its start, but not its end. */
 const DURATIONS_MS = { command: 5 * MINUTE_MS, interactive: 8 * 60 * MINUTE_MS, debug: 24 * 60 * MINUTE_MS };
-/** How long a session stays stored after its assumed end, so that violations which are reported late still match. */
+/** How long a `kubectl exec` stays stored after its assumed end, so that a violation reported late still matches it. */
 const LATE_REPORT_MS = 60 * MINUTE_MS;
 /** A user's repeated `kubectl exec` within this time is not stored, so that a script causes only a few writes. */
 const REPEAT_MS = MINUTE_MS / 2;
@@ -80,7 +80,7 @@ export function addSessions(
   }
 }
 
-/** Returns the sessions of the namespace or user that has the most. In a tie, the group that appears last wins. */
+/** Returns the `kubectl exec` sessions of the namespace or user that has the most. In a tie, the last group wins. */
 function largestGroup(sessions: readonly ExecSession[], field: 'namespace' | 'user'): readonly ExecSession[] {
   return Map.groupBy(sessions, (session) => session[field])
     .values()
@@ -88,9 +88,9 @@ function largestGroup(sessions: readonly ExecSession[], field: 'namespace' | 'us
 }
 
 /**
- * Shortens `sessions` by one entry, at the expense of one user. If possible, two of the user's sessions are merged into
- * one that covers the whole namespace and both periods. Otherwise the user's newest session is removed, so that a user
- * cannot erase an earlier session by sending more requests.
+ * Shortens the list of `kubectl exec` sessions by one entry, at the expense of one user. If possible, two of the user's
+ * sessions are merged into one that covers the whole namespace and both periods. Otherwise the user's newest session is
+ * removed, so that a user cannot erase an earlier session by sending more requests.
  */
 function makeRoom(sessions: ExecSession[], ofUser: readonly ExecSession[]): 'joined' | 'lost' {
   // A `kubectl debug` session matches every process of its container. It is never merged, because it would then match

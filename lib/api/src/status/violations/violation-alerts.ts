@@ -139,7 +139,7 @@ function toSeverity(cause: AlertCause, mode: PolicyMode): AlertSeverity {
   return cause === 'session' || (cause === 'other' && mode === 'monitor') ? 'warning' : 'critical';
 }
 
-/** Whether the record is recent enough for an alert. */
+/** Whether a violation last occurred recently enough to raise an alert. */
 export function isRecent(record: Pick<ViolationRecord, 'lastObservedTimestamp'>, nowMs: number): boolean {
   return nowMs - lastMsOf(record) < ALERT_WINDOW_MS;
 }
@@ -304,7 +304,7 @@ export function findUnseenPart(record: ViolationRecord): UnseenPart | undefined 
   return command !== undefined && kindOfCommand(command, executablePath) === 'fixed' ? undefined : 'command';
 }
 
-/** What acknowledging some records of a policy now does to its alerts. */
+/** The effect that acknowledging some violations now would have on the alerts of their policy. */
 export interface AcknowledgementEffect {
   /** The acknowledged violations whose repeats will raise no alert. That lasts until `untilMs` at the latest. */
   readonly silenced: readonly ViolationRecord[];

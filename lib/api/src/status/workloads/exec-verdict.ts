@@ -49,12 +49,12 @@ export interface ExecVerdict {
   readonly outcome: 'allowed' | 'unrestricted' | 'denied' | 'reported' | 'unenforced' | 'unbound';
   /** The path that was compared with the rules, after following the known symbolic links. */
   readonly resolvedPath: string;
-  /** The entry of `assumptions` about the state of the file. */
+  /** The entry of `assumptions` that concerns the file's state, such as "it is an unchanged file of the image". */
   readonly assumption?: string | undefined;
   /** The entry of `assumptions` about the caller. It is set only if the exec is not a violation. */
   readonly callerAssumption?: string | undefined;
   readonly steps: readonly ExplainedStep[];
-  /** Allowed paths with the same file name; the file may be a link to one of these paths. */
+  /** The allowed paths that have the same file name as the exec's path, which may be a link to one of them. */
   readonly sameName: readonly ExecutablePath[];
   /** The name of the namespace's default policy, if that policy applies to the container. */
   readonly namespaceDefault?: string | undefined;

@@ -57,7 +57,7 @@ export interface PodVolume {
   readonly initStartedMs?: number | undefined;
 }
 
-/** What is known of a file and its call, and the violations that show it. */
+/** What is known about the file and the caller of an exec, and the violations from which that is known. */
 export interface KnownFile {
   readonly file: RecordedExec;
   /** The violations that match the exec which the user asks about, the latest first. */
@@ -169,7 +169,7 @@ function toKnownCall(
   return toRecordedCall(withRecordedArguments(callRecord, ofOtherPolicies));
 }
 
-/** The violations of this file in this container, the latest first. */
+/** Returns the violations of one file in the container that the user asks about, the latest first. */
 function findOwnRecords(exec: JudgedExec, path: string): readonly ViolationRecord[] {
   const { podName, workload, container, containerId } = exec;
   const paths = new Set([path, path.replace(/^\/run\//, '/var/run/')]);

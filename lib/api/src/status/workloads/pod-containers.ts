@@ -77,7 +77,7 @@ export function toPodContainers({ spec = {}, status = {} }: PodWithContainers): 
   const { initContainers = [], containers = [], ephemeralContainers = [], runtimeClassName = '' } = spec;
   const { initContainerStatuses = [], containerStatuses = [], ephemeralContainerStatuses = [] } = status;
   const statuses = [...initContainerStatuses, ...containerStatuses, ...ephemeralContainerStatuses];
-  // A debug container stays in the spec after it has ended, and never starts again.
+  // A debug container stays in the spec after it has ended and never starts again, so it does not count as active.
   const ended = namesOf(ephemeralContainerStatuses.filter(({ state }) => state?.terminated !== undefined));
   const [refusal] = statuses.flatMap(({ name, state }) => {
     const message = state?.waiting?.message ?? state?.terminated?.message ?? '';

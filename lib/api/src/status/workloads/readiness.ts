@@ -41,7 +41,10 @@ const UNTRACKED: PodProblem = {
   note: 'the status of the policy may have lost violations, and the controller is too old to record which workloads they belonged to',
 };
 
-/** A change of one namespace's policy to protect mode. */
+/**
+ * A planned switch of one namespace's policy to protect mode, with the time for which workloads must be monitored
+ * first.
+ */
 export interface ProtectionChange extends RuleChange {
   readonly leastObservedMs: number;
 }
