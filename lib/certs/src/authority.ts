@@ -18,7 +18,7 @@ import {
 
 const KEY_ALGORITHM = { name: 'ECDSA', namedCurve: 'P-256' } as const;
 const SIGNING_ALGORITHM = { name: 'ECDSA', hash: 'SHA-256' } as const;
-/** Certificates are valid this long before they are issued, for peers whose clock is behind. */
+/** A certificate's validity starts this long before it is issued, so that a peer whose clock is behind accepts it. */
 const CLOCK_TOLERANCE_MS = 5 * 60_000;
 
 /** A certificate and its private key (PKCS #8), both as PEM. */
@@ -34,15 +34,15 @@ export interface AuthorityRequest {
 }
 
 export interface CertificateRequest extends AuthorityRequest {
-  /** Kubernetes reads the groups of a client from this field. */
+  /** The O fields of the subject. Kubernetes treats them as the groups of a client. */
   readonly organizations?: readonly string[];
   readonly dnsNames?: readonly string[];
   readonly ipAddresses?: readonly string[];
-  /** Extended key usages. */
+  /** Whether the certificate may identify a TLS client, a TLS server, or both. These become its extended key usages. */
   readonly usages: readonly ('client' | 'server')[];
 }
 
-/** Creates a self-signed certificate authority for leaf certificates (ECDSA P-256). */
+/** Creates a self-signed certificate authority with an ECDSA P-256 key. It can sign only leaf certificates. */
 export async function createAuthority(request: AuthorityRequest): Promise<CertifiedKey> {
   const keys = await webcrypto.subtle.generateKey(KEY_ALGORITHM, true, ['sign', 'verify']);
   const certificate = await X509CertificateGenerator.createSelfSigned({
@@ -60,9 +60,10 @@ export async function createAuthority(request: AuthorityRequest): Promise<Certif
 }
 
 /**
- * Generates a key and a certificate for it, which does not outlive the authority.
+ * Generates a key, and a certificate for it that the authority signs. The certificate expires no later than the
+ * authority does.
  *
- * @throws Error if the authority has expired, or is not a P-256 key with its certificate
+ * @throws Error if the authority has expired, or does not consist of a certificate and a P-256 key
  */
 export async function issueCertificate(
   authority: CertifiedKey,

@@ -6,10 +6,10 @@ import { CertificateError, type KeyPairFiles } from './key-pair.ts';
 /** The symbolic link that the kubelet and CSI drivers replace to update all files of a volume at once. */
 const CURRENT_VERSION = '..data';
 const MAX_FILE_BYTES = 1024 * 1024;
-/** Attempts to read a directory that changes while it is being read. */
+/** How often to try reading a directory whose files are replaced while they are being read. */
 const READ_ATTEMPTS = 5;
 
-/** The names of the three files in a directory. */
+/** The names of the files that hold the certificate, its private key, and the trusted certificate authorities. */
 export interface CertificateFileNames {
   readonly certificate: string;
   readonly key: string;
@@ -23,11 +23,12 @@ export const CERTIFICATE_FILE_NAMES: CertificateFileNames = {
 };
 
 /**
- * Reads `tls.crt`, `tls.key` and `ca.crt` of one version of a mounted volume: all three from the current target of `..data`,
- * or from the directory itself if there is no such link.
+ * Reads `tls.crt`, `tls.key` and `ca.crt` from a mounted volume. It reads all three from the directory that the link
+ * `..data` points to, so that an update of the volume cannot mix old and new files. If there is no such link, it reads
+ * the given directory itself.
  *
- * @param names if the files do not have the names of a Kubernetes secret
- * @throws CertificateError if a file is missing, unreadable or longer than 1 MiB
+ * @param names the file names, if they differ from those of a Kubernetes TLS Secret
+ * @throws CertificateError if a file is missing, unreadable or larger than 1 MiB
  */
 export async function readCertificateDirectory(
   directory: string,
@@ -42,7 +43,8 @@ export async function readCertificateDirectory(
         'ca.crt': await readBounded(version, names.authorities),
       };
     } catch (error) {
-      // The version can be removed while it is being read.
+      // An update of the volume deletes the old files, possibly while we read them. In that case, retry with the new
+      // ones.
       if (attempt === READ_ATTEMPTS || (await currentVersion(directory)) === version) throw error;
     }
   }

@@ -6,15 +6,21 @@ import { type KeyPair, parseKeyPair } from './key-pair.ts';
 import { createReloading } from './reloading.ts';
 
 export interface CertificateStoreOptions {
-  /** Holds `tls.crt`, `tls.key` and `ca.crt`, usually a mounted volume. */
+  /** The directory that holds `tls.crt`, `tls.key` and `ca.crt`. It is usually a mounted volume. */
   readonly directory: string;
-  /** If the files do not have these names. */
+  /** The file names, if they differ from `tls.crt`, `tls.key` and `ca.crt`. */
   readonly names?: CertificateFileNames;
-  /** Called with the error of invalid files. The previous pair stays in use. */
+  /**
+   * Called with the error if the files are invalid, or if a listener throws. Invalid files leave the previous
+   * certificate in use.
+   */
   readonly onRefused: (error: unknown) => void;
-  /** Creates a temporary pair, for programs that must not wait for the first valid one. */
+  /**
+   * Creates a temporary key pair for use until the directory has valid files. Without this option, `start` fails if the
+   * files are missing or invalid.
+   */
   readonly placeholder?: () => Promise<KeyPair>;
-  /** Polling interval in milliseconds, in addition to notifications of the file system. */
+  /** Replaces the default intervals at which the store reads the files even though it saw no change. */
   readonly pollMs?: number;
   readonly now?: () => Date;
 }
@@ -27,8 +33,9 @@ export interface CertificateStore {
   start(): Promise<void>;
   stop(): void;
   /**
-   * The last valid pair. It may have expired: see `notAfter`.
-   * @throws Error before `start`
+   * Returns the last key pair that was valid when it was read. It may have expired since, so check `notAfter`.
+   *
+   * @throws Error if the store has not been started
    */
   current(): KeyPair;
   /** Reads the directory now. Returns whether the pair changed. */
@@ -37,7 +44,10 @@ export interface CertificateStore {
   onChange(listener: (pair: KeyPair) => void): () => void;
 }
 
-/** An invalid, incomplete or mismatched pair never replaces a valid one. */
+/**
+ * Creates a store that keeps the key pair of a directory up to date. If new files are invalid, incomplete or do not
+ * belong together, the store keeps the previous pair.
+ */
 export function createCertificateStore(options: CertificateStoreOptions): CertificateStore {
   const { directory, names, onRefused, placeholder, pollMs, now = () => new Date() } = options;
   const listeners = new Set<(pair: KeyPair) => void>();
@@ -45,7 +55,10 @@ export function createCertificateStore(options: CertificateStoreOptions): Certif
   let reading: Promise<boolean> = Promise.resolve(false);
   let lastRefusal: string | undefined;
 
-  /** Serializes reads, so that an older state never replaces a newer one. */
+  /**
+   * Reads the files, and returns whether they changed. Reads run one after another, so that a slow read of old files
+   * cannot overwrite a newer result.
+   */
   function read(): Promise<boolean> {
     reading = reading
       .catch(() => false)

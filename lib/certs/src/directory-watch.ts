@@ -1,4 +1,4 @@
-// Notifies of changes in the directory that has a given path, also after that directory was replaced.
+// Watches the directory at a given path for changes, even if that directory is deleted and created again.
 
 import { type FSWatcher, watch } from 'node:fs';
 import { stat } from 'node:fs/promises';
@@ -6,15 +6,21 @@ import { basename } from 'node:path';
 
 export interface DirectoryWatch {
   /**
-   * Starts to watch the directory, or the one that has replaced it. Call it before each reading, so that no change is
-   * missed. Resolves with false if the caller must poll: the directory is missing, or the node has no inotify watch left.
+   * Starts watching the directory that is now at the path. Call it before each read of the directory, so that no change
+   * is missed. Returns false if the directory is missing or the node has run out of inotify watches. The caller must
+   * then poll.
    */
   follow(): Promise<boolean>;
-  /** A closed watch cannot follow again. */
+  /** Stops watching for good. Later calls of `follow` return false. */
   close(): void;
 }
 
-/** @param onChange called with the name of an entry, or with undefined when the watch has ended by itself */
+/**
+ * Creates a watch, which starts with the first call of `follow`.
+ *
+ * @param onChange called with the name of a changed entry, or with undefined if the watch was lost, for example because
+ * the directory was deleted
+ */
 export function createDirectoryWatch(
   directory: string,
   onChange: (name: string | undefined) => void,
@@ -39,7 +45,8 @@ export function createDirectoryWatch(
         const identity = `${dev}:${ino}`;
         if (watched?.identity === identity || isClosed) return !isClosed;
         end();
-        // A directory's removal is reported under its own name. Its successor can have the same inode number.
+        // When the directory itself is deleted, the event carries the directory's own name. Drop the watch then: a new
+        // directory can reuse the inode number, so `follow` would not notice the replacement.
         const watcher = watch(directory, { persistent: false }, (_kind, name) =>
           name === null || name === ownName ? lose() : onChange(name),
         );

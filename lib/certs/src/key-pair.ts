@@ -2,17 +2,17 @@ import { createPrivateKey, type KeyObject, X509Certificate } from 'node:crypto';
 
 /** A certificate with its key and the trusted authorities, as PEM. */
 export interface KeyPair {
-  /** The certificate, followed by intermediate ones. */
+  /** The certificate, followed by any intermediate certificates. */
   readonly certificate: string;
   readonly key: string;
   readonly authorities: string;
   readonly notBefore: Date;
   readonly notAfter: Date;
-  /** SHA-256 of the certificate, for logs. */
+  /** The SHA-256 fingerprint of the certificate, for logs. */
   readonly fingerprint: string;
 }
 
-/** Invalid certificate files. The message names the file and the remedy. */
+/** Thrown if a certificate file is invalid. The message names the file and the remedy. */
 export class CertificateError extends Error {
   readonly file: string;
 
@@ -23,7 +23,7 @@ export class CertificateError extends Error {
   }
 }
 
-/** The three files, named as in a TLS secret of Kubernetes. */
+/** The contents of the certificate files, under the names that they have in a Kubernetes TLS Secret. */
 export interface KeyPairFiles {
   readonly 'tls.crt': string;
   readonly 'tls.key': string;
@@ -35,9 +35,10 @@ const PEM_BEGIN = /-----BEGIN CERTIFICATE-----/g;
 const WAIT_OR_RENEW = 'renew the certificate, or check why its issuer does not';
 
 /**
- * Validates the three files: each is complete, the key belongs to the certificate, and the certificate is valid now.
+ * Parses and validates the certificate files. Each file must be complete, the key must belong to the certificate, the
+ * certificate must be valid now, and at least one authority must not have expired.
  *
- * @throws CertificateError
+ * @throws CertificateError if any of these checks fails
  */
 export function parseKeyPair(files: KeyPairFiles, now: Date): KeyPair {
   const [leaf] = certificates('tls.crt', files['tls.crt']);
@@ -84,7 +85,7 @@ function privateKey(text: string): KeyObject {
   try {
     return createPrivateKey(text);
   } catch (cause) {
-    // The cause does not contain the key.
+    // It is safe to attach the cause, because Node's error does not quote the private key.
     throw new CertificateError('tls.key', 'the key cannot be read', 'write an unencrypted key, as PEM', {
       cause,
     });

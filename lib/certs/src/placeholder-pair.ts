@@ -5,8 +5,8 @@ const COMMON_NAME = 'no certificate yet';
 const VALID_FOR_MS = 10 * 365 * 24 * 3_600_000;
 
 /**
- * Creates a pair that no peer trusts: the key of its authority is discarded. A program can use it until its directory has a
- * valid pair. Until then all connections fail.
+ * Creates a key pair that no peer trusts, because it comes from a throwaway authority. A program can start with this
+ * pair before its directory has valid certificates. Until those arrive, all its TLS connections fail.
  */
 export async function createPlaceholderPair(now: Date): Promise<KeyPair> {
   const request = { commonName: COMMON_NAME, now, validForMs: VALID_FOR_MS };

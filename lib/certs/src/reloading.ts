@@ -3,35 +3,44 @@
 
 import { createDirectoryWatch } from './directory-watch.ts';
 
-/** While notifications are unavailable or the files are invalid: a certificate can become valid without a change. */
+/**
+ * The polling interval while the directories cannot be watched or the files are invalid. Invalid files are polled
+ * because a certificate that is not valid yet becomes valid without any change to its file.
+ */
 const POLL_MS = 10_000;
-/** Otherwise: for an expiry, and for changes behind a symbolic link to another directory. */
+/**
+ * The polling interval while the watch works and the files are valid. Polling still finds an expired certificate, and
+ * changes behind a symbolic link to another directory.
+ */
 const FALLBACK_MS = 60_000;
-/** A volume update causes several notifications; the files are read once. */
+/**
+ * The delay between a notification and the read. One update of a volume causes several notifications, and this delay
+ * merges them into one read.
+ */
 const DEBOUNCE_MS = 50;
 
 export interface Reloading {
-  /** Call before the first reading, so that no change is missed. */
+  /** Starts watching the directories. Call it before you first read the files, so that no change is missed. */
   watch(): Promise<void>;
-  /** Call after the first reading. */
+  /** Starts calling `reload` after changes and at intervals. Call it after you have first read the files. */
   start(): void;
   stop(): void;
 }
 
 export function createReloading(options: {
   readonly directories: readonly string[];
-  /** Must not reject. */
+  /** Reads the files again. Must not reject. */
   readonly reload: () => Promise<unknown>;
-  /** Whether the last reading found valid files. */
+  /** Returns whether the files were valid when they were last read. */
   readonly isValid: () => boolean;
-  /** Replaces both intervals. */
+  /** Replaces both default polling intervals, `POLL_MS` and `FALLBACK_MS`. */
   readonly pollMs?: number | undefined;
 }): Reloading {
   const { directories, reload, isValid, pollMs } = options;
   let timer: NodeJS.Timeout | undefined;
   let isStarted = false;
   let isWatched = false;
-  /** A notification that no reading has followed yet. */
+  /** Whether a directory has reported a change since the last read began. */
   let isDirty = false;
 
   const nextDelayMs = (): number => {
@@ -54,7 +63,7 @@ export function createReloading(options: {
   const watch = async (): Promise<void> => {
     isWatched = (await Promise.all(watches.map((each) => each.follow()))).every(Boolean);
   };
-  /** The next poll waits for this one, so that slow reads do not queue up. */
+  /** Reads the files, and only then schedules the next read, so that slow reads do not pile up. */
   const run = async (): Promise<void> => {
     isDirty = false;
     if (!isWatched) await watch();

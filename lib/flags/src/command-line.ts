@@ -3,21 +3,21 @@ import { parseDuration, UNIT_MS } from '@runtime-enforcer/api/base/duration';
 import { describeError, UsageError } from '@runtime-enforcer/api/base/errors';
 
 export interface FlagSpec {
-  /** Placeholder of the value in the help; undefined for a boolean flag. */
+  /** The name that the help shows for the flag's value, such as `FILE`. A boolean flag has none. */
   readonly value?: string;
   readonly short?: string;
   readonly help: string;
   readonly default?: string;
-  /** Environment variable that replaces the default, unless it is empty. */
+  /** The environment variable that supplies the value if the flag is not given. An empty variable is ignored. */
   readonly env?: string;
-  /** Allows an empty value in the strict syntax. */
+  /** Allows an empty value, as in `--name=`, even if the flags are parsed with `strict`. */
   readonly mayBeEmpty?: true;
 }
 
-/** Flags by their names without `--`. */
+/** The flags of a program, keyed by their names without the leading `--`. */
 export type FlagSpecs<Name extends string = string> = Readonly<Record<Name, FlagSpec>>;
 
-/** A listen address. An empty host means all addresses, port 0 any free port. */
+/** An address to listen on. An empty host means all interfaces, and the port 0 means any free port. */
 export interface Address {
   readonly host: string;
   readonly port: number;
@@ -25,7 +25,10 @@ export interface Address {
 
 interface ParseOptions {
   readonly environment?: Readonly<NodeJS.ProcessEnv>;
-  /** Rejects repeated flags, empty values, a flag in place of a value, and values of boolean flags. */
+  /**
+   * If true, the parser rejects a repeated flag, an empty value, a value that looks like the next flag (`--output
+   * --once`), and a value for a boolean flag (`--once=true`).
+   */
   readonly strict?: boolean;
   readonly maxOperands?: number;
 }
@@ -33,10 +36,11 @@ interface ParseOptions {
 export type Flags<Name extends string> = ReturnType<typeof parseFlags<Name>>;
 
 /**
- * Parses flags like the Kubernetes components: `--name=value`, `--name value`, or `--name` for true. The last occurrence of a
- * flag wins. A value is validated when it is read, so the flags of a disabled feature are ignored.
+ * Parses flags as the Kubernetes components do: `--name=value`, `--name value`, or `--name` for true. If a flag is
+ * repeated, the last value wins. A value is validated only when the caller reads it through one of the returned
+ * functions, so an invalid flag of a disabled feature does no harm.
  *
- * @throws UsageError, as do the returned accessors
+ * @throws UsageError for an invalid command line. The returned functions throw it for an invalid value.
  */
 export function parseFlags<Name extends string>(
   args: readonly string[],
@@ -55,11 +59,13 @@ export function parseFlags<Name extends string>(
     parse(name, (value) => words.find((word) => word === value) ?? expected(`one of ${words.join(', ')}`));
   return {
     operands,
-    /** The value on the command line. */
+    /** Returns the value that the command line gives the flag, ignoring its environment variable and its default. */
     given: (name: Name): string | undefined => given.get(name),
-    /** The value of the flag, of its variable, or its default; otherwise empty. */
+    /** Returns the flag's value from the command line, or else from its variable, or else its default, or else ''. */
     text,
-    /** Converts the text, and adds the flag and its value to an error. */
+    /**
+     * Returns the flag's value as `convert` converts it. An error of `convert` gets the flag's name and value added.
+     */
     parse,
     choice,
     isTrue: (name: Name): boolean => choice(name, ['true', 'false']) === 'true',
@@ -105,7 +111,7 @@ function createCommand(specs: FlagSpecs, booleanArgument = ''): Command {
   return command.configureOutput({ outputError: () => undefined }).configureHelp({ helpWidth: 120 });
 }
 
-/** The flags as a section of a help text, without a heading. */
+/** Returns the list of flags for a help text, without a heading. */
 export function formatFlags(specs: FlagSpecs): string {
   return createCommand(specs)
     .helpInformation()
@@ -121,7 +127,7 @@ export function withUsageError<T>(parse: () => T, prefix = ''): T {
   }
 }
 
-/** Rejects a flag value. */
+/** Throws a UsageError that says what a flag's value should have been, such as "expected a port from 0 to 65535". */
 export function expected(description: string): never {
   throw new UsageError(`expected ${description}`);
 }
@@ -142,14 +148,14 @@ export function parseAddress(text: string): Address {
   return { host: ipv6 ?? host ?? '', port: parsePort(port) };
 }
 
-/** Like {@link parseAddress}; `0` or an empty value disables the server. */
+/** Parses an address like {@link parseAddress}, but returns undefined for `0` or '', which turn a server off. */
 export function parseOptionalAddress(text: string): Address | undefined {
   return text === '0' || text === '' ? undefined : parseAddress(text);
 }
 
 const MAX_TIMER_MS = 2 ** 31 - 1;
 
-/** Parses a duration of at least one millisecond, such as `30s` or `1m30s`. As in Go, hours are the largest unit. */
+/** Parses a duration of at least one millisecond, such as `30s` or `1m30s`. As in Go, the largest unit is the hour. */
 export function parseDurationMs(text: string, maxMs = MAX_TIMER_MS): number {
   const ms = /^[\d.hms]+$/.test(text) ? (parseDuration(text) ?? 0) : 0;
   if (ms > maxMs) expected(`a duration of at most ${Math.floor(maxMs / UNIT_MS.h)}h`);
@@ -160,7 +166,7 @@ function otlpFlag(value: string, help: string, variable: string): FlagSpec {
   return { value, help, env: `OTEL_EXPORTER_OTLP_${variable}`, mayBeEmpty: true };
 }
 
-/** The flags that `readOtlpOptions` reads. */
+/** The flags that configure the export to an OpenTelemetry Collector. `readOtlpOptions` interprets them. */
 export const OTLP_FLAGS = {
   'otlp-endpoint': otlpFlag(
     'ADDRESS',

@@ -62,7 +62,7 @@ export function createPooledConfig(load: (config: KubeConfig) => void): PooledCo
   }
 
   // Overriding `createDispatcher` is the only way to make the library share connections. The method is private in the
-  // library's types, so a test checks that the library still calls it.
+  // library's types, so a test checks that the library still has it.
   Object.defineProperty(config, 'createDispatcher', { value: dispatcherFor });
   return {
     config,
@@ -105,7 +105,7 @@ function openDispatcher(config: KubeConfig, cluster: Cluster | null, agentOption
     return create.call({ createDispatcherOptions: () => trusting }, cluster, agentOptions);
   }
   return new Agent({
-    // With HTTP/2, all requests share one connection, where a watch that nobody reads can block the other requests.
+    // With HTTP/2, all requests share one connection, where an unread watch can block the other requests.
     allowH2: false,
     connections: MAX_CONNECTIONS,
     keepAliveTimeout: IDLE_MS,

@@ -13,7 +13,7 @@ const REQUEST_MS = 10_000;
 
 export interface CallGuardOptions {
   readonly clients: ClientNames;
-  /** The components that may call each gRPC method, keyed by the method's path. Nobody may call an unlisted method. */
+  /** The components that may call each gRPC method, keyed by the method's path. Unlisted methods are forbidden. */
   readonly allowed: ReadonlyMap<string, readonly ClientRole[]>;
   readonly log: RpcLog;
   readonly requestMs?: number | undefined;

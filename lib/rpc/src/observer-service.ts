@@ -23,7 +23,7 @@ import {
 /** The full name of the agent's gRPC service in proto/agent.proto. */
 export const OBSERVER_SERVICE = 'runtimeenforcer.agent.v1.AgentObserver';
 
-/** Tells the agent up to which positions the controller has stored its violations and its learned programs. */
+/** The positions up to which the controller has stored an agent's violations and learned programs. */
 export interface Acknowledgement {
   readonly violations?: Cursor;
   readonly observations?: Cursor;

@@ -1,44 +1,53 @@
-// The queue between a program and its collector. It is bounded, sends one batch at a time, and retries with backoff.
+// The queue of log records that wait to be sent to the OpenTelemetry Collector. The queue has a size limit, sends one
+// batch at a time, and retries with backoff.
 
 import type { LogRecordProcessor, ReadableLogRecord } from '@opentelemetry/sdk-logs';
 import type { ExportOutcome, OtlpExporter } from './otlp-exporter.ts';
 import type { Delivery } from './otlp-options.ts';
 
-/** Records in the queue. */
+/** The default capacity of the queue, in records. Further records are dropped and counted as lost. */
 const MAX_WAITING = 2_048;
 const MAX_BATCH = 512;
-/** Records are collected for this long before a batch is sent. */
+/** The default time for which the queue gathers records before it sends a batch that is not full. */
 const GATHER_MS = 1_000;
 const FIRST_RETRY_MS = 1_000;
 const MAX_RETRY_MS = 30_000;
-/** Upper limit for the delay that a collector asks for. */
+/** The longest wait before a retry that a collector can ask for. */
 const MAX_RETRY_AFTER_MS = 300_000;
-/** Largest random addition to a delay, as a part of it, so that the nodes do not retry at the same time. */
+/**
+ * The largest random addition to the wait before a retry, as a fraction of that wait. It keeps all nodes from retrying
+ * at the same time.
+ */
 const JITTER = 0.2;
 
 /**
- * Why a record was lost: the queue was full, the collector rejected its batch or a part of it, it was sent without an
- * answer, or the program ended.
+ * The reason why a log record was lost:
+ * - `queue_full`: the queue had no room for the record.
+ * - `refused`: the collector rejected the record's whole batch.
+ * - `partial_success`: the collector rejected a part of the batch.
+ * - `unconfirmed`: the record was sent without a confirmation, and `at-most-once` delivery forbids a retry.
+ * - `stopped`: the program ended before the record was sent.
  */
 export type LossReason = 'queue_full' | 'refused' | 'partial_success' | 'unconfirmed' | 'stopped';
 
 export interface BoundedLogProcessor extends LogRecordProcessor {
-  /** Records that are queued or being sent. */
+  /** The number of records that are queued or being sent. */
   readonly waiting: number;
-  /** Sends the queued records for at most `timeoutMs`. The others are lost. */
+  /** Tries for at most `timeoutMs` to send the queued records, and counts the remaining records as lost. */
   stop(timeoutMs: number): Promise<void>;
 }
 
 /**
- * Passes records to an exporter in batches, one at a time. `onEmit` never blocks: records that exceed the queue are lost.
- * Every record is counted once, as exported or as lost. A batch that is too large is split.
+ * Creates a processor that passes log records to an exporter, one batch at a time. Its `onEmit` never blocks, and drops
+ * a record if the queue is full. Every record is counted exactly once, as exported or as lost. If a batch is too large
+ * for the collector, it is sent again in halves.
  */
 export function createBoundedLogProcessor(options: {
   exporter: Pick<OtlpExporter, 'send'>;
   delivery: Delivery;
   onExported: (records: readonly ReadableLogRecord[]) => void;
   onLost: (records: readonly ReadableLogRecord[], reason: LossReason) => void;
-  /** Called after each attempt. */
+  /** Called with the outcome of each attempt to send a batch. */
   onOutcome: (outcome: ExportOutcome) => void;
   maxWaiting?: number | undefined;
   maxBatch?: number | undefined;
@@ -61,7 +70,7 @@ export function createBoundedLogProcessor(options: {
   const sendOnce = async (): Promise<void> => {
     const batch = queue.slice(0, batchSize);
     const outcome = await exporter.send(batch);
-    // stop() has counted the batch.
+    // If `stop` was called during the send, it has already counted this batch as lost.
     if (stopped) return;
     onOutcome(outcome);
     const dequeue = (): ReadableLogRecord[] => queue.splice(0, batch.length);
@@ -72,7 +81,7 @@ export function createBoundedLogProcessor(options: {
         failures = 0;
         batchSize = Math.min(batchSize * 2, maxBatch);
         dequeue();
-        // OTLP reports how many records were rejected, but not which.
+        // OTLP reports how many records were rejected, but not which ones, so count the first ones as lost.
         onLost(batch.slice(0, outcome.rejected), 'partial_success');
         onExported(batch.slice(outcome.rejected));
         break;
@@ -81,7 +90,8 @@ export function createBoundedLogProcessor(options: {
         break;
       case 'unconfirmed':
         backOff(outcome.retryAfterMs);
-        // Size can be the cause: a slow link times out, and a proxy can close the connection before its 413 is read.
+        // Retry with a smaller batch, because its size can be the cause: a slow link times out, and a proxy can close
+        // the connection before we have read its status 413.
         if (delivery === 'at-least-once') batchSize = half;
         else onLost(dequeue(), 'unconfirmed');
         break;
@@ -105,7 +115,7 @@ export function createBoundedLogProcessor(options: {
   const schedule = (): void => {
     if (sending !== undefined) return;
     const isBatchDue = retryMs === 0 && queue.length >= batchSize;
-    // Only a full batch advances a timer that is running.
+    // If a send is already scheduled, keep its time, unless a full batch is ready to be sent at once.
     if (timer !== undefined && !isBatchDue) return;
     const waitMs = retryMs > 0 ? retryMs : gatherMs;
     clearTimeout(timer);

@@ -5,7 +5,8 @@ const MS_PER_SECOND = 1_000;
 /**
  * Registers a gauge with the expiry times of certificates.
  *
- * @param ends by purpose; undefined if there is no valid certificate
+ * @param ends maps each value of the label `certificate` to a function that returns the expiry time, or undefined if
+ * there is no valid certificate
  */
 export function observeCertificateEnds(
   registry: Registry,

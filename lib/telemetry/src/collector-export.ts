@@ -6,19 +6,20 @@ import type { InvalidOtlpOptions, OtlpOptions } from './otlp-options.ts';
 import { createTlsFromFiles, type TlsSource, type TlsFiles } from './tls-source.ts';
 
 export interface CollectorExport {
-  /** Undefined if an invalid setting disables the export. */
+  /** The exporter, or undefined if an invalid setting has disabled the export. */
   readonly exporter: LogExport | undefined;
-  /** Whether a setting is invalid, or the certificate files are. */
+  /** Returns whether a setting is invalid, or no valid certificate files have been read yet. */
   readonly isMisconfigured: () => boolean;
-  /** Sends the queued records for at most `timeoutMs`. */
+  /** Tries for at most `timeoutMs` to send the queued records, and then ends the export. */
   stop(timeoutMs: number): Promise<void>;
 }
 
 /**
- * Starts the export of a program. Never rejects: enforcement must not depend on it, so a bad setting is only logged.
- * Records wait while the certificate files are invalid.
+ * Starts exporting log records to an OpenTelemetry Collector. An invalid setting is only logged and never makes this
+ * function reject, because enforcement must not depend on the export. Until the certificate files are valid, the
+ * records wait in the queue.
  *
- * @param options.tls replaces the certificate files of the settings
+ * @param options.tls the certificates to use instead of the files that the settings name
  */
 export async function openCollectorExport(options: {
   settings: OtlpOptions | InvalidOtlpOptions;

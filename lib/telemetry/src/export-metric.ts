@@ -1,6 +1,8 @@
 import { Gauge, type Registry } from '@prometheus-io/client';
 
-/** Adds the metric that `doctor` reads. */
+/**
+ * Registers the gauge that says whether the export to the collector is misconfigured. The command `doctor` reads it.
+ */
 export function observeExportSettings(registry: Registry, isMisconfigured: () => boolean): void {
   new Gauge({
     name: 'runtime_enforcer_export_misconfigured',

@@ -12,23 +12,23 @@ import {
   type TextAnswer,
 } from './http-endpoint.ts';
 
-/** Node's limit for the headers of a request. */
+/** The size limit for a request, which equals Node's default limit for HTTP headers. */
 const MAX_REQUEST_BYTES = 16 * 1024;
 const REQUEST_LINE = /^([A-Z]+) ([^ ?]+)\S* HTTP\/1\.[01]\r\n/;
 
-/** Returns the reasons why a probe fails; none if it succeeds. Called for each probe. */
+/** The functions that answer the probes. Each returns the reasons why its probe fails, or an empty list for success. */
 export interface HealthChecks {
-  /** Problems that a restart can repair. */
+  /** Returns the problems that a restart can repair, which fail the liveness probe. */
   readonly live: () => readonly string[];
-  /** Problems that keep the program from working. */
+  /** Returns the problems that keep the program from working, which fail the readiness probe. */
   readonly ready: () => readonly string[];
 }
 
 /**
- * Serves `/healthz` and `/readyz`. A failed probe gets the status 503 and the reasons.
+ * Creates the server for `/healthz` and `/readyz`. A failed probe gets the status 503, with the reasons as the body.
  *
- * Probes are most of what an idle agent does. Each has its own connection, and only its first line matters, so this
- * server answers one request and closes, without the objects and timers of `node:http`.
+ * The server uses plain sockets to avoid the objects and timers of `node:http`, because answering probes is most of
+ * what an idle agent does. That is enough: each probe opens its own connection, and only its first line matters.
  */
 export function createHealthEndpoint(address: EndpointAddress, checks: HealthChecks): HttpEndpoint {
   const sockets = new Set<Socket>();

@@ -16,20 +16,20 @@ const MIN_VERSION = 'TLSv1.2';
 export const TEXT_TYPE = 'text/plain; charset=utf-8';
 export const INTERNAL_ERROR: TextAnswer = { status: 500, text: 'internal server error\n' };
 
-/** Where to listen; port 0 takes a free one. */
+/** An address to listen on. With the port 0, the system picks a free port. */
 export interface EndpointAddress {
   readonly host: string;
   readonly port: number;
 }
 
-/** An answer as text. */
+/** An HTTP response with a text body. */
 export interface TextAnswer {
   readonly status: number;
   readonly contentType?: string;
   readonly text: string;
 }
 
-/** Whether a client may read; `unknown`: it is not authenticated. */
+/** The result of checking a client's token. `unknown` (not authenticated) leads to 401, and `forbidden` to 403. */
 export type Access = 'granted' | 'unknown' | 'forbidden';
 
 const REFUSED: Readonly<Record<Exclude<Access, 'granted'>, TextAnswer>> = {
@@ -38,24 +38,27 @@ const REFUSED: Readonly<Record<Exclude<Access, 'granted'>, TextAnswer>> = {
 };
 
 export interface HttpEndpoint {
-  /** Resolves with the port. Rejects with the error of the socket. */
+  /** Starts listening, and returns the port. Rejects if the port cannot be bound. */
   start(): Promise<number>;
   /** Closes the port and every connection. */
   stop(): Promise<void>;
 }
 
 /**
- * Answers GET and HEAD requests by path, for few clients. With certificates it uses TLS, and takes a new certificate without
- * a restart. An invalid one leaves the previous one in use.
+ * Creates a server that answers GET and HEAD requests from a small number of clients. If `certificates` is given, the
+ * server uses TLS and switches to a renewed certificate without a restart. If the new certificate is invalid, the
+ * previous one stays in use.
  *
- * @param options.answer the response by path; undefined for 404, a rejection for 500
- * @param options.nothing text of the 404 response
+ * @param options.answer returns the response for a path. Undefined leads to the status 404, and an error to 500.
+ * @param options.nothing the body of the 404 response
  */
 export function createHttpEndpoint(options: {
   address: EndpointAddress;
   answer: (path: string) => Promise<TextAnswer | undefined> | TextAnswer | undefined;
   nothing: string;
-  /** Checks the `Authorization` header; a rejection denies access. Without it, access is not restricted. */
+  /**
+   * Checks the `Authorization` header. If the check throws, the client gets 500. Without it, every client has access.
+   */
   authorize?: (authorization: string | undefined) => Promise<Access>;
   certificates?: CertificateStore | undefined;
   /** Called with the error of an invalid certificate. */
@@ -119,7 +122,7 @@ export function createHttpEndpoint(options: {
   };
 }
 
-/** Implements {@link HttpEndpoint.start}, with a limit on connections. */
+/** Makes a server listen with a limit on its connections, and returns the port. Rejects if it cannot be bound. */
 export async function listen(server: NetServer, address: EndpointAddress): Promise<number> {
   server.maxConnections = MAX_CONNECTIONS;
   const listening = Promise.withResolvers<undefined>();

@@ -10,7 +10,10 @@ import type { Logger } from './logger.ts';
 import { createOtlpExporter, type OtlpTarget, type ExportOutcome, usesTls } from './otlp-exporter.ts';
 
 const EXPORT_TIMEOUT_MS = 10_000;
-/** From OpenTelemetry's semantic conventions: records with the same value are duplicates. */
+/**
+ * The attribute that holds a record's unique id. OpenTelemetry's semantic conventions treat records with the same id as
+ * duplicates, so a receiver can recognize a record that was sent twice.
+ */
 const RECORD_ID = 'log.record.uid';
 
 const WARNINGS = {
@@ -21,15 +24,15 @@ const WARNINGS = {
   refused: 'the collector rejected a batch of records; they are lost',
 } satisfies Record<ExportOutcome['kind'], string>;
 
-/** An event, sent as an OpenTelemetry log record. Its name is the event name and the body. */
+/** An event to export as an OpenTelemetry log record. `name` becomes both the record's event name and its body. */
 export interface ExportedEvent {
   readonly name: string;
   readonly severity: 'INFO' | 'WARN';
-  /** `count`, if present, is the number of occurrences. */
+  /** The record's attributes. An attribute named `count` gives the number of occurrences that the record stands for. */
   readonly attributes: Readonly<Record<string, string | number | boolean | string[]>>;
 }
 
-/** Totals of exported and lost events; `lost` by reason. */
+/** The totals of exported records, of lost records by reason, and of failed attempts to send a batch. */
 export interface ExportCounts {
   readonly exported: { readonly records: number; readonly occurrences: number };
   readonly lost: Readonly<Record<LossReason, { readonly records: number; readonly occurrences: number }>>;
@@ -37,21 +40,22 @@ export interface ExportCounts {
 }
 
 export interface LogExport {
-  /** Never blocks and never throws. */
+  /** Queues an event for export. Never blocks and never throws. */
   emit(event: ExportedEvent): void;
   counts(): ExportCounts;
-  /** Records that are queued or being sent. */
+  /** The number of records that are queued or being sent. */
   readonly waiting: number;
-  /** Sends the queued records for at most `timeoutMs`. */
+  /** Tries for at most `timeoutMs` to send the queued records, and then ends the export. */
   stop(timeoutMs: number): Promise<void>;
 }
 
 /**
- * Sends events to an OpenTelemetry collector by gRPC or HTTP. Its certificates can be replaced while it runs. If the
- * collector is unavailable or slow, events wait in a bounded queue. Lost events are counted.
+ * Creates an exporter that sends events to an OpenTelemetry Collector over gRPC or HTTP. While the collector is
+ * unavailable or slow, events wait in a queue of limited size, and lost events are counted. Renewed certificates take
+ * effect without a restart.
  *
- * @param options.scope name of the instrumentation scope
- * @param options.resource attributes of the program itself
+ * @param options.scope the name of the OpenTelemetry instrumentation scope
+ * @param options.resource the OpenTelemetry resource attributes, which describe the sending program
  * @throws Error if the endpoint is invalid for its protocol
  */
 export function createLogExport(options: {
@@ -133,11 +137,11 @@ export function createLogExport(options: {
   };
 }
 
-/** Empty for a complete success. */
+/** Describes what went wrong with a batch. Returns an empty string if the collector accepted it without complaint. */
 function describeProblem(outcome: ExportOutcome): string {
   if (outcome.kind === 'accepted')
     return outcome.message || (outcome.rejected > 0 ? 'records were rejected' : '');
-  // A host with several addresses fails with one error for each, and no message of its own.
+  // If a host has several addresses, Node reports an AggregateError without a message, with one error for each address.
   const errors: readonly unknown[] =
     outcome.error instanceof AggregateError ? outcome.error.errors : [outcome.error];
   return errors.map(describeError).join('; ');

@@ -12,17 +12,19 @@ export interface Logger {
   error(fields: object, message: string): void;
 }
 
-/** The output of a logger. */
+/** The destination to which a logger writes its lines. */
 export interface LogOutput {
-  /** Returns false if the text was dropped. Never blocks. */
+  /** Writes the text without blocking. Returns false if the text had to be dropped. */
   write(text: string): boolean;
 }
 
 /**
- * Creates a logger that writes JSON lines. An error in the field `err` is written with the messages of its causes. Its stack is
- * added if it is a bug, and at level `debug`.
- * @param options.component the program, such as `agent`
- * @param options.onDropped called for each dropped line
+ * Creates a logger that writes one line of JSON for each message. An error in the field `err` is logged with the
+ * messages of all its causes. The stack trace is added only if the error indicates a bug, or if the log level is
+ * `debug`.
+ *
+ * @param options.component the name of the program, such as `agent`
+ * @param options.onDropped called for each line that the output dropped
  */
 export function createLogger(options: {
   component: string;

@@ -2,14 +2,14 @@ import { createHistogram, performance } from 'node:perf_hooks';
 import { clearImmediate, setImmediate } from 'node:timers';
 import { Gauge, type Registry } from '@prometheus-io/client';
 
-/** Window of the maximum delay. */
+/** The interval at which the measured delays are reset. The reported maximum also covers the previous interval. */
 const LOOP_DELAY_WINDOW_MS = 60_000;
 const MICROSECONDS_PER_MS = 1e3;
 const MICROSECONDS = 1e6;
 
 /**
- * Measures how long each iteration of the event loop works, which is how long an event can wait for it. Returns a
- * function that stops the measurement.
+ * Registers a gauge of how long each iteration of the event loop is busy, which is how long a new request may have to
+ * wait. Returns a function that stops the measurement.
  */
 export function observeLoopDelay(registry: Registry): () => void {
   const { nodeTiming } = performance;
@@ -28,7 +28,8 @@ export function observeLoopDelay(registry: Registry): () => void {
     const previous = workedMs;
     workedMs = now - nodeTiming.idleTime;
     histogram.record(Math.max(1, Math.round((workedMs - previous) * MICROSECONDS_PER_MS)));
-    // An immediate without a reference runs in the next iteration, but does not cause one: an idle process sleeps.
+    // With `unref`, the callback runs in the loop's next iteration but does not cause one, so an idle process can
+    // sleep.
     next = setImmediate(sample).unref();
   };
   let next = setImmediate(sample).unref();

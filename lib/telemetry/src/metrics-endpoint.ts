@@ -1,17 +1,17 @@
 import type { CertificateStore } from '@runtime-enforcer/certs/certificate-store';
 import { type Access, createHttpEndpoint, type EndpointAddress, type HttpEndpoint } from './http-endpoint.ts';
 
-/** Metrics in the text format of Prometheus, for example a registry of Prometheus' client library. */
+/** A source of metrics in Prometheus' text format, such as a registry of the Prometheus client library. */
 export interface MetricsText {
   text(): Promise<string>;
   readonly contentType: string;
 }
 
-/** Serves `/metrics`, with TLS if there are certificates. */
+/** Creates the server for `/metrics`. It uses TLS if `certificates` is given. */
 export function createMetricsEndpoint(options: {
   address: EndpointAddress;
   metrics: MetricsText;
-  /** See {@link createHttpEndpoint}. */
+  /** Checks the `Authorization` header, as in {@link createHttpEndpoint}. Without it, every client has access. */
   authorize?: (authorization: string | undefined) => Promise<Access>;
   certificates?: CertificateStore | undefined;
   onRefused?: (error: unknown) => void;

@@ -1,37 +1,43 @@
 import type { Writable } from '@runtime-enforcer/api/base/writable';
 
-/** The largest delay of a timer. */
+/** The upper limit for every numeric setting. It is the longest delay that a Node.js timer supports. */
 const MAX_NUMBER = 2 ** 31 - 1;
 
-/** Valid both in HTTP and as text metadata of gRPC. */
+/** Matches the header names that are valid both in HTTP and in gRPC, where the suffix `-bin` would mean binary data. */
 const HEADER_NAME = /^[\w.-]+(?<!-bin)$/i;
 const HEADER_VALUE = /^[ -~]*$/;
 
 type Environment = Readonly<NodeJS.ProcessEnv>;
 type Pair = readonly [key: string, value: string];
 
-/** The settings of the standard OpenTelemetry variables that have no flag. */
+/** The export settings that come only from OpenTelemetry's standard environment variables, and have no flag. */
 export interface OtelSettings {
-  /** By lower-case name. The values are secrets. */
+  /** The headers to send to the collector, keyed by their names in lower case. Treat the values as secrets. */
   readonly headers?: Readonly<Record<string, string>>;
   readonly compression?: 'gzip' | 'none';
   readonly timeoutMs?: number;
-  /** Overrides the resource attributes of the program. */
+  /** Resource attributes that override those which the program sets itself. */
   readonly resource?: Readonly<Record<string, string>>;
   readonly maxWaiting?: number;
   readonly maxBatch?: number;
   readonly gatherMs?: number;
-  /** Describes each invalid setting, without its value. The specification asks to log and ignore those. */
+  /**
+   * A description of each invalid setting, which does not quote the value. The OpenTelemetry specification says that
+   * such settings are logged and ignored.
+   */
   readonly ignored?: readonly string[];
 }
 
-/** The name of the variable that decides an exporter setting, such as `HEADERS`: the one for logs, if it is set. */
+/**
+ * Returns the name of the variable that holds an exporter setting. For `HEADERS`, that is
+ * OTEL_EXPORTER_OTLP_LOGS_HEADERS if that variable is set, and otherwise OTEL_EXPORTER_OTLP_HEADERS.
+ */
 export function exporterVariable(environment: Environment, setting: string): string {
   const forLogs = `OTEL_EXPORTER_OTLP_LOGS_${setting}`;
   return environment[forLogs] ? forLogs : `OTEL_EXPORTER_OTLP_${setting}`;
 }
 
-/** Boolean and enumerated values are not case-sensitive. */
+/** Returns a variable's value, trimmed and in lower case, because OpenTelemetry's keywords are not case-sensitive. */
 export function readKeyword(environment: Environment, name: string): string {
   return (environment[name] ?? '').trim().toLowerCase();
 }

@@ -10,29 +10,42 @@ import { LOGS_PATH, type OtlpOptions } from './otlp-options.ts';
 import type { ExportFailure, OtlpTransport } from './otlp-transport.ts';
 import type { TlsMaterial, TlsSource } from './tls-source.ts';
 
-/** A collector, and how to send to it. */
+/** The address of an OpenTelemetry Collector, with the settings and certificates for sending to it. */
 export interface OtlpTarget extends OtlpOptions {
-  /** Undefined: no TLS for `grpc` without `https://`, otherwise the authorities of the system. */
+  /**
+   * The certificates for the connection. Without them, an `https://` endpoint is verified with the system's
+   * authorities, and any other endpoint gets no TLS.
+   */
   readonly tls?: TlsSource;
 }
 
-/** With a partial success, `rejected` is the number of records that the collector dropped, and `message` its reason. */
+/**
+ * The outcome of sending one batch. A collector can accept a batch and still drop some of its records. In that case,
+ * `rejected` is their number, and `message` is the collector's reason.
+ */
 export type ExportOutcome =
   | { readonly kind: 'accepted'; readonly rejected: number; readonly message: string }
   | ExportFailure;
 
 export interface OtlpExporter {
-  /** Makes one attempt. Never rejects. Calls must not overlap. */
+  /** Sends one batch, without retries. Never rejects. Wait for the result before you call it again. */
   send(records: ReadableLogRecord[]): Promise<ExportOutcome>;
   stop(): void;
 }
 
-/** Many load balancers lack TLS 1.3. The bundled collector requires it. */
+/**
+ * The oldest TLS version that the exporter accepts. It is 1.2 because many load balancers lack TLS 1.3. The bundled
+ * collector itself requires 1.3.
+ */
 const MIN_VERSION = 'TLSv1.2';
 const MAX_PORT = 65_535;
 const MAX_MESSAGE_CHARACTERS = 500;
 
-/** @throws Error that names the expected form, if the endpoint is invalid for its protocol */
+/**
+ * Returns whether the connection to the collector uses TLS.
+ *
+ * @throws Error if the endpoint is invalid for its protocol
+ */
 export function usesTls({ protocol, endpoint, tls }: OtlpTarget): boolean {
   return protocol === 'grpc'
     ? grpcAddress(endpoint).isSecure || tls !== undefined
@@ -40,10 +53,11 @@ export function usesTls({ protocol, endpoint, tls }: OtlpTarget): boolean {
 }
 
 /**
- * Sends records in the SDK's encoding. The SDK's exporters are not used: they report a partial success as a success, and
- * the one for HTTP hides the status and repeats requests that may have been stored.
+ * Creates an exporter that encodes records with the OpenTelemetry SDK, and sends them itself. The SDK's own exporters
+ * are not used, because they report a partial success as a full success. The SDK's HTTP exporter also hides the status
+ * code, and repeats requests that the collector may already have stored.
  *
- * @param timeoutMs after which an attempt has failed
+ * @param timeoutMs the time limit for one attempt to send
  * @throws Error if the endpoint is invalid for its protocol
  */
 export function createOtlpExporter(target: OtlpTarget, timeoutMs: number): OtlpExporter {
@@ -68,7 +82,7 @@ export function createOtlpExporter(target: OtlpTarget, timeoutMs: number): OtlpE
         transport ??= createTransport(target, isSecure ? contextOptions(material) : undefined, timeoutMs);
         const result = await transport.send(request);
         if (result.kind === 'answered') return parseResponse(result.body);
-        // A new connection resolves the name again, and can reach another replica.
+        // After a failure, reconnect. A new connection resolves the host name again, and so can reach another replica.
         disconnect();
         return result;
       } catch (error) {
@@ -108,7 +122,7 @@ function parseResponse(body: Uint8Array): ExportOutcome {
     const message = errorMessage.slice(0, MAX_MESSAGE_CHARACTERS);
     return { kind: 'accepted', rejected: Math.max(rejectedLogRecords, 0), message };
   } catch {
-    // The status confirms the request, even if the body is not protobuf.
+    // The response had a success status, so the batch counts as accepted even if the body cannot be decoded.
     return { kind: 'accepted', rejected: 0, message: '' };
   }
 }
@@ -119,7 +133,7 @@ function contextOptions({ authorities, certificate, key }: TlsMaterial): SecureC
   };
   if (authorities !== undefined) {
     options.ca = authorities;
-    // The authority may be an intermediate one.
+    // Allow the configured authority to be an intermediate one instead of a root.
     options.allowPartialTrustChain = true;
   }
   if (certificate !== undefined) options.cert = certificate;

@@ -13,7 +13,7 @@ import type { ExportFailure, OtlpTransport, TransportOptions, TransportResult } 
 
 const METHOD = '/opentelemetry.proto.collector.logs.v1.LogsService/Export';
 
-/** The codes that OTLP allows to retry unconditionally. */
+/** The gRPC status codes after which the OTLP specification always allows a retry. */
 const RETRYABLE = new Set([
   status.CANCELLED,
   status.DEADLINE_EXCEEDED,
@@ -23,10 +23,13 @@ const RETRYABLE = new Set([
   status.DATA_LOSS,
 ]);
 
-/** An oversized message and an exhausted quota have the same code; only the text differs. */
+/**
+ * Recognizes the error for an oversized message. Only its text distinguishes it from an exhausted quota, because both
+ * have the code RESOURCE_EXHAUSTED.
+ */
 const TOO_LARGE = /larger than|too large|exceeds maximum size/i;
 
-/** The parts of google.rpc.Status that lead to a retry delay. */
+/** The parts of the protobuf message google.rpc.Status that are needed to read the collector's retry delay. */
 const STATUS_MESSAGES = {
   Status: { fields: { details: { id: 3, type: 'Any', rule: 'repeated' } } },
   Any: { fields: { typeUrl: { id: 1, type: 'string' }, value: { id: 2, type: 'bytes' } } },
@@ -34,7 +37,7 @@ const STATUS_MESSAGES = {
   Duration: { fields: { seconds: { id: 1, type: 'int32' }, nanos: { id: 2, type: 'int32' } } },
 };
 
-/** OTLP over gRPC. @param address `HOST:PORT` */
+/** Creates a transport that sends OTLP over gRPC to an address of the form `HOST:PORT`. */
 export function createGrpcTransport(address: string, options: TransportOptions): OtlpTransport {
   const { tls, proxy, headers, compression, timeoutMs } = options;
   const tunnel = proxy === undefined ? {} : tunnelOptions(proxy, address);
@@ -44,7 +47,8 @@ export function createGrpcTransport(address: string, options: TransportOptions):
     {
       'grpc.default_compression_algorithm':
         compressionAlgorithms[compression === 'gzip' ? 'gzip' : 'identity'],
-      // The global pool would hand a broken connection, or its backoff, to the next transport.
+      // Do not use the global pool of connections, which would pass a broken connection or its backoff on to the next
+      // transport.
       'grpc.use_local_subchannel_pool': 1,
       'grpc.enable_http_proxy': 0,
       ...tunnel,
@@ -60,7 +64,7 @@ export function createGrpcTransport(address: string, options: TransportOptions):
         return { kind: 'retryable', error: new Error(`no connection within ${timeoutMs} ms`) };
       }
       const { promise, resolve } = Promise.withResolvers<TransportResult>();
-      // On a failed channel the call ends at once, and only its error names the cause.
+      // Make the call even if connecting has failed. The call then ends at once, and only its error names the cause.
       client.makeUnaryRequest(
         METHOD,
         (bytes: Uint8Array) => Buffer.from(bytes),
@@ -79,7 +83,10 @@ export function createGrpcTransport(address: string, options: TransportOptions):
   };
 }
 
-/** The options that grpc-js derives from its own proxy variables. */
+/**
+ * Returns the channel options that make grpc-js tunnel through an HTTP proxy. They are the options that grpc-js would
+ * derive from the proxy variables itself.
+ */
 function tunnelOptions({ username, password }: URL, address: string): Record<string, string> {
   const options: Record<string, string> = {
     'grpc.http_connect_target': `dns:${address}`,
@@ -89,7 +96,10 @@ function tunnelOptions({ username, password }: URL, address: string): Record<str
   return options;
 }
 
-/** A call alone reports UNAVAILABLE both for no connection and for one that broke after the request was sent. */
+/**
+ * Waits until the channel has connected or failed, so that the caller knows whether a request may have been sent. The
+ * call's own status does not show that: it is UNAVAILABLE both without a connection and if the connection broke later.
+ */
 async function connect(client: Client, deadline: number): Promise<'ready' | 'failed' | 'timed out'> {
   const channel = client.getChannel();
   for (;;) {
@@ -109,14 +119,14 @@ function toFailure(error: ServiceError): ExportFailure {
     if (TOO_LARGE.test(details)) return { kind: 'too large', error };
     return { kind: retryAfterMs === undefined ? 'refused' : 'retryable', error, retryAfterMs };
   }
-  // A status that the client library made up has no trailers.
+  // A status with trailers comes from the server. A status that grpc-js generates itself has none.
   const isFromServer = Object.keys(metadata.getMap()).length > 0;
   if (code === status.UNAVAILABLE && isFromServer) return { kind: 'retryable', error, retryAfterMs };
   const isTemporary = RETRYABLE.has(code) || (!isFromServer && details.includes('RST_STREAM'));
   return { kind: isTemporary ? 'unconfirmed' : 'refused', error, retryAfterMs };
 }
 
-/** Returns undefined if the trailers hold no valid RetryInfo. */
+/** Returns the retry delay that the collector asks for, or undefined if the trailers hold no valid RetryInfo. */
 function readRetryDelayMs(trailers: Metadata): number | undefined {
   const [encoded] = trailers.get('grpc-status-details-bin');
   if (!Buffer.isBuffer(encoded)) return undefined;

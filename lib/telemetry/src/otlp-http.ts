@@ -6,7 +6,10 @@ import type { ExportFailure, OtlpTransport, TransportOptions, TransportResult } 
 
 const MAX_RESPONSE_BYTES = 4 * 1024 * 1024;
 
-/** Every other status is permanent. A gateway can answer 502 or 504 after it has forwarded the request. */
+/**
+ * The kind of failure that each HTTP error status means. Any other error status is a permanent failure. 502 and 504 are
+ * `unconfirmed`, because a gateway can send them after it has forwarded the request.
+ */
 const FAILURES: Readonly<Record<number, ExportFailure['kind']>> = {
   413: 'too large',
   429: 'retryable',
@@ -15,7 +18,7 @@ const FAILURES: Readonly<Record<number, ExportFailure['kind']>> = {
   504: 'unconfirmed',
 };
 
-/** OTLP over HTTP, with protobuf bodies. */
+/** Creates a transport that sends OTLP over HTTP, with protobuf bodies. */
 export function createHttpTransport(url: URL, options: TransportOptions): OtlpTransport {
   const { tls, proxy, compression, timeoutMs } = options;
   const protocol = tls === undefined ? http : https;
@@ -35,7 +38,7 @@ export function createHttpTransport(url: URL, options: TransportOptions): OtlpTr
       const request = protocol.request(url, { method: 'POST', agent, headers, signal });
       let hasConnected = false;
       request.on('socket', (socket) => {
-        // The socket of a tunnel has finished its handshake.
+        // A reused socket, or a socket that comes from a proxy tunnel, is already connected and emits no further event.
         if (request.reusedSocket || ('authorized' in socket && socket.authorized === true))
           hasConnected = true;
         else socket.once(tls === undefined ? 'connect' : 'secureConnect', () => (hasConnected = true));
@@ -68,12 +71,12 @@ async function readResponse(response: IncomingMessage): Promise<TransportResult>
       chunks.push(chunk);
     }
   } catch {
-    // The status has already confirmed the request.
+    // Ignore a broken body, because the success status has already confirmed the request.
   }
   return { kind: 'answered', body: Buffer.concat(chunks) };
 }
 
-/** The header holds seconds or a date. */
+/** Converts a `Retry-After` header, which holds seconds or a date, to milliseconds from now, if that is positive. */
 function parseRetryAfterMs(header: string): number | undefined {
   const ms = /^\d+$/.test(header) ? Number(header) * 1_000 : Date.parse(header) - Date.now();
   return ms > 0 ? ms : undefined;

@@ -7,32 +7,35 @@ export type OtlpProtocol = (typeof OTLP_PROTOCOLS)[number];
 
 export const LOGS_PATH = '/v1/logs';
 
-/** Whether records that the collector may have stored are sent again. A collector that adds up needs `at-most-once`. */
+/**
+ * Decides what happens to records that were sent but not confirmed. `at-least-once` sends them again, and
+ * `at-most-once` drops them. A collector that adds up the records needs `at-most-once`, or it could count one twice.
+ */
 export type Delivery = 'at-least-once' | 'at-most-once';
 const DELIVERY_VARIABLE = 'RUNTIME_ENFORCER_OTLP_DELIVERY';
 
-/** Options of the `--otlp-…` flags and the OTEL variables. */
+/** The export settings, as read from the `--otlp-*` flags and OpenTelemetry's environment variables. */
 export interface OtlpOptions extends OtelSettings {
   /**
-   * `grpc`: `HOST:PORT`, or a URL without a path. `http/protobuf`: a URL; without a path of its
-   * own it is completed by `/v1/logs`, unless `isExactUrl` is set.
+   * The collector's address. For `grpc`, it is `HOST:PORT` or a URL without a path. For `http/protobuf`, it is a URL.
+   * If that URL has no path, `/v1/logs` is appended, unless `isExactUrl` is set.
    */
   readonly endpoint: string;
   readonly isExactUrl?: true;
-  /** The endpoint was given as `HOST:443`. */
+  /** Set if TLS is used because the endpoint was given as `HOST:443`, without a scheme. */
   readonly isTlsByPort?: true;
-  /** A URL, which may hold a password. */
+  /** The URL of the HTTP proxy. It may contain a password. */
   readonly proxy?: string;
-  /** The default is `at-least-once`. */
+  /** Whether unconfirmed records are sent again. The default is `at-least-once`. */
   readonly delivery?: Delivery;
   readonly protocol: OtlpProtocol;
   readonly caFile?: string;
-  /** Both or neither of the two. */
+  /** The path of the client certificate. It is set if and only if `clientKeyFile` is set. */
   readonly clientCertificateFile?: string;
   readonly clientKeyFile?: string;
 }
 
-/** The flags, without `--`, and the variable of each, without `OTEL_EXPORTER_OTLP_`. */
+/** Maps each flag to the end of its variable's name. For example, `--otlp-endpoint` has OTEL_EXPORTER_OTLP_ENDPOINT. */
 export const OTLP_VARIABLES = {
   'otlp-endpoint': 'ENDPOINT',
   'otlp-protocol': 'PROTOCOL',
@@ -43,20 +46,23 @@ export const OTLP_VARIABLES = {
 
 export type OtlpFlag = keyof typeof OTLP_VARIABLES;
 
-/** Flags or variables that allow no export. */
+/** The result of reading the export settings if a flag or a variable is so invalid that nothing can be exported. */
 export interface InvalidOtlpOptions {
-  /** Names the flag or the variable. */
+  /** The error message, which names the flag or the variable. */
   readonly problem: string;
 }
 
-/** Services of the cluster, which no proxy reaches. */
+/**
+ * Matches the host names of Services in the cluster, such as `collector` or `collector.monitoring.svc`. They are
+ * contacted directly, because a proxy cannot reach them.
+ */
 const CLUSTER_HOST = /^[^.:]+$|\.svc(?:\.|$)/;
 
 /**
- * Reads the options. A flag takes precedence over its variable (of the OpenTelemetry specification), also if it is empty:
- * `--otlp-endpoint=` disables the export.
+ * Reads the export settings from the flags and from OpenTelemetry's standard variables. A flag takes precedence over
+ * its variable even if the flag is empty, so `--otlp-endpoint=` disables the export.
  *
- * @param flag returns the value of a flag; undefined if it is not set
+ * @param flag returns the value of a flag, or undefined if the flag is not given
  * @returns undefined if the export is disabled
  */
 export function readOtlpOptions(
@@ -111,7 +117,10 @@ export function readOtlpOptions(
   return options;
 }
 
-/** An endpoint without a scheme gets `https://` if its port is 443, or if the variable INSECURE is false for gRPC. */
+/**
+ * Adds `https://` to an endpoint without a scheme in two cases: if its port is 443 and OTEL_EXPORTER_OTLP_INSECURE is
+ * not true, or if the protocol is gRPC and that variable is false.
+ */
 function withScheme(
   given: string,
   protocol: OtlpProtocol,
@@ -124,7 +133,7 @@ function withScheme(
   return { endpoint: isTlsByPort || isTlsByVariable ? `https://${given}` : given, isTlsByPort };
 }
 
-/** As in Go, gRPC takes HTTPS_PROXY also without TLS. */
+/** Returns the proxy that the environment sets for the endpoint. As in Go, gRPC uses HTTPS_PROXY even without TLS. */
 function proxyFor(
   endpoint: string,
   protocol: OtlpProtocol,
@@ -136,7 +145,10 @@ function proxyFor(
     : proxyFromEnvironment(url.href, environment);
 }
 
-/** The variable for logs is a complete URL. The general one is a base for the paths of all signals. */
+/**
+ * Completes an HTTP endpoint that comes from a variable. OTEL_EXPORTER_OTLP_LOGS_ENDPOINT is used exactly as it is.
+ * OTEL_EXPORTER_OTLP_ENDPOINT is a base URL, so `https://host/otlp` becomes `https://host/otlp/v1/logs`.
+ */
 function resolveUrlVariable(
   endpoint: string,
   environment: Readonly<NodeJS.ProcessEnv>,

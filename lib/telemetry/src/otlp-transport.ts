@@ -10,7 +10,7 @@ import type { SecureContextOptions } from 'node:tls';
 export interface ExportFailure {
   readonly kind: 'retryable' | 'unconfirmed' | 'too large' | 'refused';
   readonly error: unknown;
-  /** The delay that the collector asks for. */
+  /** The time that the collector asks the client to wait before a retry. */
   readonly retryAfterMs?: number | undefined;
 }
 
@@ -26,10 +26,10 @@ export interface OtlpTransport {
 export interface TransportOptions {
   /** Undefined for a plaintext connection. */
   readonly tls: SecureContextOptions | undefined;
-  /** An HTTP proxy. The transports ignore the environment. */
+  /** The HTTP proxy to use, if any. The transports do not read the proxy variables of the environment themselves. */
   readonly proxy: URL | undefined;
   readonly headers: Readonly<Record<string, string>>;
   readonly compression: 'gzip' | 'none';
-  /** Covers connecting, sending and the whole response. */
+  /** The time limit for one request, including connecting, sending and reading the whole response. */
   readonly timeoutMs: number;
 }

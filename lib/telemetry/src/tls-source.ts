@@ -9,32 +9,34 @@ import { createReloading } from '@runtime-enforcer/certs/reloading';
 
 const MAX_FILE_BYTES = 1024 * 1024;
 
-/** Certificates of one side of a TLS connection, as PEM. */
+/** The certificates and the key that a TLS client uses, in PEM format. */
 export interface TlsMaterial {
-  /** Trusted authorities; undefined: those of the system. */
+  /** The trusted certificate authorities. The default is the authorities of the system. */
   readonly authorities?: string;
-  /** Both or neither. */
+  /** The client certificate. It is set if and only if `key` is set. */
   readonly certificate?: string;
   readonly key?: string;
 }
 
 /** Certificates that can be replaced while the program runs. */
 export interface TlsSource {
-  /** Undefined until the files are valid for the first time. */
+  /** Returns the last valid certificates, or undefined if the files have never been valid. */
   current(): TlsMaterial | undefined;
-  /** @returns a function that removes the listener */
+  /** Calls the listener whenever the certificates change. Returns a function that removes the listener. */
   onChange(listener: () => void): () => void;
   stop(): void;
 }
 
-/** The configured paths. */
+/** The paths of the PEM files that hold the trusted authorities, the client certificate and its key. */
 export interface TlsFiles {
   readonly authorities?: string;
   readonly certificate?: string;
   readonly key?: string;
 }
 
-/** The certificates of a store. The caller starts and stops the store. */
+/**
+ * Wraps a certificate store as a {@link TlsSource}. The caller remains responsible for starting and stopping the store.
+ */
 export function createTlsFromStore(store: CertificateStore): TlsSource {
   return {
     current: () => store.current(),
@@ -44,9 +46,10 @@ export function createTlsFromStore(store: CertificateStore): TlsSource {
 }
 
 /**
- * Reads single files, and reads them again when they change. Invalid files never replace valid ones.
+ * Creates a {@link TlsSource} that reads the given files, and reads them again when they change. If the files become
+ * invalid, the last valid certificates stay in use.
  *
- * @param onRefused called with the error of invalid files, once for each reason
+ * @param onRefused called with the error if the files are invalid, but not again while the error stays the same
  */
 export async function createTlsFromFiles(
   files: TlsFiles,

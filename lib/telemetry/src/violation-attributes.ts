@@ -3,7 +3,10 @@ import type { Violation } from '@runtime-enforcer/api/resources/violation';
 import { OWNER_KINDS } from '@runtime-enforcer/api/resources/workload';
 import type { ExportedEvent } from './log-export.ts';
 
-/** The attributes that say where a violation occurred, under their first names and those of OpenTelemetry's conventions. */
+/**
+ * Returns the log attributes that say where a violation occurred. Several values appear twice: under the name that the
+ * product used first, such as `node.name`, and under OpenTelemetry's name, such as `k8s.node.name`.
+ */
 export function toViolationAttributes(violation: Violation): ExportedEvent['attributes'] {
   const { policyName, containerName, executablePath, nodeName, workloadKind, workloadName } = violation;
   const builtIn = OWNER_KINDS.find((kind) => kind === workloadKind);
@@ -28,13 +31,16 @@ export function toViolationAttributes(violation: Violation): ExportedEvent['attr
   return attributes;
 }
 
-/** OpenTelemetry's conventions keep the tag and the digest apart from the name. `image` is the whole reference. */
+/**
+ * Returns the log attributes for an image reference. `image` holds the whole reference. The `container.image.*`
+ * attributes hold its name, tag and digest separately, as OpenTelemetry's conventions require.
+ */
 export function toImageAttributes(image: string): ExportedEvent['attributes'] {
   const [tagged = '', digest] = image.split('@');
   const attributes: Record<string, string | string[]> = { image, 'container.image.name': tagged };
   const colon = tagged.lastIndexOf(':');
   let name = tagged;
-  // A runtime names an image without a repository by its id.
+  // For an image without a repository, the runtime reports its id, `sha256:...`. That colon does not start a tag.
   if (colon > tagged.lastIndexOf('/') && !tagged.startsWith('sha256:')) {
     name = tagged.slice(0, colon);
     attributes['container.image.name'] = name;
