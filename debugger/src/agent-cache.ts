@@ -4,25 +4,26 @@ import { encodedBytesAtMost } from '@runtime-enforcer/rpc/page-size';
 import type { ReportedBinding, ReportedPod } from '@runtime-enforcer/rpc/reported';
 import { describeError } from '@runtime-enforcer/api/base/errors';
 
-/** Time limit for all responses of one agent. */
+/** The default time limit for reading all the state of one agent. */
 export const RESPONSE_TIMEOUT_MS = 30_000;
-/** Size limit for all responses of one agent. A full node needs a hundredth of it. */
+/** The size limit for all responses of one agent together. A full node needs about a hundredth of it. */
 const MAX_RESPONSE_BYTES = 32 * 1024 * 1024;
-/** Longest text of a response. Names in Kubernetes are shorter. */
+/** Each string that an agent reports about a pod is truncated to this length. Valid Kubernetes names are shorter. */
 const MAX_TEXT_CHARACTERS = 512;
 
-/** The pods that an agent knows, and the bindings in the kernel of its node. */
+/** What one agent reports: the pods that it knows, and the containers in the BPF maps of its node. */
 export interface AgentCache {
   readonly pods: readonly ReportedPod[];
-  /** The error if the agent could not read them. */
+  /** The containers in the BPF maps, or an error message if they could not be read. */
   readonly bindings: readonly ReportedBinding[] | string;
 }
 
 /**
- * Reads the state of an agent. Time, size and the length of each text are limited, in case the agent is faulty or hostile.
+ * Reads an agent's pods and the containers in its BPF maps. The time, the total size and the length of each string are
+ * limited, because the agent may be faulty or compromised.
  *
- * @param client closed at the end, or when the signal is aborted
- * @throws Error if the response is incomplete
+ * @param client the client for the agent, which this function closes at the end or when the signal is aborted
+ * @throws Error if the pods cannot be read completely within those limits
  */
 export async function readAgentCache(
   client: Pick<AgentClient, 'listPods' | 'listBindings' | 'close'>,
@@ -33,7 +34,8 @@ export async function readAgentCache(
   const close = (): void => client.close();
   ended.addEventListener('abort', close);
   try {
-    // The kernel is read first. A container that starts meanwhile is then known to the agent.
+    // Read the kernel's maps before the pods. In the other order, a container that starts in between would be in the
+    // maps but not among the pods, and would look like a stray entry.
     const budget = { bytes: MAX_RESPONSE_BYTES };
     const bindings = await collect(client.listBindings(), budget).catch((error: unknown) => {
       if (ended.aborted) throw error;

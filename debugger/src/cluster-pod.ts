@@ -12,19 +12,19 @@ import { readController, type Controller } from '@runtime-enforcer/api/resources
 
 /** A container in the status of a pod. */
 export interface ClusterContainer {
-  /** Without the prefix of the container runtime. */
+  /** The container's id, without the runtime's prefix, such as `containerd://`. */
   readonly id: string;
   readonly name: string;
   readonly isRunning: boolean;
-  /** The namespace's default, if that applies to the container. */
+  /** The namespace's default policy, if it applies to this container. */
   readonly defaultPolicy?: PolicyKey;
-  /** The policies for all pods that apply to it. */
+  /** The policies that apply to this container because they cover all pods, such as a cluster policy. */
   readonly allPodsPolicies?: readonly PolicyKey[];
 }
 
-/** A scheduled pod of the API server. */
+/** A pod that has been scheduled to a node, as the API server describes it. */
 export interface ClusterPod {
-  /** The uid in the container runtime: that of the pod, or the hash of a static pod's file. */
+  /** The uid under which the container runtime knows the pod. For a static pod, that is the hash of its manifest. */
   readonly id: string;
   readonly name: string;
   readonly namespace: string;
@@ -32,19 +32,19 @@ export interface ClusterPod {
   readonly phase: string;
   readonly labels: ReadonlyMap<string, string>;
   readonly controller?: Controller | undefined;
-  /** Containers with an id, including the previous one of each restarted container. */
+  /** The containers that already have an id. For a restarted container, the previous instance is included too. */
   readonly containers: readonly ClusterContainer[];
-  /** Undefined until it is assigned. */
+  /** The pod's IP address, or undefined if it has none yet. */
   readonly address: string | undefined;
   readonly isDeleting: boolean;
-  /** Milliseconds since 1970. */
+  /** The pod's creation time, in milliseconds since 1970. */
   readonly createdAt: number;
 }
 
 const STATIC_POD_ANNOTATION = 'kubernetes.io/config.mirror';
 const CONTAINER_LISTS = ['initContainerStatuses', 'containerStatuses', 'ephemeralContainerStatuses'] as const;
 
-/** Undefined for a pod that is not scheduled. */
+/** Extracts what the debugger compares from a Pod object. Returns undefined if the pod has no node yet. */
 export function toClusterPod({ metadata, spec, status }: KubeObject): ClusterPod | undefined {
   const nodeName = textAt(spec, 'nodeName');
   if (nodeName === '') return undefined;
@@ -64,7 +64,10 @@ export function toClusterPod({ metadata, spec, status }: KubeObject): ClusterPod
   };
 }
 
-/** Adds the policies that apply without being named. The product's pods in `ownNamespace` are never bound. */
+/**
+ * Adds to each container the policies that apply to it although its pod's label does not name them, such as a cluster
+ * policy. Runtime Enforcer's own pods in `ownNamespace` get no policies.
+ */
 export function withImplicitPolicies(
   pods: readonly ClusterPod[],
   policies: readonly WorkloadPolicy[],
@@ -110,7 +113,7 @@ function containersOf(statuses: unknown): ClusterContainer[] {
   });
 }
 
-/** Removes the prefix of `containerd://ID`. */
+/** Returns the `containerID` of a container status without its prefix, so `containerd://ID` becomes `ID`. */
 function idOf(status: unknown): string {
   const text = textAt(status, 'containerID');
   return text.slice(text.indexOf('://') + 1).replace(/^\/\//, '');

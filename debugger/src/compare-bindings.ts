@@ -3,10 +3,11 @@ import type { ReportedBinding, ReportedContainer, ReportedPod } from '@runtime-e
 import { containerLabel, type Difference, podLabel } from './difference.ts';
 
 /**
- * Compares the bindings that an agent has written with those in the kernel, and the cgroups that it knows with the existing
- * ones.
+ * Checks that the kernel's BPF maps hold what the agent says it wrote for each container, and nothing else. It also
+ * checks that each running container's cgroup still has the id that the agent knows.
  *
- * @param runningIds ids of the running containers in the API server; others may have no cgroup any more
+ * @param runningIds the ids of the containers that the API server reports as running. The cgroups of other containers
+ * are not checked, because they may already be deleted.
  */
 export function compareBindings(
   pods: readonly ReportedPod[],
@@ -24,7 +25,8 @@ export function compareBindings(
         container: containerLabel(container),
       };
       let inKernel: readonly ReportedBinding[] = byCgroup.get(container.cgroupId) ?? [];
-      // An enforced container whose pod names no policy may be learned too, so that flag is not compared.
+      // The agent may also be learning an enforced container whose pod has no policy label, for example under a cluster
+      // policy. The kernel's `learning` flag can then have either value, so ignore it.
       if (container.state === 'enforced' && !labels.has(POLICY_LABEL))
         inKernel = inKernel.map((binding) => ({ ...binding, learning: false }));
       const found = runningIds.has(container.id) ? cgroupDifference(container) : [];
@@ -39,13 +41,13 @@ export function compareBindings(
   return differences;
 }
 
-/** The name of a binding in differences. */
+/** Returns the name that reports use for an entry of the BPF maps, such as `slot 3 for cgroup 1234`. */
 export function bindingLabel({ cgroupId, slot }: ReportedBinding): string {
   return `slot ${slot} for cgroup ${cgroupId}`;
 }
 
 function cgroupDifference({ cgroupId, presentCgroupId }: ReportedContainer): Difference[] {
-  // The agent does not look up the cgroup of a container that is neither enforced nor learned.
+  // The cgroup id is 0 for a container that is neither enforced nor learned, because the agent does not look it up.
   if (cgroupId === 0n || cgroupId === presentCgroupId) return [];
   const node = presentCgroupId === 0n ? 'none' : String(presentCgroupId);
   return [{ kind: 'kernel-field', field: 'cgroup id', agent: String(cgroupId), node }];
@@ -85,7 +87,8 @@ function fieldDifferences(container: ReportedContainer, binding: ReportedBinding
       slotsText(binding.further),
     ],
   ];
-  // A waiting container keeps the binding of the previous agent.
+  // Compare `learning` only in these two states. A container that waits for its policy to load still has the entry that
+  // the previous agent wrote.
   if (container.state === 'enforced' || container.state === 'learning')
     fields.push(['learning', String(container.state === 'learning'), String(binding.learning)]);
   return fields

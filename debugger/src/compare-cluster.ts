@@ -27,33 +27,36 @@ import {
 } from './node-report.ts';
 
 const MAX_CONCURRENT_AGENTS = 32;
-/** Time between two comparisons. The kubelet needs less to update the status of a pod. */
+/**
+ * The wait before the debugger compares again to confirm a difference. It is long enough for the kubelet to update the
+ * status of a pod that has just changed.
+ */
 const RECHECK_DELAY_MS = 3_000;
 
-/** The pod of a running agent. */
+/** The pod of an agent that has an IP address, and so can be called. */
 export type AgentPod = ClusterPod & { readonly address: string };
 
 export interface ComparisonOptions {
   readonly client: ApiClient;
-  /** Namespace of the agents. Pods in other namespaces are ignored. */
+  /** The namespace of the agents. A pod in another namespace never counts as an agent. */
   readonly namespace: string;
   readonly selector: LabelSelector;
-  /** Undefined: every node needs an agent. */
+  /** The nodes on which the agent's DaemonSet may run. If it is undefined, every node needs an agent. */
   readonly placement?: AgentPlacement | undefined;
   readonly connect: (pod: AgentPod) => Pick<AgentClient, 'listPods' | 'listBindings' | 'close'>;
   readonly signal: AbortSignal;
   readonly warn?: (message: string) => void;
-  /** Milliseconds between the two comparisons. */
+  /** The wait between the first comparison and the second one, which confirms the differences. */
   readonly recheckDelayMs?: number;
-  /** Time limit for all responses of one agent. */
+  /** The time limit for reading all the state of one agent. */
   readonly timeoutMs?: number;
 }
 
 /**
- * Compares the caches of all agents with the cluster. If there are differences, it compares again after a short time and
- * returns those that remain.
+ * Compares what each agent knows with the API server and with its node's kernel. If there are differences, it compares
+ * again after a short wait, and returns only the differences that persist.
  *
- * @throws ApiError, ConnectionError if the pods or nodes of the cluster cannot be listed
+ * @throws ApiError or ConnectionError if the pods or the nodes of the cluster cannot be listed
  */
 export async function compareCluster(parts: ComparisonOptions): Promise<ClusterReport> {
   const { signal, recheckDelayMs = RECHECK_DELAY_MS } = parts;
@@ -92,7 +95,7 @@ async function compareOnce(parts: ComparisonOptions): Promise<ClusterReport> {
   return { time: new Date().toISOString(), nodes: nodes.length, agentCaches, reports };
 }
 
-/** Why a node cannot have an agent, by the name of the node. */
+/** Returns, for each node name, the reason why the node cannot have an agent, or undefined if it should have one. */
 async function listExclusions(
   parts: ComparisonOptions,
 ): Promise<ReadonlyMap<string, ExclusionReason | undefined>> {
@@ -107,7 +110,10 @@ async function listExclusions(
   return new Map(objects);
 }
 
-/** The role of the first release lacks this permission. */
+/**
+ * Lists all valid policies. Returns an empty list if the CRD is missing or the debugger may not list policies, as is
+ * the case with the RBAC role of the first release.
+ */
 async function listPolicies({ client, signal, warn }: ComparisonOptions): Promise<WorkloadPolicy[]> {
   try {
     const { objects } = await listAllPages(
@@ -131,7 +137,10 @@ function isAgent({ labels, phase }: ClusterPod, selector: LabelSelector): boolea
   return !hasEnded && matchesLabels(selector, Object.fromEntries(labels));
 }
 
-/** During an upgrade a node has two agents. The newer one is preferred. */
+/**
+ * Reads the state of the first of a node's agents that answers. During an upgrade a node has two agents, so it tries
+ * agents that are not being deleted first, and among those the newest. Returns undefined if the node has no agent.
+ */
 async function queryAgents(
   agents: readonly ClusterPod[],
   { connect, timeoutMs = RESPONSE_TIMEOUT_MS, signal }: ComparisonOptions,

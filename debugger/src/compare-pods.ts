@@ -5,14 +5,20 @@ import type { ReportedPod } from '@runtime-enforcer/rpc/reported';
 import type { ClusterPod } from './cluster-pod.ts';
 import { containerLabel, type Difference, podLabel } from './difference.ts';
 
-/** Pods in other phases are known to both sides at different times. */
+/**
+ * The phases in which a pod is compared. In other phases, such as Pending, the API server may know the pod well before
+ * the agent does.
+ */
 const COMPARED_PHASES: ReadonlySet<string> = new Set(['Running', 'Succeeded', 'Failed']);
-/** Labels that the kubelet or the container runtime add. */
+/**
+ * The prefixes of labels that the kubelet or the container runtime adds. The agent sees them, but the API server does
+ * not.
+ */
 const RUNTIME_LABEL_PREFIXES = ['io.kubernetes.pod.', 'io.cri-containerd.'] as const;
 
 type ComparedField = [field: string, cluster: string, agent: string];
 
-/** Differences, and remarks that are not errors. */
+/** The result of a comparison: `differences` indicate a fault, whereas `remarks` are only for information. */
 export interface Comparison {
   readonly differences: readonly Difference[];
   readonly remarks: readonly Difference[];
@@ -28,7 +34,7 @@ export function comparePods(cluster: readonly ClusterPod[], agent: readonly Repo
     if (!isCompared(pod)) continue;
     const cached = known.get(pod.id);
     if (cached === undefined) {
-      // An agent removes ended containers from its cache.
+      // The agent forgets containers that have ended, so a pod counts as missing only if one of its containers runs.
       if (pod.containers.some(({ isRunning }) => isRunning))
         differences.push({ kind: 'pod-missing', pod: podLabel(pod) });
       continue;
@@ -43,7 +49,7 @@ export function comparePods(cluster: readonly ClusterPod[], agent: readonly Repo
   return { differences, remarks };
 }
 
-/** Whether both sides must know the pod in its phase. */
+/** Returns whether the pod is in a phase in which the debugger compares it with what the agent knows. */
 export function isCompared({ phase }: Pick<ClusterPod, 'phase'>): boolean {
   return COMPARED_PHASES.has(phase);
 }
@@ -54,7 +60,7 @@ function podDifferences(pod: ClusterPod, cached: ReportedPod): Difference[] {
     ['name', pod.name, cached.name],
   ];
   const owned = { name: pod.name, labels: pod.labels, controller: pod.controller };
-  // The debugger has no permission to read ReplicaSets and Jobs.
+  // Compare the workload only if the pod alone identifies it, because the debugger may not read ReplicaSets and Jobs.
   if (findOwnerToRead(owned) === undefined) {
     const { kind, name } = workloadOfPod(owned);
     fields.push(['workload', `${kind}/${name}`, `${cached.workloadKind}/${cached.workloadName}`]);
@@ -80,7 +86,8 @@ function containerDifferences(pod: ClusterPod, cached: ReportedPod): Difference[
         ['container name', name, container.name],
         ['policy', defaultPolicy ?? policyOf(pod), container.policyName],
       ];
-      // The kernel has no policy of a refused container, or of one that runs on a separate kernel.
+      // Skip a container whose start the agent refused, or that runs on a separate kernel. The node's kernel holds no
+      // policies for such a container.
       if (container.state !== 'refused' && (container.state !== 'notEnforceable' || container.slot !== 0))
         fields.push([
           'policies for all pods',
@@ -104,14 +111,20 @@ function mismatches(subject: Difference, fields: readonly ComparedField[]): Diff
   );
 }
 
-/** `namespace/name` in the agent's form. The name can be invalid. */
+/**
+ * Returns the policy that the pod's label names, as the agent reports it: `namespace/name`, only `namespace/` if the
+ * name is invalid, or an empty string if the pod names no policy.
+ */
 function policyOf({ namespace, labels }: ClusterPod): string {
   const binding = readPolicyBinding(labels);
   if (binding.kind === 'policy') return `${namespace}/${binding.policyName}`;
   return binding.kind === 'invalid' ? `${namespace}/` : '';
 }
 
-/** The container runtime keeps the labels with which a pod was created. */
+/**
+ * Returns remarks on labels that differ between the API server and the agent, and on data that the agent left out. A
+ * changed label is no fault, because the container runtime keeps reporting the labels that the pod was created with.
+ */
 function podRemarks(pod: ClusterPod, cached: ReportedPod): Difference[] {
   const remarks: Difference[] = [];
   const { omitted } = cached;

@@ -2,7 +2,7 @@ import { truncate } from '@runtime-enforcer/api/base/truncate';
 import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
 
-/** A difference between the cluster, the cache of an agent and the kernel of its node. */
+/** The kinds of difference between the API server, what an agent knows, and the kernel of the agent's node. */
 export type DifferenceKind =
   | 'pod-missing'
   | 'pod-unexpected'
@@ -10,52 +10,55 @@ export type DifferenceKind =
   | 'container-missing'
   | 'container-unexpected'
   | 'container-field'
-  /** The kernel has no binding of an enforced or learned container. */
+  /** The agent enforces or learns a container, but the BPF maps have no entry for it. */
   | 'kernel-missing'
-  /** The kernel has a binding of a container that is neither enforced nor learned. */
+  /** The BPF maps have an entry for a container that the agent neither enforces nor learns. */
   | 'kernel-unexpected'
-  /** The binding in the kernel differs from the one that was written. */
+  /** A container's entry in the BPF maps differs from what the agent wrote, or its cgroup has another id by now. */
   | 'kernel-field'
   /** The kernel does not find the container by its mount namespace. */
   | 'kernel-no-namespace'
-  /** The policy of the binding has no allow-list: nothing may start. */
+  /** The kernel has no allow-list for a policy of the container, so that policy allows no program at all. */
   | 'kernel-no-list'
-  /** The kernel has a binding for an unknown cgroup. */
+  /** The BPF maps have an entry for a cgroup that belongs to no container that the agent knows. */
   | 'kernel-stray'
   | 'kernel-untold'
-  /** A remark: a label was changed while the pod was running. */
+  /** A label was changed after the pod was created. This is only a remark, and not a fault. */
   | 'label-changed'
-  /** A remark: the response did not hold all labels and containers. */
+  /** The agent left some labels or containers out of its response. This is only a remark, and not a fault. */
   | 'agent-omitted';
 
 export interface Difference {
   readonly kind: DifferenceKind;
-  /** `namespace/name (id)` */
+  /** The affected pod, in the form `namespace/name (id)`. */
   readonly pod?: string;
-  /** `name (id)` */
+  /** The affected container, in the form `name (id)`. */
   readonly container?: string;
-  /** What differs. */
+  /** The name of the property that differs, such as `policy id`. */
   readonly field?: string;
-  /** The value on each side; undefined if a side has none. */
+  /**
+   * The value in the API server. The next three fields hold the value in the agent, in the BPF maps, and in the node's
+   * cgroup directory. Only the places that were compared have a value.
+   */
   readonly cluster?: string;
   readonly agent?: string;
   readonly kernel?: string;
   readonly node?: string;
 }
 
-/** Differences with a value on each side. */
+/** The fields of a {@link Difference} that hold the compared values. */
 const SIDES = ['cluster', 'agent', 'kernel', 'node'] as const;
 
-/** Longest name in a difference. */
+/** The text report truncates each name or message to this length. */
 const SHOWN_CHARACTERS = 300;
 
-/** Equal for the same difference in two comparisons. */
+/** Returns a key by which the same difference can be recognized in a later comparison. */
 export function differenceKey(difference: Difference): string {
   const { kind, pod, container, field } = difference;
   return JSON.stringify([kind, pod, container, field, ...SIDES.map((side) => difference[side])]);
 }
 
-/** A difference as one line. Control characters are escaped. */
+/** Describes a difference in one line, with control characters escaped. */
 export function differenceText(difference: Difference): string {
   const { kind, field = '' } = difference;
   const pod = toPrintable(difference.pod);
@@ -104,12 +107,12 @@ function sides(difference: Difference): string {
   }).join(', ');
 }
 
-/** Escapes and shortens a text of a tenant. */
+/** Truncates a string and escapes its control characters, so that names which tenants chose are safe to print. */
 export function toPrintable(text = ''): string {
   return escapeUnprintable(truncate(text, SHOWN_CHARACTERS));
 }
 
-/** The name of a pod in differences. */
+/** Returns the name that reports use for a pod. */
 export function podLabel(pod: {
   readonly namespace: string;
   readonly name: string;
@@ -118,7 +121,7 @@ export function podLabel(pod: {
   return `${pod.namespace}/${pod.name} (${pod.id})`;
 }
 
-/** The name of a container in differences. */
+/** Returns the name that reports use for a container. */
 export function containerLabel({ name, id }: { readonly name: string; readonly id: string }): string {
   return `${name} (${id})`;
 }

@@ -4,34 +4,34 @@ import { compareBindings } from './compare-bindings.ts';
 import { comparePods, isCompared } from './compare-pods.ts';
 import { type Difference, differenceKey } from './difference.ts';
 
-/** `excluded`: the node cannot have an agent, which is no difference. */
+/** The result of comparing one node. `excluded` means that the node cannot have an agent, which is not a fault. */
 export type NodeState = 'aligned' | 'differences' | 'excluded' | 'no-agent-cache' | 'unexpected-agent-cache';
 
-/** The result for one node. */
+/** The result of the comparison for one node. */
 export interface NodeReport {
   readonly node: string;
   readonly state: NodeState;
-  /** Why the agent's cache could not be read. */
+  /** The reason why the node was not compared: it is excluded, or its agent could not be read. */
   readonly reason?: string;
   readonly differences: readonly Difference[];
   readonly remarks: readonly Difference[];
-  /** Only if there are differences. */
+  /** Everything that the agent reported. It is included only if the comparison found a fault. */
   readonly cache?: AgentCache;
 }
 
-/** The response of an agent, or the error. */
+/** The state that an agent reported, or the reason why it could not be read. */
 export type AgentResponse = { readonly cache: AgentCache } | { readonly reason: string };
 
-/** The results for all nodes. */
+/** The results of the comparison for all nodes that have pods. */
 export interface ClusterReport {
   readonly time: string;
   readonly nodes: number;
   readonly agentCaches: number;
-  /** Sorted by node name. */
+  /** The result for each node, sorted by the node's name. */
   readonly reports: readonly NodeReport[];
 }
 
-/** Compares one node. `pods` come from the API server; `answer` is undefined if the node has no agent. */
+/** Compares a node's pods in the API server with its agent's `answer`, which is undefined if the node has no agent. */
 export function compareNode(
   node: string,
   pods: readonly ClusterPod[],
@@ -60,15 +60,15 @@ export function compareNode(
     : { node, state: 'differences', differences, remarks, cache };
 }
 
-/** Whether no node has differences. */
+/** Returns whether every node either matches the API server or cannot have an agent. */
 export function isAligned({ reports }: ClusterReport): boolean {
   return reports.every(({ state }) => state === 'aligned' || state === 'excluded');
 }
 
 /**
- * The later of two reports, without differences that the earlier one does not have. API server and agents are read one after
- * the other, so that a container that starts or ends meanwhile differs for a moment. If the earlier report has no cache of a
- * node, all its differences stay.
+ * Returns the later of two reports, without the differences that the earlier report did not have. Such differences can
+ * be transient: the API server and the agents are read one after the other, and a container can start or end in
+ * between. If the earlier comparison could not read a node's agent, all differences of that node are kept.
  */
 export function persistentReport(earlier: ClusterReport, later: ClusterReport): ClusterReport {
   const before = new Map(earlier.reports.map((report) => [report.node, report]));

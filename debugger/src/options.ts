@@ -52,24 +52,28 @@ export const FLAGS = {
 } satisfies FlagSpecs;
 
 export interface DebuggerOptions {
-  /** Compare once and exit. */
+  /** If true, the debugger compares once and exits. */
   readonly once: boolean;
   readonly output: (typeof OUTPUTS)[number];
   readonly intervalMs: number;
   readonly grpcPort: number;
   readonly agentSelector: LabelSelector;
-  /** Undefined: every node needs an agent. */
+  /** The nodes on which the agent's DaemonSet may run. Without it, every node needs an agent. */
   readonly agentPlacement?: AgentPlacement;
   readonly certificateDirectory: string;
-  /** Undefined: each certificate names its own pod. */
+  /** The DNS name that every agent's certificate must have. By default, each certificate must name the agent's pod. */
   readonly agentServerName?: string;
-  /** Undefined: use the service account of the pod. */
+  /** The path of a kubeconfig file. Without it, the debugger uses the service account of its pod. */
   readonly kubeconfig?: string;
-  /** Namespace of the debugger and the agents. */
+  /** The namespace in which the debugger and the agents run. */
   readonly podNamespace?: string;
 }
 
-/** Reads the command line and the environment. @throws UsageError naming the flag, and the variable it came from */
+/**
+ * Reads the debugger's options from the command line and the environment.
+ *
+ * @throws UsageError for an invalid value. The message names the flag, and the variable if the value came from there.
+ */
 export function readDebuggerOptions(
   args: readonly string[],
   environment: Readonly<NodeJS.ProcessEnv>,

@@ -8,7 +8,7 @@ import { isAligned } from './node-report.ts';
 import type { DebuggerOptions } from './options.ts';
 import { reportJson, reportText } from './report.ts';
 
-/** Exit code of `--once` if there are differences. */
+/** The exit code of `--once` if the comparison found differences. */
 const EXIT_DIFFERENCES = 3;
 
 export interface DebuggerOutput {
@@ -17,10 +17,11 @@ export interface DebuggerOutput {
 }
 
 /**
- * Compares until the signal is aborted, or once.
+ * Compares the cluster with its agents and prints a report, repeatedly until the signal is aborted, or only once with
+ * `options.once`.
  *
  * @returns the exit code
- * @throws Error if it cannot start, and with `once` if the cluster cannot be read
+ * @throws Error if the debugger cannot start or, with `once`, if the cluster cannot be read
  */
 export async function runDebugger(
   options: DebuggerOptions,

@@ -5,7 +5,7 @@ import type { AgentCache } from './agent-cache.ts';
 import { containerLabel, type Difference, differenceText, podLabel, toPrintable } from './difference.ts';
 import { type ClusterReport, isAligned, type NodeReport, type NodeState } from './node-report.ts';
 
-/** Differences of one node in the text; JSON has all. */
+/** The most differences that the text report shows for one node. The JSON report has all of them. */
 const MAX_DIFFERENCE_LINES = 200;
 const MAX_DUMP_LINES = 500;
 
@@ -17,7 +17,7 @@ const STATE_TEXTS: Readonly<Record<NodeState, string>> = {
   'unexpected-agent-cache': 'unexpected agent cache',
 };
 
-/** A report as text. Control characters in names are escaped. */
+/** Formats a report as text, with the control characters in names escaped. */
 export function reportText({ time, nodes, agentCaches, reports }: ClusterReport): string {
   return [
     `== Caches diff with cluster state: ${time} ==`,
@@ -82,7 +82,7 @@ function bindingLine(binding: ReportedBinding): string {
   return `${bindingLabel(binding)}: ${facts.join(', ')}`;
 }
 
-/** A report as one line of JSON. 64-bit numbers are strings, as in the JSON format of protocol buffers. */
+/** Formats a report as one line of JSON. 64-bit numbers become strings, as in the JSON format of protocol buffers. */
 export function reportJson(report: ClusterReport): string {
   const { time, nodes, agentCaches, reports } = report;
   const document = {
