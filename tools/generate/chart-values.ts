@@ -23,7 +23,7 @@ export function describeValues(
   return `${HEADER}\n\n${document.toString({ lineWidth: 0 })}`;
 }
 
-/** The allowed values as a sentence that follows a description, or nothing. */
+/** Returns a sentence that lists the allowed values of a property, or an empty string if the property has no `enum`. */
 export function describeChoices(property: SchemaNode): string {
   const choices = property.enum?.filter((choice) => choice !== '').map((choice) => `\`${String(choice)}\``);
   return choices === undefined ? '' : ` One of ${choices.join(', ')}.`;
@@ -45,7 +45,7 @@ function describeGroup(group: YAMLMap, schema: SchemaNode, depth: number): void 
     key.commentBefore = lines.map((line) => ` ${line}`).join('\n');
     key.spaceBefore = depth === 0 && index > 0;
     if (!isMap(value) || property.properties === undefined) continue;
-    // The parser gives the comment above a map's first key to the map.
+    // The YAML parser attaches the comment above a map's first key to the map. Clear it, or it would appear twice.
     value.commentBefore = null;
     describeGroup(value, property, depth + 1);
   }

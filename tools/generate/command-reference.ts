@@ -4,10 +4,10 @@ import { describeOlder } from '@runtime-enforcer/kubectl-plugin/cli/tiers';
 import { escapeMarkdown, toCodeList } from './markdown.ts';
 
 const PROGRAM = 'kubectl runtime-enforcer';
-/** An option of this many commands is described once. */
+/** An option that at least this many commands share is described once, at the top, instead of under each command. */
 const MIN_COMMANDS_OF_COMMON_OPTION = 5;
 
-/** Renders every command as Markdown from the command tree, the older ones last. */
+/** Renders the reference of all the plugin's commands as Markdown. The older commands come last. */
 export function commandReference(root: CommandSpec): string {
   const commands = listCommands(root, []);
   const isOlder = ({ path }: Listed) => describeOlder(path) !== undefined;
@@ -22,7 +22,10 @@ export function commandReference(root: CommandSpec): string {
   return head + sections.join('');
 }
 
-/** The lines of the options that many commands describe alike. Of several such descriptions of a flag, the most frequent. */
+/**
+ * Returns the Markdown lines for the options that many commands share with the same description. If a flag has several
+ * descriptions, only the most frequent one can count as shared.
+ */
 function findCommonOptions(commands: readonly Listed[]): string[] {
   const options = commands.flatMap(({ command }) => command.options ?? []);
   return Array.from(Map.groupBy(options, longFlag).values()).flatMap((uses) => {
@@ -56,13 +59,13 @@ function section(
   const title = [path, ...words].join(' ');
   const text = [`${summary}.`, lead, describeOlder(path), details].filter(Boolean).join(' ');
   const lines = [`### \`${title}\``, ''];
-  // `--help` has the examples of the older commands.
+  // The reference leaves out the examples of the older commands, which `--help` still shows.
   if (examples.length > 0 && describeOlder(path) === undefined) {
     const shown = examples.map(([command, effect]) => `# ${effect}\n${PROGRAM} ${command}`);
     lines.push('```sh', shown.join('\n\n'), '```', '');
   }
   lines.push(escapeMarkdown(text), '');
-  // It is another name of `promote`.
+  // `proposal promote` is another name for `promote`, so its options are not listed a second time.
   if (options.length > 0 && path !== 'proposal promote')
     lines.push(...optionLines(withMainOptionsFirst(options, mainOptions), common), '');
   return `${lines.join('\n')}\n`;

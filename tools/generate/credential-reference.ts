@@ -1,7 +1,7 @@
-// Lists for users where the agent finds credentials, from the table that decides it.
+// Generates the manual's table of where the agent finds credentials, from the same list that redaction uses.
 import { CREDENTIAL_PLACES } from '@runtime-enforcer/api/credentials/credential-places';
 
-/** The generated section of docs/reference/shell-commands.md. */
+/** Returns the generated section of docs/reference/shell-commands.md. */
 export function credentialReference(): string {
   const rows = CREDENTIAL_PLACES.map(
     ({ name, example }) => `| ${name} | \`${example.replaceAll('|', '\\|')}\` |`,

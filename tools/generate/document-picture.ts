@@ -11,7 +11,7 @@ interface Excerpt {
   readonly patterns: readonly RegExp[];
 }
 
-/** A command after the prompt of the node or of a container, or an HTTP request. */
+/** Matches the lines that the demo shows as input: a command after a shell prompt, or an HTTP request. */
 const INPUT = /^(?:\w+\$|GET) /;
 const DENIED = /^\/bin\/sh: .*Operation not permitted$/;
 const EXCERPTS: readonly Excerpt[] = [
@@ -27,7 +27,7 @@ const EXCERPTS: readonly Excerpt[] = [
   { step: 9, caption: 'Agent killed', patterns: [/\$ \/tmp\/miner$/, /miner: Operation not permitted$/] },
 ];
 
-// In pixels.
+// The dimensions of the picture, in pixels.
 const MARGIN = 20;
 const OUTPUT_LEFT = 134;
 const CHARACTER_WIDTH = 7.9;

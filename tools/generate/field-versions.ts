@@ -5,12 +5,15 @@ import type { Release } from './public-interface.ts';
 import { elementOf, fieldsOf, type ResourceDefinition } from './resource-definitions.ts';
 
 export interface FieldVersions {
-  /** Oldest first, ending with this version. */
+  /** All versions of the product, from the oldest release to the current version. */
   readonly versions: readonly string[];
   readonly fields: readonly NewField[];
 }
 
-/** Finds the release that added each field. A field that came with its parent is left out. */
+/**
+ * Finds the release that added each field of the resources' `spec`, and each value of an enum. A field that was added
+ * together with its parent is left out.
+ */
 export function findFieldVersions(
   definitions: readonly ResourceDefinition[],
   releases: readonly Release[],
@@ -41,10 +44,13 @@ export function findFieldVersions(
   return { versions, fields };
 }
 
-/** As many names as fit on a line of the page. */
+/** Matches as many comma-separated names as fit on one line of the page, for wrapping a long list item. */
 const LINE = /(.{1,115}(?:,|$)) ?/g;
 
-/** The list for the page on upgrades. A field that several kinds or rule blocks have is named once. */
+/**
+ * Returns the Markdown list of the fields that each release added, for docs/operate/upgrade.md. A field that occurs in
+ * several resources, or in both `rulesByContainer` and `defaultRules`, is named once.
+ */
 export function fieldVersionList({ versions, fields }: FieldVersions): string {
   const items = versions.toReversed().flatMap((version) => {
     const names = fields

@@ -41,7 +41,7 @@ flags from its [values](../../charts/runtime-enforcer/README.md). To set another
 
 For the options of the kubectl plugin, see [Commands](commands.md).`;
 
-/** The variables that have no flag. */
+/** The descriptions of the environment variables that have no flag. */
 const VARIABLES: Readonly<Record<string, string>> = {
   KUBERNETES_SERVICE_HOST:
     'The kubelet sets this variable in every pod. If it is not set, the program needs `--kubeconfig` to reach a cluster.',
@@ -59,7 +59,9 @@ const VARIABLES: Readonly<Record<string, string>> = {
   RUNTIME_ENFORCER_NATIVE:
     'The path from which the agent loads its native Node.js addon, instead of the default path.',
 };
-/** Those that the page on telemetry describes. */
+/**
+ * Matches the variables that docs/reference/telemetry.md describes, and that the page of flags therefore leaves out.
+ */
 const TELEMETRY_VARIABLE = /OTEL_|OTLP_|_PROXY$|^(OTLP|PROXY)$/i;
 
 const SOURCES = '{agent,controller,debugger,lib/*}/src/**/*.ts';
@@ -70,7 +72,9 @@ const VARIABLE_READS = [
 ];
 const EXPORTER_SETTING = /exporterVariable\(environment, '([A-Z_]+)'\)/g;
 
-/** The environment variables that the sources of agent, controller and debugger read by name. */
+/**
+ * Searches the source code of the agent, the controller, the debugger and lib/ for the environment variables it reads.
+ */
 export function findVariables(root = REPOSITORY, sources = SOURCES): string[] {
   const source = globSync(sources, { cwd: root })
     .filter((file) => !/\.test\.ts$|\/testing\//.test(file))
@@ -81,7 +85,11 @@ export function findVariables(root = REPOSITORY, sources = SOURCES): string[] {
   return [...new Set([...VARIABLE_READS.flatMap(found), ...exporter])].toSorted();
 }
 
-/** @throws Error for a variable that a program reads and that has no description */
+/**
+ * Returns the page docs/reference/flags.md.
+ *
+ * @throws Error if a program reads a variable that has no description in `VARIABLES`
+ */
 export function flagReference(): string {
   const groups = FLAG_GROUPS.filter(({ command }) => command !== 'debugger').flatMap(
     ({ title, help, flags }) => [
@@ -107,7 +115,7 @@ export function flagReference(): string {
   ]);
 }
 
-/** For the debugger's own page. */
+/** Returns the Markdown list of the debugger's flags, for docs/development/debugger.md. */
 export function debuggerFlagList(): string {
   return describeFlags(DEBUGGER_FLAGS);
 }

@@ -21,9 +21,9 @@ import { resourceReference } from './resource-reference.ts';
 
 const { values: options } = parseArgs({
   options: {
-    // Writes nothing, and fails if a file is out of date.
+    // With --check, the script writes nothing, and fails if a generated file is out of date.
     check: { type: 'boolean' },
-    // Records the public interface of this version as released.
+    // With --release, the script first appends this version's new public names to released-interface.txt.
     release: { type: 'boolean' },
   },
 });
@@ -37,7 +37,7 @@ if (options.release) {
 const definitions = readResourceDefinitions(CHART);
 const fieldVersions = findFieldVersions(definitions, readReleases());
 
-/** The next text of each file, from its present one. */
+/** Maps each generated file to a function that takes the file's current text and returns its new text. */
 const FILES: Readonly<Record<string, (present: string) => string | Promise<string>>> = {
   'charts/runtime-enforcer/README.md': createChartReadme,
   'charts/runtime-enforcer/values.yaml': describeValues,

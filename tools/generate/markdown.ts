@@ -7,7 +7,7 @@ export function toCodeList(words: readonly unknown[]): string {
   return words.map((word) => `\`${String(word)}\``).join(', ');
 }
 
-/** Adds a capital and a full stop to a help text, and escapes it. */
+/** Turns a help text into a Markdown sentence: capitalizes its first word, adds a full stop, and escapes it. */
 export function toSentence(text: string): string {
   const capitalized = text.replace(
     /^(?!true|false)[a-z]+(?= )/,
@@ -16,16 +16,16 @@ export function toSentence(text: string): string {
   return escapeMarkdown(capitalized.replace(/(?<=[^.])$/, '.'));
 }
 
-/** A whole generated page. */
+/** Returns a whole Markdown page, which starts with a note that it is generated from `source`. */
 export function toPage(title: string, source: string, blocks: readonly string[]): string {
   const parts = [`<!-- npm run generate writes this page from ${source}. -->`, `# ${title}`, ...blocks];
   return `${parts.join('\n\n')}\n`;
 }
 
 /**
- * Replaces the generated section `name` of a page.
+ * Returns the page with a new text for its generated section `name`, which two HTML comments enclose.
  *
- * @throws Error if the page lacks the comments around that section
+ * @throws Error if the page lacks those comments
  */
 export function withSection(page: string, name: string, text: string): string {
   const [opening, closing] = [`<!-- ${name}: made by npm run generate -->`, `<!-- end of ${name} -->`];

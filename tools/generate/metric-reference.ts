@@ -32,10 +32,13 @@ An agent leaves out the metrics about enforcement while it does not enforce. Tha
 another agent still enforces on the same node, and after \`agent release\`. The bundled OpenTelemetry Collector serves a
 further metric, [\`runtime_enforcer_violations_total\`](telemetry.md#log-records-for-a-collector).`;
 
-/** Stands for any source of values. Metrics read their source at a scrape, and none happens here. */
+/**
+ * A dummy for any argument of the functions that register metrics. That is enough, because metrics read their values
+ * only during a scrape, and this script never scrapes.
+ */
 const UNREAD: never = new Proxy({}, { get: () => UNREAD }) as never;
 
-/** The metrics that each program registers when all its features are on. */
+/** Returns the metrics that the agent and the controller register when all their features are on. */
 export function listMetrics(): Readonly<Record<'agent' | 'controller', readonly MetricDescription[]>> {
   return {
     agent: registeredBy(() => {
@@ -60,7 +63,10 @@ export function listMetrics(): Readonly<Record<'agent' | 'controller', readonly 
   };
 }
 
-/** The programs keep their registries private, and a scrape omits the labels of a metric without samples. */
+/**
+ * Returns the metrics that `register` creates, by temporarily replacing `Registry.prototype.registerMetric`. The
+ * programs keep their registries private, and a scrape would omit the labels of a metric that has no samples.
+ */
 function registeredBy(register: () => void): MetricDescription[] {
   const original = Object.getOwnPropertyDescriptor(Registry.prototype, 'registerMetric') ?? {};
   const metrics: MetricDescription[] = [];

@@ -1,4 +1,5 @@
-// Describes for users which remedies each command may print or write, from the table that decides it.
+// Generates the manual's tables of which remedies for a violation each command may print or apply. They come from
+// `PLACES`, the same table that the plugin follows.
 
 import { type Doubt, type OptionKind, type Place, PLACES } from '@runtime-enforcer/api/advice/places';
 
@@ -54,7 +55,7 @@ function isWithheld(place: Place, doubt: string): boolean {
   return 'withholds' in row && row.withholds.some((each) => each === doubt);
 }
 
-/** Leaves out the remedies that none of these places uses. */
+/** Returns a Markdown table of the remedies that the given commands print or apply. Unused remedies get no row. */
 function toTable(places: readonly Place[]): string {
   const titles = ['remedy', ...places.map((place) => PLACE_TITLES[place])];
   const rows = [titles, titles.map(() => '-')];
@@ -65,7 +66,7 @@ function toTable(places: readonly Place[]): string {
   return rows.map((cells) => `| ${cells.join(' | ')} |`).join('\n');
 }
 
-/** The generated section of docs/reference/remedies.md. */
+/** Returns the generated section of docs/reference/remedies.md. */
 export function placeReference(): string {
   const places = Object.keys(PLACES) as Place[];
   const doubts = Object.entries(DOUBT_TITLES).map(([doubt, title]) => {

@@ -12,11 +12,14 @@ export const RELEASED_INTERFACE = join(import.meta.dirname, 'released-interface.
 
 export interface Release {
   readonly version: string;
-  /** What it added to the interface of the previous release. */
+  /** The public names that this release added to those of the earlier releases, such as `flag agent --capacity`. */
   readonly entries: readonly string[];
 }
 
-/** The releases, oldest first. In the file, a line `release VERSION …` comes before the entries of each. */
+/**
+ * Reads the releases from released-interface.txt, oldest first. In that file, each release has a line that starts with
+ * `release VERSION`, followed by one line for each public name that it added.
+ */
 export function readReleases(): Release[] {
   const [, ...sections] = readFileSync(RELEASED_INTERFACE, 'utf8').split(/^release /m);
   return sections.map((section) => {
@@ -25,7 +28,7 @@ export function readReleases(): Release[] {
   });
 }
 
-/** Every name that users can rely on, one entry each, such as `flag agent --capacity`. */
+/** Returns every public name of this version that users can rely on, such as `flag agent --capacity`. */
 export function currentInterface(): string[] {
   const flags = FLAG_GROUPS.flatMap(({ command, flags: specs }) => [
     `command ${command}`,
@@ -59,7 +62,7 @@ function pluginEntries({ options = [], subcommands = [] }: CommandSpec, path = '
   ];
 }
 
-/** The fields of the resources, the values and the alerts of a chart. */
+/** Returns the public names that a chart defines: the fields of its CRDs, its values and its alerts. */
 function chartEntries(chart: string): string[] {
   const read = (file: string): string => readFileSync(join(chart, file), 'utf8');
   const names = (prefix: string, schema: SchemaNode): string[] =>

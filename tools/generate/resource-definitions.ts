@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { renderCrd } from '@runtime-enforcer/api/testing/crd-template';
 import { parse } from 'yaml';
 
-/** A node of a JSON schema, as far as the references show it. */
+/** A node of a JSON schema, with only the keywords that the generated reference pages use. */
 export interface SchemaNode {
   readonly type?: string;
   readonly format?: string;
@@ -36,7 +36,7 @@ interface CustomResourceDefinition {
   };
 }
 
-/** Reads every CRD of a chart, the namespaced kinds first. */
+/** Reads every CRD of a chart. The namespaced resources come first in the result. */
 export function readResourceDefinitions(chart: string): ResourceDefinition[] {
   const directory = join(chart, 'templates/crd');
   const files = readdirSync(directory).filter((file) => file.endsWith('.yaml'));
@@ -55,7 +55,10 @@ export function readResourceDefinitions(chart: string): ResourceDefinition[] {
   return definitions.toSorted((one, other) => Number(other.isNamespaced) - Number(one.isNamespaced));
 }
 
-/** The schema of the items of a list or the values of a map, with its step in a path. Other nodes are their own element. */
+/**
+ * Returns the schema of a list's items or of a map's values. `step` is what a field's path gains on the way there: `[]`
+ * for a list, and `.*` for a map. For any other node, it returns the node itself.
+ */
 export function elementOf(node: SchemaNode): {
   readonly step: '' | '[]' | '.*';
   readonly element: SchemaNode;
@@ -66,7 +69,9 @@ export function elementOf(node: SchemaNode): {
   return { step: '', element: node };
 }
 
-/** Every field below a node, with a path such as `spec.rulesByContainer.*.mode` or `status.violations[].id`. */
+/**
+ * Yields every field below a node, with its path, such as `spec.rulesByContainer.*.mode` or `status.violations[].id`.
+ */
 export function* fieldsOf(
   node: SchemaNode,
   prefix = '',

@@ -11,9 +11,9 @@ In a heading, \`*\` stands for any key of a map, and \`[]\` stands for any item 
 
 const STANDARD_FIELDS = new Set(['apiVersion', 'kind', 'metadata']);
 
-/** Renders the fields of all resources. An object that occurs twice is described once. */
+/** Renders the reference of all resources' fields. A nested object that occurs in several places is described once. */
 export function resourceReference(definitions: readonly ResourceDefinition[]): string {
-  /** The link to each described object, by its fields. */
+  /** The link to the section of each object that is already described, keyed by the JSON of the object's properties. */
   const described = new Map<string, string>();
 
   function describeObject(kind: string, object: SchemaNode, path: string): string[] {

@@ -1,15 +1,15 @@
-/** As OCI images and Debian name it. */
+/** The name of a CPU architecture, as OCI images and Debian spell it. */
 export type ArchitectureName = 'amd64' | 'arm64';
 
 export interface Architecture {
   readonly name: ArchitectureName;
   /** The GNU target triplet, which is the prefix of the cross compiler. */
   readonly triplet: string;
-  /** Debian's library directory. */
+  /** The directory in which Debian keeps the shared libraries of this architecture. */
   readonly libraryDirectory: string;
   /** The npm package with the Node binary. */
   readonly nodePackage: string;
-  /** As readelf names it. */
+  /** The name of the architecture in the `Machine` line that `readelf` prints. */
   readonly elfMachine: string;
 }
 
@@ -30,7 +30,7 @@ export const ARCHITECTURES: readonly Architecture[] = [
   },
 ];
 
-/** @throws RangeError for an architecture that images are not built for */
+/** Returns the architecture with the given name. Throws a RangeError if the project builds no images for it. */
 export function architectureNamed(name: string): Architecture {
   const found = ARCHITECTURES.find((architecture) => architecture.name === name);
   if (found !== undefined) return found;

@@ -7,28 +7,30 @@ import { withFileLock } from './file-lock.ts';
 import type { Progress } from './progress.ts';
 
 const KEY_CHARACTERS = 16;
-/** Another checkout may still use an older version. */
+/** The number of versions of each asset that the cache keeps, because another checkout may still use an older one. */
 const KEPT_VERSIONS = 3;
 
-/** A directory that is slow to build and depends only on its key. */
+/**
+ * A directory that is slow to build, such as a downloaded tool, and so is cached. Its `key` must cover all its inputs.
+ */
 export interface Asset {
-  /** Letters, digits, dots and dashes; part of the directory's name. */
+  /** The name of the asset, which becomes part of the directory's name. Use only letters, digits, dots and dashes. */
   kind: string;
   /** A digest of the inputs. See {@link contentKey}. */
   key: string;
-  /** For the progress line, such as `kernel 6.1`. */
+  /** The name of the asset in progress messages, such as `kernel 6.1`. */
   title: string;
   /** Fills the given empty directory. */
   make(directory: string): Promise<void>;
 }
 
-/** The cache is outside the checkout, so that all clones share it. */
+/** Returns the directory of the build cache. It is outside the checkout, so that all clones share it. */
 export function cacheDirectory(): string {
   const base = process.env['XDG_CACHE_HOME'];
   return join(base === undefined || base === '' ? join(homedir(), '.cache') : base, 'runtime-enforcer');
 }
 
-/** A short digest of an asset's inputs. Their order matters. */
+/** Returns a short digest of an asset's inputs. The order of the inputs affects the result. */
 export function contentKey(parts: readonly (string | Uint8Array)[]): string {
   const hash = createHash('sha256');
   for (const part of parts) {
@@ -38,7 +40,7 @@ export function contentKey(parts: readonly (string | Uint8Array)[]): string {
   return hash.digest('hex').slice(0, KEY_CHARACTERS);
 }
 
-/** The sha256 of a file's bytes, in hexadecimal. */
+/** Returns the SHA-256 of a file's contents, in hexadecimal. */
 export async function fileDigest(path: string): Promise<string> {
   const hash = createHash('sha256');
   for await (const chunk of createReadStream(path)) hash.update(chunk as Buffer);
@@ -46,8 +48,8 @@ export async function fileDigest(path: string): Promise<string> {
 }
 
 /**
- * Returns an asset's directory, and builds it if it is missing. The directory appears atomically. Builds of one kind
- * are serialised across processes.
+ * Returns the cached directory of an asset, and builds it first if it is missing. The directory appears only once it is
+ * complete. A lock keeps two processes from building assets of the same `kind` at the same time.
  *
  * @throws the error of `make`, after removing the partial result
  */

@@ -16,10 +16,11 @@ const CREATE = [
 ] as const;
 
 /**
- * Returns the path of a Go program: conda-forge's build if micromamba is installed, and otherwise one from source.
+ * Returns the path of a program that is written in Go. It installs conda-forge's build with micromamba and, if that
+ * fails, builds the program from source.
  *
- * @param command its Go package, whose last element is also its name in conda-forge
- * @param version without `v`
+ * @param command the program's Go package. Its last path element must also be the package's name in conda-forge.
+ * @param version the version, without a leading `v`
  */
 export async function packagedGoProgram(
   command: string,
@@ -41,7 +42,10 @@ export async function packagedGoProgram(
   }
 }
 
-/** Returns the directory of a conda-forge package with its dependencies, such as `zsh=5`. It must work after a move. */
+/**
+ * Installs a conda-forge package, such as `zsh=5`, with its dependencies, and returns the environment's directory. The
+ * cache moves that directory after the installation, so this suits only packages that still work after a move.
+ */
 export async function condaEnvironment(spec: string, progress: Progress): Promise<string> {
   const asset: Asset = {
     kind: `conda-${spec.replace(/=.*/, '')}`,
@@ -54,7 +58,10 @@ export async function condaEnvironment(spec: string, progress: Progress): Promis
   return join(await cachedAsset(asset, progress), 'environment');
 }
 
-/** Puts one program of a conda-forge package into a directory. It must need no library except glibc. */
+/**
+ * Copies one program of a conda-forge package into a directory. The package's dependencies are not installed, so the
+ * program must need no library except glibc.
+ */
 export async function unpackCondaProgram(spec: string, program: string, directory: string): Promise<void> {
   const prefix = join(directory, 'environment');
   await runHostCommand([...CREATE, '--no-deps', '--prefix', prefix, spec]);

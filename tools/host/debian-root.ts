@@ -8,17 +8,19 @@ const RECIPE = '1';
 
 /** Packages of one Debian suite that are unpacked together, without dependencies. */
 export interface DebianRoot {
-  /** Names the asset in the cache. */
+  /** The name under which the cache keeps the unpacked files. */
   readonly kind: string;
-  /** For the progress line, such as `etcd`. */
+  /** The name of the packages in progress messages, such as `etcd`. */
   readonly title: string;
   readonly suite: string;
   readonly packages: readonly string[];
-  /** The default is the host's. Use a separate `kind` for each architecture. */
+  /**
+   * The Debian architecture, by default that of the host. The cache key ignores it, so give each one its own `kind`.
+   */
   readonly architecture?: string;
 }
 
-/** Packages unpacked into the cache, without running their scripts. @returns the directory of their files */
+/** Unpacks Debian packages into the cache without running their scripts, and returns the directory of their files. */
 export async function debianRoot(
   { kind, title, suite, packages, architecture }: DebianRoot,
   progress: Progress,

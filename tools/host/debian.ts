@@ -15,10 +15,10 @@ export interface Mirrors {
 }
 
 /**
- * Selects Debian's archives among the host's apt sources.
+ * Finds the URLs of Debian's main archive and its security archive among the host's apt sources.
  *
- * @param sources lines of `URI LABEL`, with the label from the archive's Release file
- * @returns undefined when no source is a Debian mirror
+ * @param sources lines of the form `URI LABEL`, where the label comes from the archive's Release file
+ * @returns undefined if no source is a Debian mirror
  */
 export function parseMirrors(sources: string): Mirrors | undefined {
   const find = (label: string): string | undefined =>
@@ -27,7 +27,10 @@ export function parseMirrors(sources: string): Mirrors | undefined {
   return main === undefined ? undefined : { main, security: find('Debian-Security') ?? `${main}-security` };
 }
 
-/** The mirror that the variable names, else that of the host's apt sources, else Debian's own, as on Ubuntu. */
+/**
+ * Returns the Debian mirrors to download from. It prefers RUNTIME_ENFORCER_DEBIAN_MIRROR, and then the host's apt
+ * sources. If the host has no Debian source, as on Ubuntu, it returns Debian's default mirror.
+ */
 export async function findMirrors(): Promise<Mirrors> {
   const named = (process.env[MIRROR_VARIABLE] ?? '').replace(/\/$/, '');
   if (named !== '') return toMirrors(named);
@@ -40,10 +43,11 @@ function toMirrors(main: string): Mirrors {
 }
 
 /**
- * Fetches packages of a suite that has ended. Debian deletes such a suite from its mirrors at some time, and keeps it in
- * its archive.
+ * Calls `fetchFrom` with the given mirrors and, if that fails, with Debian's archive of old releases. Use it for a
+ * Debian release whose support has ended, because Debian eventually moves such a release from the mirrors to the
+ * archive.
  *
- * @throws AggregateError with both failures
+ * @throws AggregateError with both errors if both attempts fail
  */
 export async function fromMirrorOrArchive(
   mirrors: Mirrors,
@@ -64,13 +68,13 @@ export async function fromMirrorOrArchive(
   );
 }
 
-/** apt with its own sources and state, separate from the host's. */
+/** An apt with its own sources and package lists, which leaves those of the host untouched. */
 export interface PrivateApt {
-  /** @returns the output of `apt-cache ARGS` */
+  /** Runs `apt-cache` with the given arguments, and returns its output. */
   query(...args: string[]): Promise<string>;
   /** Downloads packages (`name=version`) and unpacks them into one directory, without running their scripts. */
   unpack(packages: readonly string[], directory: string): Promise<void>;
-  /** Like `unpack`, with a subdirectory named after each package. */
+  /** Works like `unpack`, but unpacks each package into a subdirectory with the package's name. */
   unpackEach(packages: readonly string[], directory: string): Promise<readonly DebianPackage[]>;
 }
 
@@ -82,10 +86,10 @@ export interface DebianPackage {
 }
 
 /**
- * Creates an apt state in an empty directory and fetches the package lists.
+ * Sets up a {@link PrivateApt} in an empty directory, and fetches the package lists of the given Debian suites.
  *
- * @param architecture Debian's name; the default is the host's
- * @throws HostCommandError when the mirror is unreachable or a signature is invalid
+ * @param architecture the architecture as Debian names it. The default is that of the host.
+ * @throws HostCommandError if the mirror is unreachable or a signature is invalid
  */
 export async function openPrivateApt(
   directory: string,
@@ -122,9 +126,9 @@ export async function openPrivateApt(
 /**
  * Unpacks the upstream source of a Debian package, without Debian's patches.
  *
- * @param directory an empty one, which also gets apt's state
+ * @param directory an empty directory, which receives the source and apt's package lists
  * @returns the top directory of the source
- * @throws HostCommandError when the mirror is unreachable or a signature is invalid
+ * @throws HostCommandError if the mirror is unreachable or a signature is invalid
  */
 export async function unpackUpstreamSource(directory: string, suite: string, name: string): Promise<string> {
   const line = sourceLine(await findMirrors(), suite).replace(/^deb /, 'deb-src ');
@@ -138,7 +142,9 @@ export async function unpackUpstreamSource(directory: string, suite: string, nam
   return source;
 }
 
-/** Writes the sources, fetches their lists, and returns the options with which apt uses this state. */
+/**
+ * Writes a sources.list into the directory and fetches its package lists. Returns the options that make apt use them.
+ */
 async function createAptState(
   directory: string,
   sourceLines: readonly string[],
@@ -155,7 +161,7 @@ async function createAptState(
     'Dir::State::Lists': join(directory, 'lists'),
     'Dir::Cache': join(directory, 'cache'),
     'APT::Sandbox::User': 'root',
-    // The Release files of old and unreleased suites can be expired.
+    // Accept an expired Release file, which old suites and unreleased suites can have.
     'Acquire::Check-Valid-Until': 'false',
     'Acquire::Languages': 'none',
     'Acquire::IndexTargets::deb::DEP-11::DefaultEnabled': 'false',
@@ -189,13 +195,14 @@ function aptOptions(settings: Readonly<Record<string, string>>): string[] {
 /** Makes a Debian root file system (a directory, or a tar when the name ends in `.tar`). */
 export async function bootstrapDebian(root: {
   suite: string;
-  /** `extract` only unpacks the packages and their dependencies, which works for any architecture. */
+  /** With `extract`, the packages and their dependencies are only unpacked, which works for any architecture. */
   variant: 'extract' | 'minbase';
   architecture: string;
   packages: readonly string[];
   target: string;
 }): Promise<void> {
-  // Without dpkg, mmdebstrap excludes paths with a Python filter, which is slower than unpacking them.
+  // Do not exclude paths with `extract`. That variant runs no dpkg, so mmdebstrap would filter the paths in Python,
+  // which is slower than unpacking them.
   const excluded = root.variant === 'extract' ? [] : ['doc', 'man', 'locale'];
   await runHostCommand([
     'mmdebstrap',

@@ -6,12 +6,12 @@ import { once } from 'node:events';
 const QUIET_WAIT_MS = 1_000;
 
 /**
- * Runs `work` with an exclusive lock on `path`. A child process holds the lock until its standard input closes, so the
- * lock is released even if this process is killed.
+ * Runs `work` while holding an exclusive lock on the file `path`. A child process holds the lock until its standard
+ * input closes, so the lock is released even if this process is killed.
  *
- * @param path created with its directory if missing, and never removed
- * @param onWait called once after waiting for a second
- * @throws the error of `work`, or an Error when `flock` cannot run
+ * @param path the lock file. It is created with its directory if it is missing, and is never removed.
+ * @param onWait called once if the lock is still not free after one second
+ * @throws the error of `work`, or an Error if `flock` cannot run
  */
 export async function withFileLock<Result>(
   path: string,

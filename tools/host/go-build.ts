@@ -1,6 +1,9 @@
 import { runHostCommand } from './host-command.ts';
 
-/** Builds with equal flags share Go's cache. Fewer garbage collections and no debug information make them faster. */
+/**
+ * The environment for all Go builds. They use the same flags so that they share Go's build cache. Collecting garbage
+ * less often and omitting debug information makes them faster.
+ */
 export const GO_BUILD_ENVIRONMENT = {
   CGO_ENABLED: '0',
   GOFLAGS: '-trimpath -buildvcs=false -gcflags=all=-dwarf=false',
@@ -9,15 +12,15 @@ export const GO_BUILD_ENVIRONMENT = {
   GOWORK: 'off',
 };
 
-/** A package and how it is built. */
+/** Describes one run of the Go compiler. */
 export interface GoBuild {
-  /** The program, from {@link goToolchain}. */
+  /** The path of the `go` program, as {@link goToolchain} returns it. */
   readonly go: string;
   /** The directory of the module. */
   readonly directory: string;
-  /** What follows `go build`: flags, then the package. */
+  /** The arguments for `go build`: first the flags, and then the package. */
   readonly args: readonly string[];
-  /** `test`: the package holds nothing but tests, which are the program. */
+  /** Use `test` for a package that holds only tests. Its test binary is then built, with `go test -c`. */
   readonly kind?: 'build' | 'test';
   /** Whether Go may add missing requirements to go.mod. */
   readonly completesModule?: true;
@@ -44,7 +47,7 @@ export async function goBuild({
 
 /** The fields of `go mod edit -json` that builds need. */
 export interface GoModule {
-  /** The version of the language. */
+  /** The Go version in the module's `go` directive. */
   readonly Go: string;
   readonly Replace?: readonly {
     readonly Old: { readonly Path: string };

@@ -5,7 +5,7 @@ import type { Progress } from './progress.ts';
 import { GO_BUILD_ENVIRONMENT } from './go-build.ts';
 import { goToolchain } from './go-toolchain.ts';
 
-/** runc enters namespaces in C, before Go's runtime starts. */
+/** The programs that must be built with cgo. runc enters namespaces in C code, before Go's runtime starts. */
 const NEED_CGO = new Set(['runc']);
 
 /** Builds a command of a public Go module, once per machine, and returns its path. */

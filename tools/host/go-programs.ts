@@ -4,14 +4,14 @@ import type { Progress } from './progress.ts';
 import { goBuild, goModule } from './go-build.ts';
 import { goToolchain } from './go-toolchain.ts';
 
-/** Programs of one Go module, each in the package of its name below `cmd`. */
+/** Describes programs to build from one Go module, in which each program is the package `cmd/NAME`. */
 export interface GoPrograms {
-  /** Its path, such as `sigs.k8s.io/cri-tools`. */
+  /** The module's path, such as `sigs.k8s.io/cri-tools`. */
   readonly module: string;
-  /** Without `v`. */
+  /** The module's version, without a leading `v`. */
   readonly version: string;
   readonly programs: readonly string[];
-  /** `test`: the package holds nothing but tests, which are the program. */
+  /** Use `test` if each package holds only tests. Their test binaries are then built, with `go test -c`. */
   readonly kind: 'build' | 'test';
 }
 
@@ -28,7 +28,7 @@ export async function buildGoPrograms(
   const source = join(directory, 'source');
   await mkdir(source);
   const { Go: language } = await goModule(go, `${module}@v${version}`, source);
-  // The `go` directive enables module graph pruning: 250 downloads instead of 6,000.
+  // Include a `go` directive, which lets Go prune the module graph. That means 250 downloads instead of 6,000.
   const text = `module programs\n\ngo ${language}\n\nrequire ${module} v${version}\n`;
   await writeFile(join(source, 'go.mod'), text);
   for (const program of programs) {

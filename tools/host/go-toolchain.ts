@@ -8,16 +8,14 @@ const SUITE = 'trixie';
 const PACKAGES = ['golang-1.24-go', 'golang-1.24-src'];
 const DEBIAN_GO = 'usr/lib/go-1.24/bin/go';
 const RECIPE = '1';
-/** The first Go that fetches the toolchain which a module asks for. */
+/** Go 1.21 is the oldest version that can download the newer toolchain which a module asks for. */
 const OLDEST_MINOR = 21;
-/** The default location of a Go installation, which may not be on PATH. */
+/** The directories in which Go is usually installed. They are searched too, because they may not be on PATH. */
 const USUAL_PLACES = ['/usr/local/go/bin', '/usr/lib/go/bin'];
 
 /**
- * A Go that can build any module: the machine's own from 1.21 on, otherwise Debian's in the cache. What a module
- * needs beyond it Go fetches itself.
- *
- * @returns the program's path
+ * Returns the path of a `go` program that can build any module. That is the machine's own Go if it is version 1.21 or
+ * later, and otherwise Debian's Go, unpacked into the cache. If a module needs a newer version, Go downloads it.
  */
 export async function goToolchain(progress: Progress): Promise<string> {
   for (const directory of [...(process.env['PATH'] ?? '').split(delimiter), ...USUAL_PLACES]) {
@@ -28,7 +26,7 @@ export async function goToolchain(progress: Progress): Promise<string> {
   return join(await cachedAsset(debianGo(), progress), 'root', DEBIAN_GO);
 }
 
-/** The minor version in what `go version` prints, such as 26 in `go version go1.26.8 linux/amd64`. */
+/** Returns the minor version in the output of `go version`, such as 26 for `go version go1.26.8 linux/amd64`. */
 export function goMinorVersion(text: string): number | undefined {
   const minor = /^go version go1\.([0-9]{1,3})\b/.exec(text)?.[1];
   return minor === undefined ? undefined : Number(minor);

@@ -6,11 +6,11 @@ const SHOWN_COMMAND_CHARACTERS = 300;
 
 export interface HostCommandOptions {
   cwd?: string;
-  /** Added to the environment of this process. */
+  /** Variables that the command gets in addition to the environment of this process. */
   env?: Readonly<Record<string, string>>;
 }
 
-/** A host command failed to start or exited with a non-zero code. */
+/** Thrown if a command cannot be started, exits with a non-zero code, or is ended by a signal. */
 export class HostCommandError extends Error {
   readonly stdout: string;
 

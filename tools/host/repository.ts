@@ -5,5 +5,7 @@ export const REPOSITORY = resolve(import.meta.dirname, '../..');
 
 export const CHART = resolve(REPOSITORY, 'charts/runtime-enforcer');
 
-/** The pinned Node binary. amd64 guests run a copy of it. */
+/**
+ * The path of the Node.js binary whose version package.json pins. The tests' amd64 virtual machines run a copy of it.
+ */
 export const NODE_BINARY = resolve(REPOSITORY, 'node_modules/node/bin/node');

@@ -27,7 +27,8 @@ fail() { # fail WHAT REMEDY
   exit 1
 }
 
-# Prints lines of FILE PACKAGE. The package counts as installed if the file exists.
+# Prints one line `FILE PACKAGE` for each Debian package that is needed. A package counts as installed if its file
+# exists.
 needed_packages() {
   [ "$purpose" != npm ] || return 0
   cat << 'END'
@@ -78,7 +79,7 @@ END
 missing_packages() {
   local file package
   while read -r file package; do
-    # Without a merged /usr, some of these files are outside /usr.
+    # On a system without a merged /usr, a file such as /usr/bin/ip is at /bin/ip, so look there too.
     [ -e "$file" ] || [ -e "${file#/usr}" ] || printf '%s ' "$package"
   done < <(needed_packages)
 }
@@ -86,7 +87,7 @@ missing_packages() {
 check_disk() {
   local free
   free=$(df -Pm "$CACHE" | awk 'NR == 2 { print $4 }')
-  # Cached guests need no more space.
+  # Low disk space is no problem if the cache already has disk images for the tests' virtual machines.
   if [ "$free" -lt "$NEEDED_DISK_MIB" ] && ! compgen -G "$CACHE/disk-*" > /dev/null; then
     fail "$CACHE has $free MiB left, the kernels and guests need $NEEDED_DISK_MIB" \
       "free some space, or move the cache: export XDG_CACHE_HOME=/somewhere"
@@ -110,7 +111,7 @@ install_packages() {
   try_install $missing || fail "packages cannot be installed" "apt-get install -y $missing"
 }
 
-# Tests find the Debian mirror in apt's package lists, which container images often omit.
+# Fetches apt's package lists if there are none, as in many container images. The tests find the Debian mirror there.
 fetch_package_lists() {
   [ -z "${RUNTIME_ENFORCER_DEBIAN_MIRROR:-}" ] && [ "$(id -u)" = 0 ] && command -v apt-get > /dev/null || return 0
   [ -z "$(apt-get indextargets)" ] || return 0
@@ -124,7 +125,8 @@ try_install() {
   return 1
 }
 
-# Images and guests get the Node that runs the build, so they need the pinned one.
+# Succeeds if the pinned Node is installed or not needed. Images and test VMs get the Node version that runs the build,
+# so every purpose except `npm` needs the pinned one.
 has_needed_node() { [ "$purpose" = npm ] || [ -x node_modules/node/bin/node ]; }
 
 install_node_modules() {
@@ -149,7 +151,7 @@ build() { # build DIRECTORY WHAT [TARGET...]
   make --no-print-directory --jobs="$(nproc)" -s -C "$directory" "$@" || fail "$what cannot be built" "make -C $directory $*"
 }
 
-# Concurrent commands would build the same files.
+# Locks the checkout, so that two commands which start at the same time do not build the same files.
 lock_checkout() {
   command -v flock > /dev/null || return 0
   exec 9< .

@@ -1,4 +1,5 @@
-// The shell of the demo on the user's machine. It has its own kubeconfig, so no command sees the user's clusters.
+// Runs the commands of the kind demo on the user's machine. They get their own kubeconfig, so that none of them can
+// touch the user's clusters.
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdir, writeFile } from 'node:fs/promises';
@@ -13,16 +14,19 @@ const TOOLS = {
   kubectl: 'https://kubernetes.io/docs/tasks/tools/',
   helm: 'https://helm.sh/docs/intro/install/',
 };
-/** Before 0.27, kind's nodes have containerd 1.7, whose NRI is off. Before 0.33, it cannot list the clusters of Podman 6. */
+/**
+ * The oldest usable minor version of kind for each container engine. Before kind 0.27, the nodes have containerd 1.7,
+ * in which NRI is off. Before 0.33, kind cannot list its clusters under Podman 6.
+ */
 const OLDEST_KIND_MINOR = { docker: 27, podman: 33 };
-/** The line in `docker info`, and that in `podman info`. */
+/** Matches the line by which `docker info` or `podman info` says that the engine is rootless. */
 const ROOTLESS = /^ *rootless(: true)?$/m;
 const ROOTFUL_ENGINE = `Docker or Podman that runs as root, because a rootless node cannot load BPF programs.
     On Linux, run the demo, and the commands that it prints, in a root shell.
     With a Podman machine, as on macOS:
     podman machine stop && podman machine set --rootful && podman machine start`;
 const PROVIDER_VARIABLE = 'KIND_EXPERIMENTAL_PROVIDER';
-/** These choose a cluster or a user in place of the kubeconfig. */
+/** Matches the environment variables that override the kubeconfig's cluster or user. The demo unsets them. */
 const OVERRIDES = /^(HELM_KUBE|KUBERNETES_(MASTER|SERVICE_))/;
 
 interface Engine {
@@ -31,12 +35,16 @@ interface Engine {
 }
 
 export class HostShell implements DemoShell {
-  /** Has the kubeconfig, the plugin and the images. */
+  /** The directory that holds the demo's kubeconfig, the script that starts the plugin, and the built images. */
   readonly directory = join(cacheDirectory(), 'kind-demo');
   readonly #variables: Record<string, string> = { KUBECONFIG: join(this.directory, 'kubeconfig') };
   #engine: Engine | undefined;
 
-  /** @throws Error that names every missing or unsuitable tool, before anything is written */
+  /**
+   * Checks that the required tools are installed, and writes the script through which kubectl finds the plugin.
+   *
+   * @throws Error that names every missing or unsuitable tool, before anything is written
+   */
   async prepare(): Promise<void> {
     const missing: string[] = [];
     for (const [name, page] of Object.entries(TOOLS))
@@ -51,7 +59,7 @@ export class HostShell implements DemoShell {
     else if (engine.isRootless) missing.push(ROOTFUL_ENGINE, ...errors);
     if (missing.length > 0) throw new Error(`these tools are missing:\n  ${missing.join('\n  ')}`);
     this.#engine = engine;
-    // kind would prefer a Docker that is installed and not running.
+    // Select Podman explicitly, because kind would prefer Docker if it is installed, even if it is not running.
     if (engine?.name === 'podman') this.#variables[PROVIDER_VARIABLE] = engine.name;
 
     await mkdir(this.directory, { recursive: true });
@@ -63,26 +71,29 @@ export class HostShell implements DemoShell {
     });
   }
 
-  /** The assignments that point a command at the demo's cluster. */
+  /** The variable assignments, such as `KUBECONFIG=...`, that point a command at the demo's cluster. */
   get assignments(): string {
     return Object.entries(this.#variables)
       .map(([name, value]) => `${name}=${toShellWord(value)}`)
       .join(' ');
   }
 
-  /** The line that begins each command. It gives the user's shell the same cluster and plugin. */
+  /**
+   * The shell code that runs before each command. Users can paste it to get the demo's cluster and plugin in their
+   * shell.
+   */
   get setUp(): string {
     const overrides = Object.keys(process.env).filter((name) => OVERRIDES.test(name));
     const exported = `export ${this.assignments} PATH=${toShellWord(this.directory)}:"$PATH"`;
     return overrides.length === 0 ? exported : `unset ${overrides.map(toShellWord).join(' ')}; ${exported}`;
   }
 
-  /** @throws Error after Ctrl-C, once the command has ended */
+  /** Runs a command line in `/bin/sh`. If the user presses Ctrl-C, it waits for the command to end, and then throws. */
   async run(line: string, output: 'shown' | 'hidden'): Promise<CommandResult> {
     if (output === 'shown') this.print(`$ ${line}`);
     const child = spawn('/bin/sh', ['-c', `${this.setUp}; ${line}`], {
       cwd: REPOSITORY,
-      // `npm run images` would choose its own engine, or install compilers on the host.
+      // Name the engine, or `npm run images` could choose another engine, or install compilers on the host.
       env: { RUNTIME_ENFORCER_ENGINE: this.#engine?.name, ...process.env },
       stdio: ['ignore', 'pipe', 'pipe'],
     });
@@ -93,7 +104,8 @@ export class HostShell implements DemoShell {
         if (output === 'shown') process[stream].write(text);
       });
     }
-    // Ctrl-C reaches the command too. If its output closed first, Helm would end with its release still pending.
+    // Ctrl-C also reaches the command, so wait for the command to end. If this process exited first and closed the
+    // command's output, Helm would die and leave its release pending.
     const interruption = new AbortController();
     const onInterruption = (): void => interruption.abort(new Error('interrupted'));
     process.on('SIGINT', onInterruption);

@@ -1,5 +1,5 @@
-// The steps of `npm run demo:kind`. Each can be repeated. They start programs only through a shell that the caller provides,
-// so that the suite `kind` can run kind in a guest.
+// The steps of `npm run demo:kind`, each of which is safe to repeat. The steps start programs only through a shell that
+// the caller provides, so that the test suite `kind` can run them in a virtual machine.
 import { join } from 'node:path';
 import { PRODUCT_VERSION } from '@runtime-enforcer/api/platform/version';
 import type { Finding } from '@runtime-enforcer/kubectl-plugin/doctor/facts';
@@ -8,10 +8,13 @@ import { CHART } from '../host/repository.ts';
 import { toShellWord } from '../release/command-line.ts';
 
 const PROGRAMS = ['agent', 'controller'] as const;
-/** Includes the pull of public images on a slow line. */
+/** The time limit for each wait. It is long enough to pull public images over a slow connection. */
 const TIMEOUT = '--timeout=10m';
 const DOCTOR_HAS_FINDINGS = 3;
-/** The last line of an error is often its remedy, and the cause comes before it. */
+/**
+ * The number of lines from the end of stderr that a failure shows. The last line is often only a remedy, and the cause
+ * comes before it.
+ */
 const ERROR_LINES = 5;
 const DROP_AND_START = 'cp /bin/busybox /tmp/miner && /tmp/miner';
 
@@ -23,7 +26,7 @@ export interface CommandResult {
 
 /** Runs command lines in the root of the checkout, with the demo's kubeconfig, and with the plugin on PATH. */
 export interface DemoShell {
-  /** @param output `shown` also prints the command, and its output as it appears */
+  /** Runs a command line. With `shown`, it also prints the command, and the command's output as it appears. */
   run(line: string, output: 'shown' | 'hidden'): Promise<CommandResult>;
   print(line: string): void;
 }
@@ -45,10 +48,11 @@ export class KindDemo {
       await this.#run(`kind create cluster --name ${this.#clusterName}`);
       return;
     }
-    // kind also lists a cluster that has stopped, or whose creation was interrupted.
+    // kind also lists a cluster that has stopped or was never completed, so check that the cluster works.
     for (const line of [
       `kind export kubeconfig --name ${this.#clusterName}`,
-      // kind creates this namespace after the pod network, and the chart recognises kind by it.
+      // kind creates this namespace after the pod network, so the cluster is complete if it exists. The chart also
+      // recognizes kind by this namespace.
       'kubectl get namespace local-path-storage',
     ]) {
       if ((await this.#shell.run(line, 'shown')).code !== 0)
@@ -68,7 +72,10 @@ export class KindDemo {
     }
   }
 
-  /** @throws Error if a node cannot run the agent. One that will be `Degraded` only gets a note. */
+  /**
+   * Runs `doctor --nodes`, and throws if a node cannot run the agent. A node that will be `Degraded` only causes a
+   * note.
+   */
   async checkNodes(): Promise<void> {
     await this.#run(`kubectl wait nodes --all --for=condition=Ready ${TIMEOUT}`);
     const line = 'kubectl runtime-enforcer doctor --nodes -o json';
@@ -87,7 +94,8 @@ export class KindDemo {
 
   async install(): Promise<void> {
     const values = ['--set certificates.mode=generated'];
-    // A rebuilt image keeps its tag, so only this annotation replaces the pods of an earlier run.
+    // A rebuilt image keeps its tag. Put its digest into a pod annotation, so that Helm replaces the pods of an earlier
+    // run.
     for (const program of PROGRAMS) {
       const digest = await fileDigest(await this.#findArchive(program));
       values.push(`--set-string ${program}.podAnnotations.image-archive=${digest.slice(0, 12)}`);
@@ -96,7 +104,9 @@ export class KindDemo {
     await this.#run(`helm upgrade --install ${release} ${values.join(' ')} --wait ${TIMEOUT}`);
   }
 
-  /** @throws Error unless the kernel has denied the program */
+  /**
+   * Protects the cluster, and tries to run a program that was copied into a container. Throws unless that is denied.
+   */
   async denyDroppedProgram(): Promise<void> {
     await this.#run('kubectl apply -f tools/kind-demo/workload.yaml');
     await this.#run(`kubectl -n demo rollout status deployment/tools ${TIMEOUT}`);
@@ -107,7 +117,10 @@ export class KindDemo {
       throw new Error('/tmp/miner was not denied; `kubectl runtime-enforcer doctor` names the cause');
   }
 
-  /** That of the node, because Node.js itself may run emulated on a Mac. */
+  /**
+   * Returns the architecture of the cluster's node. `process.arch` can differ, because Node.js may run emulated on a
+   * Mac.
+   */
   async #readArchitecture(): Promise<string> {
     return await this.#run(
       "kubectl get nodes -o 'jsonpath={.items[0].status.nodeInfo.architecture}'",

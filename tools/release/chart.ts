@@ -14,13 +14,15 @@ import { chartRepository } from './registry.ts';
 const NAME = 'runtime-enforcer';
 
 export interface ChartOptions extends PushOptions {
-  /** From {@link findHelm}. */
+  /** The Helm program to run, as {@link findHelm} returns it. */
   readonly helm: string;
-  /** The default of `monitoring.runbookUrl`. */
+  /** The URL that becomes the chart's default for the value `monitoring.runbookUrl`. */
   readonly runbookUrl: string;
 }
 
-/** The pinned Helm is an x86-64 program. Other hosts need their own. */
+/**
+ * Returns the Helm program to run. The pinned Helm runs only on x86-64, so other hosts must have `helm` on their PATH.
+ */
 export async function findHelm(): Promise<string> {
   if (process.arch === 'x64') return await helmBinary(printProgress);
   await runHostCommand(['helm', 'version']).catch((cause: unknown) => {
@@ -29,7 +31,7 @@ export async function findHelm(): Promise<string> {
   return 'helm';
 }
 
-/** Packages the chart into the directory, with the images as its defaults, and pushes it. */
+/** Packages the chart into `directory`, with the given images as its default images, and pushes it to the registry. */
 export async function pushChart(
   images: readonly PushedImage[],
   { registry, loginFile, directory, helm, runbookUrl }: ChartOptions,

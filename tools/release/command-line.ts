@@ -2,7 +2,10 @@ import { describeError, UsageError } from '@runtime-enforcer/api/base/errors';
 
 const USAGE_EXIT_CODE = 2;
 
-/** Runs an npm script. A failure is printed without a stack, and wrong arguments with the usage. */
+/**
+ * Runs the main function of an npm script, and handles `--help`. It prints an error without a stack trace, and adds the
+ * usage if the arguments were wrong.
+ */
 export async function runScript(name: string, usage: string, main: () => Promise<void>): Promise<void> {
   if (process.argv.includes('--help')) {
     console.log(usage);
@@ -20,7 +23,7 @@ export async function runScript(name: string, usage: string, main: () => Promise
   }
 }
 
-/** A word as a POSIX shell reads it. */
+/** Quotes a string if necessary, so that a POSIX shell reads it as one literal word. */
 export function toShellWord(text: string): string {
   return /^[\w./:@-]+$/.test(text) ? text : `'${text.replaceAll("'", String.raw`'\''`)}'`;
 }

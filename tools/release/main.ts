@@ -21,7 +21,10 @@ import { openSigner } from './signing.ts';
 import { checkVersion } from './version.ts';
 
 const CHECKSUMS = 'SHA256SUMS';
-/** Holds the files until the release is complete, so that the command can be run again after a failure. */
+/**
+ * The subdirectory of the output that holds the files until the release is complete. The output must otherwise be
+ * empty, so this lets the command run again after a failure.
+ */
 const UNFINISHED = '.unfinished';
 const USAGE = `usage: npm run release -- --registry REGISTRY/PATH [--plain-http] [--key COSIGN-KEY] [--output DIRECTORY]
          [--release-url URL] [--runbook-url URL] [--maintainer "NAME <ADDRESS>"] [--platform PLATFORM]...
@@ -59,7 +62,7 @@ async function main(): Promise<void> {
   await rm(directory, { recursive: true, force: true });
   await mkdir(directory);
 
-  // These come first, so that a failed build pushes nothing.
+  // Build the plugin and the host packages before pushing, so that nothing is pushed if one of those builds fails.
   await writePluginFiles(platforms, directory, values['release-url']);
   for (const architecture of ARCHITECTURES) {
     printProgress(`packaging the agent for ${architecture.name}`);
@@ -86,7 +89,10 @@ async function main(): Promise<void> {
   }
 }
 
-/** Keeps the archives, their bills of materials and the krew manifest. */
+/**
+ * Builds the kubectl plugin, and copies only its archives, their bills of materials and the krew manifest to
+ * `directory`.
+ */
 async function writePluginFiles(
   platforms: readonly Platform[],
   directory: string,

@@ -14,7 +14,7 @@ import { findLogin, type RegistryPath, toRepositoryName } from './registry.ts';
 
 const SHOWN_CHARACTERS = 300;
 
-/** The registry did not answer. A container in a virtual machine may still reach it. */
+/** Thrown if this host cannot reach the registry. A build container in a virtual machine may still reach it. */
 export class UnreachableError extends Error {}
 
 interface Refusal {
@@ -24,10 +24,11 @@ interface Refusal {
 }
 
 /**
- * Starts and cancels an upload in each repository, so that a push that must fail does so before the build.
+ * Checks that the registry will accept a push, by starting and cancelling an upload in each repository. A missing
+ * repository or permission thus shows before the long build.
  *
- * @param names of the repositories below the path
- * @throws Error that names every repository that refuses, with the remedy
+ * @param names the names of the repositories, relative to the registry path
+ * @throws Error that names every repository which refused the upload, and the remedy
  */
 export async function checkPush(
   registry: RegistryPath,
@@ -51,7 +52,8 @@ export async function checkPush(
       throw new Error(`${message}\nto fix it: set SSL_CERT_FILE to a file that also has the registry's CA`, {
         cause,
       });
-    // With --plain-http, skopeo also takes a server with TLS, without verifying it.
+    // With --plain-http, this check fails on a server that speaks TLS, but skopeo can still push to that server,
+    // without verifying it. So with that option, give up only if the server cannot be reached at all.
     if (!registry.isPlainHttp || /ECONNREFUSED|ENOTFOUND/.test(message))
       throw new UnreachableError(message, { cause });
     printProgress(`${host} could not be checked before the build`);
@@ -91,13 +93,13 @@ async function tryUpload(
   const { statusCode, headers, body } = response;
   const text = await body.text();
   if (statusCode === 202 && typeof headers['location'] === 'string') {
-    // Not every registry can cancel an upload. An empty one expires.
+    // Ignore a failure to cancel. Not every registry supports cancelling, and an empty upload expires by itself.
     await transport.send(new URL(headers['location'], url), { method: 'DELETE', authorizations }).then(
       async (cancelled) => await cancelled.body.dump(),
       () => undefined,
     );
   }
-  // Any other answer is left to the push, which retries.
+  // Only these statuses, from the registry itself, count as a refusal. Leave other errors to the push, which retries.
   if (![401, 403, 404].includes(statusCode) || response.url.origin !== url.origin) return undefined;
   const message = /"message"\s*:\s*"((?:[^"\\]|\\.)*)"/.exec(text)?.[1];
   const answer = `HTTP ${statusCode}${message === undefined ? '' : `, ${message.slice(0, SHOWN_CHARACTERS)}`}`;
@@ -113,7 +115,8 @@ function toRemedy(host: string, refusals: readonly Refusal[], login: Credentials
       : `for name in ${names.join(' ')}; do aws ecr create-repository --region ${region} --repository-name $name; done`;
   }
   if (login === undefined) return `run \`docker login ${host}\` or \`podman login ${host}\``;
-  // Harbor and Artifact Registry answer alike for what is missing and for what is forbidden.
+  // Name both possible causes, because Harbor and Artifact Registry give the same answer for a missing repository and
+  // for a missing permission.
   const [first = ''] = names[0]?.split('/') ?? [];
   const place =
     host === DOCKER_HUB ? `the namespace ${first}` : `the project or repository in ${host}/${first}`;

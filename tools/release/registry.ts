@@ -9,18 +9,20 @@ import {
   TOKEN_USER,
 } from '@runtime-enforcer/kubectl-plugin/image/registry-credentials';
 
-/** The place in a registry below which each image has a repository. */
+/** The location in a registry, such as `registry.example/team`, below which each image has its own repository. */
 export interface RegistryPath {
-  /** With its port. */
+  /** The registry's host, including its port if it has one. */
   readonly host: string;
-  /** `HOST/PATH`, or `HOST`. */
+  /** The start of each image's name, which is `HOST/PATH` or only `HOST`. */
   readonly prefix: string;
   readonly isPlainHttp: boolean;
 }
 
 /**
- * @param flag the option that has the text, for the error
- * @throws UsageError unless the text begins with a host: no default registry is assumed
+ * Parses a location in a registry, such as `registry.example/team`.
+ *
+ * @param flag the name of the option that supplied the text, for the error message
+ * @throws UsageError if the text is invalid. It must begin with a host, because no default registry is assumed.
  */
 export function parseRegistryPath(
   flag: string,
@@ -43,17 +45,22 @@ export function parseRegistryPath(
   return { host: reference.registry, prefix, isPlainHttp };
 }
 
-/** The name of a repository below the path, without the host. */
+/**
+ * Returns the full name of a repository without the host, such as `team/agent` for `agent` in `registry.example/team`.
+ */
 export function toRepositoryName({ prefix }: RegistryPath, name: string): string {
   return [...prefix.split('/').slice(1), name].join('/');
 }
 
-/** The name of the chart's repository below the path. Docker Hub has no nested paths. */
+/**
+ * Returns the name of the chart's repository, relative to the registry path. On Docker Hub, the name lacks `charts/`,
+ * because Docker Hub has no nested repositories.
+ */
 export function chartRepository({ host }: RegistryPath): string {
   return host === DOCKER_HUB ? 'runtime-enforcer' : 'charts/runtime-enforcer';
 }
 
-/** The login that Docker or Podman has stored for the path. */
+/** Returns the credentials that Docker or Podman has stored for the registry path, if there are any. */
 export async function findLogin(
   registry: RegistryPath,
   environment: NodeJS.ProcessEnv = process.env,
@@ -63,10 +70,11 @@ export async function findLogin(
 }
 
 /**
- * Finds the login that Docker or Podman has stored, also through a credential helper, so that skopeo, helm, cosign and
- * a builder container all use the same one.
+ * Writes the credentials that Docker or Podman has stored for the registry to a temporary file, calls `use`, and
+ * deletes the file. This way skopeo, Helm, cosign and the build container all use the same credentials, even if those
+ * come from a credential helper.
  *
- * @param use receives a temporary `config.json` in Docker's format, with this login only
+ * @param use receives the path of a `config.json` in Docker's format, which holds only these credentials
  */
 export async function withRegistryLogin<Result>(
   registry: RegistryPath,

@@ -7,24 +7,28 @@ import { printProgress } from '../host/progress.ts';
 import type { PushOptions } from './images/push.ts';
 
 const COSIGN_MAJOR = 3;
-/** Both files list no service, so cosign neither uploads to Sigstore's log nor fetches Sigstore's roots. */
+/**
+ * The cosign options for signing with a key. The two files list no Sigstore service, so cosign neither uploads to
+ * Sigstore's public log nor fetches Sigstore's root certificates.
+ */
 const WITHOUT_SERVICES = [
   `--signing-config=${join(import.meta.dirname, 'cosign/signing-config.json')}`,
   `--trusted-root=${join(import.meta.dirname, 'cosign/trusted-root.json')}`,
 ];
 
 export interface Signer {
-  /** Signs what was pushed. */
+  /** Signs the pushed images and charts that the references name, and stores the signatures in the registry. */
   signReferences(references: readonly string[], options: PushOptions): Promise<void>;
-  /** Writes `FILE.sigstore.json`. */
+  /** Signs a file, and writes the signature to `FILE.sigstore.json`. */
   signFile(file: string): Promise<void>;
 }
 
 /**
- * Checks that cosign can sign, with a scratch file. Without a key, cosign uses an OIDC identity and Sigstore's public
- * log. With a key it publishes nothing outside the registry. It has the terminal, to ask for a password or a login.
+ * Returns a signer that uses cosign, after signing a scratch file to check that signing works. Without a key, cosign
+ * uses an OIDC identity and Sigstore's public log. With a key, it publishes nothing outside the registry. cosign runs
+ * on the terminal, so that it can ask for a password or a login.
  *
- * @returns undefined if there is neither a key nor cosign
+ * @returns undefined if no key is given and cosign is not installed
  */
 export async function openSigner(key: string | undefined): Promise<Signer | undefined> {
   const printed = await runHostCommand(['cosign', 'version']).catch(() => undefined);
@@ -32,7 +36,7 @@ export async function openSigner(key: string | undefined): Promise<Signer | unde
     if (key === undefined) return undefined;
     throw new Error('--key needs cosign, which is not on PATH');
   }
-  // A build from source may have no version.
+  // A cosign that was built from source may print no version, and is then accepted.
   const [, version, major] = /GitVersion:\s*v?((\d+)\.\S+)/.exec(printed) ?? [];
   if (Number(major) < COSIGN_MAJOR)
     throw new Error(`cosign ${version ?? ''} is on PATH; signing needs cosign ${COSIGN_MAJOR} or later`);

@@ -5,8 +5,8 @@ import { parse } from 'yaml';
 import { runHostCommand } from '../host/host-command.ts';
 
 /**
- * The releases that have no tag, oldest first. Every later one is the commit of the tag `vVERSION`. Two have the same
- * version, so the manual and the tests use `name`.
+ * The releases that have no git tag, oldest first. Every later release is the commit with the tag `vVERSION`. Two of
+ * these releases have the same version, so the manual and the tests identify a release by `name`.
  */
 export const UNTAGGED_RELEASES = [
   { name: '0.1.0', version: '0.1.0', commit: 'fd2c9938a1a403dac9601170fb14d123a1f063b0' },
@@ -22,14 +22,16 @@ export const UNTAGGED_RELEASES = [
 
 export type UntaggedRelease = (typeof UNTAGGED_RELEASES)[number];
 
-/** Changes of these files change nothing that a user runs. */
+/** The paths in which a change does not need a new version, because they hold nothing that a user runs. */
 const NOT_RELEASED = ['.ci', '.github', 'docs', 'test', '*.md', '*.test.ts', '*/testing/*'];
 
 /**
- * Checks the version in package.json. Nodes keep an image by its tag, so two releases must never share a version.
+ * Checks that the version in package.json may be released. Two releases must never share a version, because nodes cache
+ * an image by its tag.
  *
- * @param checkout a clone with its tags. In a source archive, only the chart can be compared.
- * @throws Error if the chart or the tag of this commit has another version, or a release with other code has the same
+ * @param checkout a git clone with its tags. In a source archive without git, only the chart's version is checked.
+ * @throws Error if the chart or this commit's tag has another version, or if this version was already released with
+ * different code
  */
 export async function checkVersion(checkout: string): Promise<void> {
   const read = async (file: string) =>

@@ -2,10 +2,10 @@ import { join } from 'node:path';
 import { REPOSITORY } from '../../host/repository.ts';
 import type { Program } from './program-bundle.ts';
 
-/** The agent as it is bundled: itself, and the thread that reads large policy files. */
+/** Describes how the agent is bundled. Its second entry point is the worker thread that parses large policy files. */
 export const AGENT: Program = {
   name: 'agent',
-  // The young generation would grow to 8 MiB while the modules load.
+  // Limit V8's young generation to save memory. It would otherwise grow to 8 MiB while the modules load.
   nodeFlags: ['--max-semi-space-size=1'],
   entryPoints: {
     agent: join(REPOSITORY, 'agent/src/main.ts'),

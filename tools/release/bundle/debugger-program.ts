@@ -2,7 +2,6 @@ import { join } from 'node:path';
 import { REPOSITORY } from '../../host/repository.ts';
 import type { Program } from './program-bundle.ts';
 
-/** The debugger as it is bundled. */
 export const DEBUGGER: Program = {
   name: 'debugger',
   entryPoints: { debugger: join(REPOSITORY, 'debugger/src/main.ts') },

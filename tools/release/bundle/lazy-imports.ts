@@ -2,18 +2,25 @@ import type { Plugin } from 'esbuild';
 
 const NAMESPACE = 'lazy-imports';
 
-/** `import` evaluates every lazy export of a module of Node. For `http`, that loads a whole WebSocket client. */
+/**
+ * Matches the built-in Node.js modules that the bundle loads with `require`. An `import` would evaluate all their lazy
+ * exports, which in the case of `http` loads a whole WebSocket client.
+ */
 const NODE_MODULES = /^(node:)?(crypto|fs|http|net|tls|util)$/;
 
-/** Packages that few runs need. They must have no side effects, and no importer may use their default export. */
+/**
+ * Matches the npm packages that are rarely needed, and so are loaded on first use. Add only packages that have no side
+ * effects, and whose default export is not used.
+ */
 export const RARELY_USED =
   /^(hpagent|js-yaml|jsonpath-plus|openid-client|socks|socks-proxy-agent|unbash|yaml)$/;
 
 const KUBERNETES_CLIENTS = /\/(lib\/kube\/src|@kubernetes\/client-node\/dist)\//;
 
 /**
- * What the Kubernetes clients use of undici, without its mocks, caches and web APIs. Any other import fails the build.
- * Only the generated API classes call `fetch`, and no program uses them.
+ * The source of a module that replaces undici for the Kubernetes clients. It leaves out undici's mocks, caches and web
+ * APIs, and importing anything that it lacks fails the build. `fetch` only throws, because only the generated
+ * Kubernetes API classes call it, and no program uses those.
  */
 const UNDICI_DISPATCHERS = `
   import api from 'undici/lib/api/index.js';
@@ -26,7 +33,10 @@ const UNDICI_DISPATCHERS = `
   }
 `;
 
-/** What the programs use of the Kubernetes client, without its 15 MB of generated code. Any other import fails the build. */
+/**
+ * The source of a module that replaces the Kubernetes client library with the few exports that our programs use. This
+ * leaves out 15 MB of generated code. Importing anything else from the library fails the build.
+ */
 const KUBERNETES_CONFIG = `
   export { KubeConfig } from '@kubernetes/client-node/dist/config.js';
   export { createConfiguration } from '@kubernetes/client-node/dist/gen/configuration.js';
@@ -35,8 +45,9 @@ const KUBERNETES_CONFIG = `
 `;
 
 /**
- * Keeps a bundled program from evaluating modules that it imports and does not use. esbuild reads the exports of a
- * CommonJS module at each use, also through its prototype, so such a module can load another one on demand.
+ * Returns an esbuild plugin that keeps a bundled program from evaluating modules which it imports but does not use. The
+ * plugin replaces such a module with a CommonJS stub that loads the real exports on demand. This works because esbuild
+ * looks up an export of a CommonJS module at each use, and also finds it through the module's prototype.
  */
 export function withLazyImports(): Plugin {
   return {

@@ -7,42 +7,48 @@ import { REPOSITORY } from '../../host/repository.ts';
 import { withLazyImports } from './lazy-imports.ts';
 import { bundleScript } from './script-bundle.ts';
 
-/** Lets bundled CommonJS modules find Node's own modules. */
+/**
+ * The code at the top of each bundle. It defines `require`, with which bundled CommonJS modules load Node's built-ins.
+ */
 const BANNER =
   "import { createRequire as makeRequire } from 'node:module'; const require = makeRequire(import.meta.url);";
 
 const PACKAGE_DIRECTORY = /^.*node_modules\/((?:@[^/]+\/)?[^/]+)\//;
 
-/** A program that runs in a container. */
+/** Describes how to bundle one of the programs that run in a container, such as the agent. */
 export interface Program {
-  /** Also names the image and the command in it. */
+  /** The name of the program, which is also the name of its image and of the command in that image. */
   readonly name: string;
   /** Flags that Node accepts only on its command line. */
   readonly nodeFlags?: readonly string[];
-  /** Variables that its image sets, in addition to those of all images. */
+  /** The environment variables that this program's image sets in addition to those of all images. */
   readonly environment?: Readonly<Record<string, string>>;
-  /** Source files by output name, without `.mjs`. The main entry point has the program's name. */
+  /**
+   * Maps the name of each output file, without `.mjs`, to its source file. The main entry point has the program's name.
+   */
   readonly entryPoints: Readonly<Record<string, string>>;
   /**
-   * The modules that a start evaluates. With these, the main entry point becomes one script with a code cache. It cannot
-   * use top-level `await`, and V8 rejects the cache if `nodeFlags` has a V8 flag other than a heap size.
+   * The modules that the program loads at every start. If they are given, the main entry point is bundled as one script
+   * with a V8 code cache for these modules. That script cannot use top-level `await`, and V8 rejects the cache if
+   * `nodeFlags` has any V8 flag other than a heap size.
    */
   readonly startModules?: readonly string[];
-  /** Files that make builds. They are copied next to the bundle. */
+  /** The files that `make` builds for the program, such as the native addon. They are copied next to the bundle. */
   readonly builtFiles: readonly string[];
-  /** The npm packages that were compiled into it. */
+  /** The npm packages that are compiled into `builtFiles`. They are reported together with the bundled packages. */
   readonly compiledPackages?: readonly string[];
 }
 
 export interface BundleOptions {
-  /** False if the program will run with another build of Node, for which a code cache is useless. */
+  /** Set this to false if the program will run on another build of Node.js, which could not use our code cache. */
   readonly isForThisNode?: boolean;
-  /** Tests replace modules with these. */
+  /** Further esbuild plugins, with which tests replace modules. */
   readonly plugins?: readonly Plugin[];
 }
 
 /**
- * Replaces the directory with `NAME.mjs`, the files that it loads, and the built files.
+ * Bundles a program into a directory, and deletes whatever the directory held before. The result consists of
+ * `NAME.mjs`, the files that it loads, and the program's `builtFiles`.
  *
  * @returns the directories of the bundled npm packages
  */
@@ -66,7 +72,10 @@ export async function bundleProgram(
   return [...packages].toSorted().map((path) => join(REPOSITORY, path));
 }
 
-/** The same sources give the same cache: V8 uses no random seed or timing, and the modules see no environment. */
+/**
+ * Writes V8's code cache for a bundle. So that the same sources always give the same cache, it runs Node.js in V8's
+ * predictable mode, with a fixed random seed and an empty environment.
+ */
 async function writeCodeCache(entry: string): Promise<void> {
   const node = [process.execPath, '--predictable', '--random-seed=1'];
   const program = join(import.meta.dirname, 'code-cache-program.ts');
@@ -86,7 +95,8 @@ function buildOptions(directory: string, plugins: readonly Plugin[]): BuildOptio
     target: 'node24',
     minifySyntax: true,
     minifyWhitespace: true,
-    // V8 keeps the source, at twice the size if a comment is not ASCII. Such comments get their own file.
+    // Move licence comments into a file of their own. V8 keeps a bundle's source in memory, and a single non-ASCII
+    // character in such a comment would double its size.
     legalComments: 'external',
     external: ['*.node'],
     plugins: [withLazyImports(), ...plugins],

@@ -2,9 +2,14 @@ import { basename, join } from 'node:path';
 import { build, type BuildOptions, type Metafile, type Plugin } from 'esbuild';
 import { RARELY_USED } from './lazy-imports.ts';
 
-/** An agent needs this module and its X.509 library only while it has no certificate. */
+/**
+ * Matches the module that creates a temporary certificate. It gets a file of its own, because an agent needs this
+ * module and its X.509 library only while the agent has no certificate.
+ */
 const PLACEHOLDER_PAIR = /\/placeholder-pair$/;
-/** Marks the lookups of the plugin below, which it must not answer itself. */
+/**
+ * Marks the calls of `resolve` that `withSeparateFiles` makes itself, so that the plugin does not intercept them again.
+ */
 const RESOLVING = Symbol('resolving');
 const LOADER = join(import.meta.dirname, 'script-loader.ts');
 
@@ -15,10 +20,11 @@ interface ScriptProgram {
 }
 
 /**
- * Writes the main entry point as the script `NAME.cjs`, and its loader as `NAME.mjs`. Node cannot cache the code of an
- * ES module after its evaluation, and a cache from before lacks every function.
+ * Bundles the main entry point as the script `NAME.cjs`, and writes its loader as `NAME.mjs`. A script is needed for
+ * the code cache: Node cannot cache an ES module's code after evaluating it, and an earlier cache contains no
+ * functions.
  *
- * @param options those of a bundle of ES modules, which the other entry points remain
+ * @param options the esbuild options for ES modules. The other entry points are still bundled in that format.
  */
 export async function bundleScript(
   { name, entryPoints, startModules }: ScriptProgram,
@@ -62,9 +68,10 @@ export async function bundleScript(
 }
 
 /**
- * Leaves out the modules that few runs load, because V8 keeps the whole source of a script in memory.
+ * Returns an esbuild plugin that leaves rarely used modules out of the script, and loads them from separate files. That
+ * saves memory, because V8 keeps the whole source of a script.
  *
- * @param files receives their source files by output name
+ * @param files an object to which the plugin adds the source file of each such module, keyed by its output name
  */
 function withSeparateFiles(files: Record<string, string>): Plugin {
   return {

@@ -1,4 +1,4 @@
-// `import` would evaluate every lazy export of these modules.
+// These modules are not loaded with `import`, because that would evaluate all their lazy exports.
 const { readFileSync } = process.getBuiltinModule('node:fs');
 const { createRequire } = process.getBuiltinModule('node:module');
 const { Script } = process.getBuiltinModule('node:vm');
@@ -6,7 +6,7 @@ const { Script } = process.getBuiltinModule('node:vm');
 interface ScriptExports {
   /** Runs the program. */
   run(): Promise<unknown>;
-  /** Evaluates the modules of a start, and runs nothing. */
+  /** Evaluates the modules that the program loads at every start, without running the program. */
   loadStartModules(): Promise<unknown>;
 }
 
@@ -16,8 +16,8 @@ export interface LoadedScript extends ScriptExports {
 }
 
 /**
- * Evaluates `NAME.cjs` with V8's code cache `NAME.cache`. V8 compiles the source instead if the cache is missing,
- * incomplete, or made by another build of Node or with other V8 flags.
+ * Evaluates `NAME.cjs` with V8's code cache `NAME.cache`. V8 compiles the source instead if the cache is missing or
+ * incomplete, or was made by another build of Node or with other V8 flags.
  *
  * @param entryUrl the URL of `NAME.mjs`, which the modules see as their `import.meta.url`
  */
@@ -25,7 +25,7 @@ export function loadScript(entryUrl: string): LoadedScript {
   const sourceUrl = entryUrl.replace(/mjs$/, 'cjs');
   const cacheFile = new URL(entryUrl.replace(/mjs$/, 'cache'));
   const script = new Script(readFileSync(new URL(sourceUrl), 'utf8'), {
-    // The cache contains this name, so it has no directory.
+    // Use the file name without its directory, because V8 stores this name in the code cache.
     filename: sourceUrl.slice(sourceUrl.lastIndexOf('/') + 1),
     cachedData: readIfPresent(cacheFile),
   });

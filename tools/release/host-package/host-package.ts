@@ -32,11 +32,14 @@ export interface HostPackageOptions {
   readonly architecture: Architecture;
   /** The output directory. */
   readonly directory: string;
-  /** `NAME <ADDRESS>` */
+  /** The maintainer of the Debian package, in the form `NAME <ADDRESS>`. */
   readonly maintainer: string;
 }
 
-/** Packages the agent with Node, a systemd unit and a configuration, next to a bill of materials. Returns their paths. */
+/**
+ * Builds a Debian package and a .tar.gz of the agent, and returns their paths. Both contain Node.js, a systemd unit and
+ * a configuration file. A bill of materials is written next to them.
+ */
 export async function buildHostPackages(
   options: HostPackageOptions,
 ): Promise<{ deb: string; archive: string }> {
@@ -69,7 +72,7 @@ export async function buildHostPackages(
   }
 }
 
-/** Writes the files that are the same below every prefix, and returns their bill of materials. */
+/** Writes the files that the Debian package and the archive have in common, and returns their bill of materials. */
 async function writeProgram(directory: string, architecture: Architecture): Promise<string> {
   const agent = await withAddonFor(AGENT, architecture, printProgress);
   const packages = await bundleProgram(agent, join(directory, LIBRARY), {
@@ -109,7 +112,7 @@ exec "$library/node" ${AGENT.nodeFlags?.join(' ') ?? ''} "$library/agent.mjs" "$
   await writeTemplate(layout, CONFIGURATION);
   await mkdir(join(root, dirname(CONFIGURATION), 'policies'));
   for (const script of ['postinst', 'prerm', 'postrm']) await writeTemplate(layout, join(scripts, script));
-  // The modes must not depend on the umask of the build.
+  // Set the file modes explicitly, so that they do not depend on the umask of the build.
   await runHostCommand(['chmod', '-R', 'u=rwX,go=rX', root]);
 }
 
@@ -124,10 +127,12 @@ async function writeText(file: string, text: string): Promise<void> {
   await chmod(file, text.startsWith('#!') ? 0o755 : 0o644);
 }
 
-/** In Debian's format. Its date is that of the commit, so that two builds are equal. */
+/**
+ * Returns a gzipped changelog in Debian's format. It has the date of the last commit, so that builds are reproducible.
+ */
 async function createChangelog({ maintainer }: HostPackageOptions): Promise<Buffer> {
   const date = await runHostCommand(['git', 'log', '-1', '--format=%cD'], { cwd: REPOSITORY }).catch(
-    // A source archive has no history.
+    // A source archive has no git history, so use a fixed date.
     () => 'Thu, 01 Jan 1970 00:00:00 +0000',
   );
   const text = `${NAME} (${PRODUCT_VERSION}) unstable; urgency=medium
@@ -143,7 +148,8 @@ async function createControl(
   program: string,
   { architecture, maintainer }: HostPackageOptions,
 ): Promise<string> {
-  // The addon needs the libraries of the machine that compiled it.
+  // The addon is linked against the libraries of the build machine, so derive the required versions from the built
+  // files and the compiler.
   const cwd = join(program, LIBRARY);
   const symbols = await runHostCommand(['readelf', '--version-info', 'node', ADDON_FILE], { cwd });
   const glibc = Math.max(

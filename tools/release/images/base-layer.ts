@@ -28,7 +28,7 @@ export interface ImagePart {
   readonly packages: readonly string[];
 }
 
-/** The layer that all images share: Node's libraries, users and CA certificates. It has no shell. */
+/** Returns the base layer that all images share: Node's libraries, the users and the CA certificates, but no shell. */
 export async function createBaseLayer(
   node: NodeRuntime,
   architecture: Architecture,
@@ -51,7 +51,7 @@ export async function createBaseLayer(
   return { entries: withParents(entries), packages: packagesOf([...files, CERTIFICATES_NOTICE]) };
 }
 
-/** Node, without npm. */
+/** Returns the files of the layer that holds Node.js and its licence. npm is not included. */
 export async function createNodeLayer({ program, license }: NodeRuntime): Promise<readonly TarEntry[]> {
   return withParents([
     { ...file(NODE_IN_IMAGE.slice(1), await readFile(program)), mode: 0o755 },
@@ -59,19 +59,19 @@ export async function createNodeLayer({ program, license }: NodeRuntime): Promis
   ]);
 }
 
-/** Including one file of the package adds its licence and version to the image. */
+/** A file of the package ca-certificates. Including it makes the image also get that package's licence and version. */
 const CERTIFICATES_NOTICE: PackagedFile = {
   packageName: 'ca-certificates',
   path: 'usr/share/doc/ca-certificates/README.Debian',
 };
 
-/** The licence texts that Debian's copyright files refer to. */
+/** Returns the common licence texts, such as the GPL, to which the copyright files of Debian packages refer. */
 async function commonLicenses(packages: UnpackedPackages): Promise<readonly PackagedFile[]> {
   const names = await readdir(join(packages.directoryOf('base-files'), COMMON_LICENSES));
   return names.toSorted().map((name) => ({ packageName: 'base-files', path: `${COMMON_LICENSES}/${name}` }));
 }
 
-/** The CA bundle, as update-ca-certificates writes it. */
+/** Returns Mozilla's CA certificates joined into one file, as update-ca-certificates would write it. */
 async function authorities(packages: UnpackedPackages): Promise<Buffer> {
   const directory = join(packages.directoryOf('ca-certificates'), MOZILLA_CERTIFICATES);
   const texts: string[] = [];

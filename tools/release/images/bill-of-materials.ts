@@ -13,7 +13,7 @@ export interface Materials {
   readonly npmPackages: readonly string[];
 }
 
-/** Returns CycloneDX 1.6 JSON. It has no timestamp or serial number, so it is reproducible. */
+/** Returns a bill of materials as CycloneDX 1.6 JSON. It has no timestamp or serial number, so it is reproducible. */
 export async function createBillOfMaterials(
   name: string,
   version: string,
@@ -52,7 +52,7 @@ function library(name: string, version: string, purl: string): Models.Component 
   return new Models.Component(Enums.ComponentType.Library, name, { version, purl, bomRef: purl });
 }
 
-/** A name or version within a package URL. */
+/** Escapes a name or a version for use in a package URL (purl). */
 function purlPart(text: string): string {
   return encodeURIComponent(text).replaceAll('%3A', ':');
 }

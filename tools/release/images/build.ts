@@ -34,19 +34,19 @@ export interface BuiltImage {
   /** The full reference, with its tag. */
   readonly ref: string;
   readonly digest: string;
-  /** An OCI layout. */
+  /** The path of the tar file that holds the image as an OCI layout. */
   readonly tarPath: string;
-  /** The CycloneDX bill of materials. */
+  /** The path of the image's bill of materials, in CycloneDX format. */
   readonly billPath: string;
   readonly unpackedBytes: number;
   readonly compressedBytes: number;
 }
 
 /**
- * Builds reproducible images without a container engine. Each holds Node, its libraries and one bundled program. Needs
- * the network until the downloads are cached.
+ * Builds reproducible images without a container engine. Each image holds Node.js, its libraries and one bundled
+ * program. The build needs network access unless its downloads are already cached.
  *
- * @throws Error when a file that make builds is missing, or a cross build fails
+ * @throws Error if a file that `make` should have built is missing, or if a cross build fails
  */
 export async function buildImages(
   programs: readonly ImageProgram[],
@@ -99,7 +99,10 @@ export async function buildImages(
   return built;
 }
 
-/** Only the addon needs a cross build: the BPF objects are the same on amd64 and arm64. */
+/**
+ * Returns the program with its native addon built for the given architecture. No other file needs a cross build,
+ * because the BPF objects are the same on amd64 and arm64.
+ */
 export async function withAddonFor(
   program: Program,
   architecture: Architecture,

@@ -11,14 +11,14 @@ const RECIPE = '1';
 export const ADDON_FILE = 'enforcer_native.node';
 
 interface CrossBuild {
-  /** Names the result in the cache. */
+  /** The name under which the cache keeps the result. */
   readonly name: string;
-  /** Holds a Makefile that writes to `build/`. */
+  /** The source directory. It must hold a Makefile that writes its results to `build/`. */
   readonly sources: string;
   readonly architecture: Architecture;
-  /** Other inputs that affect the result. */
+  /** Any other inputs that affect the result. They become part of the cache key. */
   readonly inputs?: readonly string[];
-  /** Shared libraries to link against: the file name that the linker looks for, and its path. */
+  /** The shared libraries to link against. It maps the file name that the linker looks for to the library's path. */
   readonly libraries?: Readonly<Record<string, string>>;
 }
 
@@ -49,7 +49,7 @@ export async function crossBuild(
       for (const file of files) await cp(join(sources, file), join(directory, file));
       await mkdir(join(directory, 'lib'));
       for (const [file, path] of Object.entries(libraries)) await symlink(path, join(directory, 'lib', file));
-      // A relative path keeps the location of the checkout out of the result.
+      // Reach node_modules through a relative path, so that the checkout's location does not end up in the binary.
       await symlink(join(REPOSITORY, 'node_modules'), join(directory, 'node_modules'));
       await runHostCommand(
         ['make', '-s', '-j2', `CC=${triplet}-gcc`, `CXX=${triplet}-g++ -Llib`, 'NODE_MODULES=node_modules'],

@@ -6,10 +6,10 @@ import type { Progress } from '../../host/progress.ts';
 import type { Architecture } from '../../host/architecture.ts';
 
 const RECIPE = '1';
-/** Debian stable, which receives security updates. */
+/** The Debian release from which the images take their files. It is Debian stable, which receives security updates. */
 export const DEBIAN_SUITE = 'trixie';
 const SUITES = [DEBIAN_SUITE, `${DEBIAN_SUITE}-security`];
-/** Each image takes only the files that it needs from these packages. */
+/** The Debian packages that the images are made from. Each image takes only the files that it needs. */
 const PACKAGES = [
   'base-files',
   'ca-certificates',
@@ -27,13 +27,13 @@ const PACKAGE_LIST = 'packages.json';
 /** Debian packages of one architecture, each unpacked into a directory of its own. */
 export interface UnpackedPackages {
   readonly packages: readonly DebianPackage[];
-  /** @throws Error for an unknown package */
+  /** Returns the directory into which a package is unpacked. Throws if the package is not one of `packages`. */
   directoryOf(name: string): string;
 }
 
 /**
- * Fetches the current packages for the images. They stay cached until the value of `RUNTIME_ENFORCER_REFRESH_IMAGES`
- * (any text, such as a date) changes.
+ * Downloads and unpacks the Debian packages that the images are made from. The packages stay cached, so to get Debian's
+ * updates, set RUNTIME_ENFORCER_REFRESH_IMAGES to any new value, such as today's date.
  */
 export async function debianPackages(
   { name: architecture }: Pick<Architecture, 'name'>,

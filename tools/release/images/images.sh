@@ -1,5 +1,6 @@
 #!/bin/bash
-# `npm run images`. Builds on this host if it is a Debian that has or can install the tools, and otherwise in a container.
+# Implements `npm run images`. It builds directly on this host if the host runs Debian and has, or can install, the
+# tools. Otherwise it builds in a container.
 set -euo pipefail
 
 cd "$(dirname "${BASH_SOURCE[0]}")/../../.."

@@ -10,11 +10,14 @@ import { withNetworkFiles } from './network-files.ts';
 import { parseImagesOptions, USAGE } from './options.ts';
 
 const BUILDER = 'localhost/runtime-enforcer/builder';
-/** Keeps Debian's and npm's packages, Node and the cross-compiled addon between builds. */
+/** The volume that keeps Debian's and npm's packages, Node.js and the cross-compiled addon between builds. */
 const CACHE_VOLUME = 'runtime-enforcer-cache';
 const ENGINE = process.env['RUNTIME_ENFORCER_ENGINE'] ?? 'docker';
 const BASE = process.env['RUNTIME_ENFORCER_BASE_IMAGE'];
-/** Programs differ in the case that they read: apt reads only `http_proxy`. */
+/**
+ * The proxy variables that are passed to the container, in both upper and lower case. Programs differ in which they
+ * read: apt, for example, reads only `http_proxy`.
+ */
 const PROXY_VARIABLES = ['http_proxy', 'https_proxy', 'no_proxy'].flatMap((name) => [
   name,
   name.toUpperCase(),
@@ -31,14 +34,16 @@ async function runEngine(...args: readonly string[]): Promise<void> {
 }
 
 /**
- * Runs `npm run images` in a container. Files are copied instead of mounted, so that the results belong to the user and
- * the engine may run in a virtual machine. The output directory has the same path inside, for the printed commands.
+ * Runs `npm run images` in a container. Files are copied in and out instead of being mounted, so that the results
+ * belong to the user, and so that the engine may run in a virtual machine. The output directory has the same path
+ * inside the container, so that the commands which the build prints work on the host.
  *
- * @param files host files by the variable that names them in the container
+ * @param files maps an environment variable to a file of the host. The file is copied into the container, and the
+ * variable is set to the path of the copy.
  */
 async function buildInContainer(directory: string, files: Readonly<Record<string, string>>): Promise<void> {
   printProgress(`building in a ${ENGINE} container`);
-  // The host's network includes a registry on its loopback interface.
+  // Use the host's network, so that the container can reach a registry on the host's loopback interface.
   const network = '--network=host';
   const base = BASE === undefined ? [] : [`--build-arg=BASE=${BASE}`];
   await runEngine(
@@ -64,7 +69,8 @@ async function buildInContainer(directory: string, files: Readonly<Record<string
     `--output=${directory}`,
   ]);
   const container = created.trim();
-  // Ctrl-C reaches the engine too. This process stays to remove the container, which holds the login.
+  // Ctrl-C also reaches the engine, which stops the build. This process ignores it and stays to remove the container,
+  // because the container holds the registry credentials.
   process.on('SIGINT', () => undefined);
   try {
     for (const [name, file] of Object.entries(files)) {
@@ -86,7 +92,7 @@ await runScript('images', USAGE, async () => {
   }
   const names = programs.map(({ program }) => program.name);
   await checkPush(registry, names).catch((error: unknown) => {
-    // The container checks again.
+    // The container may reach a registry that this host cannot reach, and checks the push again, so continue.
     if (!(error instanceof UnreachableError)) throw error;
   });
   await withRegistryLogin(registry, async (loginFile) => {

@@ -7,9 +7,10 @@ import { REPOSITORY } from '../../host/repository.ts';
 const NPM_SETTINGS = ['registry', 'proxy', 'https-proxy', 'noproxy'];
 
 /**
- * Collects what a container needs to reach the host's npm registry, and the authorities that the host trusts.
+ * Writes temporary files that let a container use the host's npm registry and trust the host's certificate authorities.
+ * It calls `use`, and then deletes the files.
  *
- * @param use receives files by the variable that must name them
+ * @param use receives the paths of the files, keyed by the environment variable that must point to each file
  */
 export async function withNetworkFiles(
   use: (files: Readonly<Record<string, string>>) => Promise<void>,
@@ -31,7 +32,8 @@ export async function withNetworkFiles(
     });
     const certificates = await Promise.all(authorityFiles.map(async (file) => await readFile(file, 'utf8')));
     await writeFile(authorities, certificates.join('\n'));
-    // Both add to the container's authorities: skopeo still reads /etc/ssl/certs.
+    // These two variables only add to the authorities that the container trusts, because skopeo still reads
+    // /etc/ssl/certs.
     const trust = { SSL_CERT_FILE: authorities, NODE_EXTRA_CA_CERTS: authorities };
     await use({ npm_config_userconfig: npmrc, ...(certificates.length > 0 && trust) });
   } finally {
@@ -39,13 +41,16 @@ export async function withNetworkFiles(
   }
 }
 
-/** Undefined if it is not set, or if npm hides it because it holds a password. */
+/** Returns the value of an npm setting, or undefined if it is not set or npm hides it because it holds a password. */
 async function readNpmSetting(name: string): Promise<string | undefined> {
   const printed = await runHostCommand(['npm', 'config', 'get', name], { cwd: REPOSITORY }).catch(() => '');
   return ['', 'null', 'undefined'].includes(printed.trim()) ? undefined : printed.trim();
 }
 
-/** The lines of an npmrc that hold the login of one registry, such as `//HOST/PATH/:_authToken=${TOKEN}`. */
+/**
+ * Returns the lines of an npmrc that hold the credentials for one registry, such as `//HOST/PATH/:_authToken=${TOKEN}`,
+ * with their variables expanded.
+ */
 async function readLogin(npmrc: string, registry: string): Promise<readonly string[]> {
   const address = `${registry.replace(/^https?:/, '').replace(/\/$/, '')}/`;
   const lines = (await readFile(npmrc, 'utf8').catch(() => '')).split(/\r?\n/);

@@ -8,18 +8,19 @@ import type { Architecture } from '../../host/architecture.ts';
 const RECIPE = '1';
 
 /**
- * By default glibc keeps freed memory in one arena per thread: 17 MiB in an idle agent, a third of its private memory.
+ * The environment variables that make glibc's malloc use one arena and return freed memory. By default, glibc keeps
+ * freed memory in one arena per thread, which costs an idle agent 17 MiB, a third of its private memory.
  */
 export const NODE_ENVIRONMENT = { MALLOC_ARENA_MAX: '1', MALLOC_TRIM_THRESHOLD_: '131072' };
 
-/** Node for an image: the program and its licence, without npm. */
+/** The Node.js that goes into an image: its version, and the paths of the program and of its licence. */
 export interface NodeRuntime {
   readonly version: string;
   readonly program: string;
   readonly license: string;
 }
 
-/** Fetches the running version of Node from npm, and strips its debug symbols. */
+/** Downloads from npm the Node.js version that runs this script, for the given architecture, and strips its symbols. */
 export async function nodeRuntime(
   { nodePackage }: Pick<Architecture, 'nodePackage'>,
   progress: Progress,

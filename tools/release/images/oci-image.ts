@@ -25,7 +25,7 @@ export interface Layer {
   readonly mediaType: string;
   /** The digest of the archive before compression. */
   readonly diffId: string;
-  /** Bytes of the archive before compression. */
+  /** The size of the archive before compression. */
   readonly unpackedBytes: number;
 }
 
@@ -44,7 +44,7 @@ export interface Descriptor {
   readonly annotations?: Readonly<Record<string, string>>;
 }
 
-/** A layer with the entries in the given order. The same entries give the same bytes. */
+/** Creates an image layer with the entries in the given order. The same entries always give the same bytes. */
 export async function createImageLayer(
   entries: readonly TarEntry[],
   compression: 'none' | 'gzip',

@@ -6,7 +6,7 @@ import { REPOSITORY } from '../../host/repository.ts';
 import { parseRegistryPath, type RegistryPath } from '../registry.ts';
 import { IMAGE_PROGRAMS, type ImageProgram, imageProgramNamed } from './programs.ts';
 
-/** The chart uses these names by default. */
+/** The default prefix of the images' names. The chart's default values use the same prefix. */
 const LOCAL_REPOSITORY = 'localhost/runtime-enforcer';
 
 export const USAGE = `usage: npm run images -- [--architecture amd64|arm64] [--repository NAME] [--output DIRECTORY] [PROGRAM...]
@@ -15,9 +15,9 @@ Builds the container images, or those of the programs named: ${IMAGE_PROGRAMS.ma
 
 export interface ImagesOptions {
   readonly programs: readonly ImageProgram[];
-  /** Absolute. */
+  /** The absolute path of the output directory. */
   readonly directory: string;
-  /** Where to push. The other two options apply without it. */
+  /** The registry to push to, if `--push` was given. `architecture` and `repository` apply only without it. */
   readonly registry: RegistryPath | undefined;
   readonly architecture: Architecture;
   readonly repository: string;

@@ -4,10 +4,13 @@ import type { UnpackedPackages } from './debian-packages.ts';
 import type { PackagedFile } from './shared-libraries.ts';
 import type { TarEntry } from './tar.ts';
 
-/** Where scanners look for the packages of an image that has no dpkg. */
+/** The directory in which vulnerability scanners look for the list of packages if an image has no dpkg. */
 const STATUS_DIRECTORY = 'var/lib/dpkg/status.d';
 
-/** Returns the files, the targets of their symbolic links, and each package's licence and dpkg status. */
+/**
+ * Returns the tar entries for the given files of Debian packages. It adds the targets of symbolic links, and the
+ * licence and the dpkg status file of each package.
+ */
 export async function packageFiles(
   files: readonly PackagedFile[],
   packages: UnpackedPackages,
@@ -33,7 +36,7 @@ async function fileWithLinks(root: string, path: string): Promise<readonly TarEn
   }
   const target = await readlink(file);
   const next = normalize(join(dirname(path), target));
-  // Another package provides the target of this link.
+  // If the link points outside this package's files, another package provides the target, so do not follow the link.
   const rest = next.startsWith('..') ? [] : await fileWithLinks(root, next);
   return [{ kind: 'symlink', path, target }, ...rest];
 }
@@ -52,7 +55,10 @@ async function packageNotice(name: string, packages: UnpackedPackages): Promise<
   ];
 }
 
-/** A package's documentation directory can be a link to that of another package. */
+/**
+ * Returns a package's copyright file. If its documentation directory links to that of another package, it follows the
+ * link.
+ */
 async function copyright(name: string, packages: UnpackedPackages): Promise<Buffer> {
   const documents = join(packages.directoryOf(name), 'usr/share/doc', name);
   const isLink = (await lstat(documents)).isSymbolicLink();

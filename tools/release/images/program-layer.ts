@@ -15,7 +15,8 @@ export function programInImage({ name }: Program): string {
 }
 
 /**
- * Returns the bundle, a command for `kubectl exec`, and the licences.
+ * Returns the files of a program's own image layer: the bundle, a command for `kubectl exec`, the licences, and the
+ * bill of materials.
  *
  * @param bundle the bundle's directory
  * @param npmPackages the directories of the bundled packages
@@ -32,7 +33,7 @@ export async function createProgramLayer(
     const isExecutable = ((await stat(path)).mode & 0o111) !== 0;
     entries.push(file(`${DIRECTORY}/${name}`, await readFile(path), isExecutable));
   }
-  // Node treats a file without an extension as CommonJS, so it needs a dynamic import.
+  // Node treats this file as CommonJS because it has no extension, so it must load the bundle with a dynamic import.
   const command = `#!${NODE_IN_IMAGE}\nimport('${programInImage(program)}');\n`;
   entries.push(file(`usr/local/bin/${program.name}`, command, true));
   for (const name of OWN_LICENSES) {

@@ -6,9 +6,9 @@ import type { Program } from '../bundle/program-bundle.ts';
 
 export interface ImageProgram {
   readonly program: Program;
-  /** One sentence, for the image's labels. */
+  /** A description of the program in one sentence, which becomes a label of the image. */
   readonly description: string;
-  /** Loading BPF programs requires root. */
+  /** The user that the image runs as. Only the agent runs as root, which it needs to load BPF programs. */
   readonly userId: number;
 }
 
@@ -30,7 +30,7 @@ export const IMAGE_PROGRAMS: readonly ImageProgram[] = [
   },
 ];
 
-/** @throws RangeError for an unknown name */
+/** Returns the image of the named program, such as `agent`. Throws a RangeError for an unknown name. */
 export function imageProgramNamed(name: string): ImageProgram {
   const found = IMAGE_PROGRAMS.find(({ program }) => program.name === name);
   if (found !== undefined) return found;

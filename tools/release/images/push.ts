@@ -11,23 +11,26 @@ import { createIndex, type Descriptor } from './oci-image.ts';
 import type { ImageProgram } from './programs.ts';
 
 export interface PushedImage {
-  /** The program, which is also the key of its chart values. */
+  /** The name of the program, such as `agent`, which is also the key of its values in the chart. */
   readonly name: string;
-  /** With the host. */
+  /** The image's repository, including the registry's host. */
   readonly repository: string;
-  /** The digest of the index over all architectures. */
+  /** The digest of the image index, which covers all architectures. */
   readonly digest: string;
 }
 
 export interface PushOptions {
   readonly registry: RegistryPath;
-  /** See `withRegistryLogin`. */
+  /** The path of the temporary file with the registry's credentials, which `withRegistryLogin` writes. */
   readonly loginFile: string;
-  /** Receives the archives and their bills of materials. */
+  /** The directory to which the image archives and their bills of materials are written. */
   readonly directory: string;
 }
 
-/** Builds the images for all architectures, and pushes one index for each program, tagged with the version. Call `checkPush` first. */
+/**
+ * Builds the images for all architectures, and pushes one multi-architecture image for each program, tagged with the
+ * version. Call `checkPush` first, so that a missing permission shows before the long build.
+ */
 export async function pushImages(
   programs: readonly ImageProgram[],
   options: PushOptions,
@@ -59,7 +62,7 @@ async function pushIndex(
       const own = JSON.parse(await readFile(join(layout, 'index.json'), 'utf8')) as {
         manifests: Descriptor[];
       };
-      // The annotations name the repository. Without them the index has the same digest in every registry.
+      // Drop the annotations, which name the repository, so that the index has the same digest in every registry.
       for (const { mediaType, digest, size, platform } of own.manifests) {
         manifests.push({ mediaType, digest, size, ...(platform && { platform }) });
       }
@@ -77,10 +80,14 @@ async function pushIndex(
   }
 }
 
-/** The values of a component's `image` that select a pushed image. `global.imageRegistry` can replace its host. */
+/**
+ * Returns the chart values under `COMPONENT.image` that select a pushed image. Where possible, the host is a separate
+ * value, so that `global.imageRegistry` can replace it.
+ */
 export function toImageValues({ repository, digest }: PushedImage): Readonly<Record<string, string>> {
   const [host = '', ...path] = repository.split('/');
-  // The chart would take such a first component for a host.
+  // If the path starts with something like `a.b` or `localhost`, the chart would mistake that part for a host. In that
+  // case, keep the real host in `repository`.
   const isAmbiguous = /\.|^localhost$/.test(path[0] ?? '');
   return {
     ...(isAmbiguous ? { repository } : { registry: host, repository: path.join('/') }),

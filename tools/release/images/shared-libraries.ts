@@ -7,14 +7,14 @@ import type { UnpackedPackages } from './debian-packages.ts';
 interface ElfDependencies {
   readonly machine: string;
   readonly libraries: readonly string[];
-  /** Absolute; only programs name one. */
+  /** The absolute path of the dynamic loader. Only programs have one, and libraries do not. */
   readonly interpreter: string | undefined;
 }
 
 /** A file of a Debian package. */
 export interface PackagedFile {
   readonly packageName: string;
-  /** Relative to the root. */
+  /** The path of the file relative to the root directory, such as `etc/os-release`. */
   readonly path: string;
 }
 

@@ -5,10 +5,13 @@ export type TarEntry =
   | { readonly kind: 'directory'; readonly path: string; readonly mode: number }
   | { readonly kind: 'file'; readonly path: string; readonly mode: number; readonly content: Uint8Array }
   | { readonly kind: 'symlink'; readonly path: string; readonly target: string }
-  /** The target must come earlier in the archive. */
+  /** A hard link. Its target must come earlier in the archive. */
   | { readonly kind: 'hardlink'; readonly path: string; readonly target: string };
 
-/** An archive with the entries in the given order. All have the same owner and time, so equal entries give equal bytes. */
+/**
+ * Creates a tar archive with the entries in the given order. All entries get the same owner and time, so the same
+ * entries always give the same bytes.
+ */
 export async function createTarArchive(entries: readonly TarEntry[]): Promise<Buffer> {
   const archive = pack();
   for (const entry of entries) {

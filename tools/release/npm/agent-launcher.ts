@@ -16,17 +16,20 @@ const NATIVE_PARTS = [
   { directory: 'agent/native', title: 'the native addon' },
 ] as const;
 
-/** The agent in the npm package. */
+/** Describes where the npm package keeps the agent, whose native parts are compiled on the user's machine. */
 export interface PackagedAgent {
-  /** Holds `bundle`, and the sources of the native parts at their paths in the repository. */
+  /** The directory that holds `bundle/`, and the sources of the native parts under their paths in the repository. */
   readonly sources: string;
-  /** A digest of all these files. */
+  /** A digest of all files in `sources`, which names the compiled agent in the cache. */
   readonly key: string;
-  /** What make builds, relative to `sources`. */
+  /** The files that `make` builds, with paths relative to `sources`. */
   readonly builtFiles: readonly string[];
 }
 
-/** Runs the agent in this process. The first call compiles it in the user's cache, since the package may be read-only. */
+/**
+ * Runs the agent in this process. The first use compiles the agent's native parts in the user's cache directory,
+ * because the directory of the npm package may be read-only.
+ */
 export async function launchAgent(agent: PackagedAgent): Promise<void> {
   const directory = join(cacheDirectory(), `npm-agent-${process.arch}-${agent.key}`);
   try {
@@ -49,13 +52,13 @@ function compile({ sources, builtFiles }: PackagedAgent, target: string): void {
       printProgress(`compiling ${title}; only the first use does this`);
       const { status } = spawnSync('make', ['-s', `-j${availableParallelism()}`, 'NODE_MODULES=headers'], {
         cwd: join(work, directory),
-        // Standard output belongs to the agent.
+        // Send make's output to stderr, so that stdout carries only the agent's own output.
         stdio: ['ignore', 2, 2],
       });
       if (status !== 0) throw new Error(`${title} cannot be built: ${REQUIREMENTS}`);
     }
     for (const file of builtFiles) renameSync(join(work, file), join(work, 'bundle', basename(file)));
-    // A concurrent first use may have finished meanwhile.
+    // Another process may have compiled the agent in the meantime. In that case, keep its result.
     if (!existsSync(target)) renameSync(join(work, 'bundle'), target);
   } finally {
     rmSync(work, { recursive: true, force: true });

@@ -16,19 +16,25 @@ import { fileURLToPath } from 'node:url';
 
 const NODE_MAJOR = 24;
 const OUTPUT = 'dist/npm';
-/** An optional dependency, because npm's packages of Node for macOS skip versions. */
+/**
+ * The path of the pinned Node.js. It can be missing: the dependency is optional, because npm's Node packages for macOS
+ * lack some versions.
+ */
 const PINNED_NODE = 'node_modules/node/bin/node';
 const PLATFORM_NODE_PREFIX = 'node_modules/.platform-node';
 
 /** @param {string[]} args */
 function npm(...args) {
-  // The options of the calling npm arrive as environment variables.
+  // The calling npm passes its options on as environment variables, so override those that must not apply here.
   const local = ['--global=false', '--location=project', '--dry-run=false', '--no-audit', '--no-fund'];
-  // Standard output belongs to `npm pack`.
+  // Send npm's output to stderr, so that it does not mix with what `npm pack` prints on stdout.
   execFileSync('npm', [...args, ...local], { stdio: ['ignore', 2, 2] });
 }
 
-/** In a directory with development dependencies, this script may run on the pinned Node and not on the user's. */
+/**
+ * Returns the path of the Node.js that the user runs npm with, or undefined if it is too old. `process.execPath` is
+ * only a fallback, because this script may run on the pinned Node if the development dependencies are installed.
+ */
 function findUserNode() {
   const path = process.env.npm_node_execpath ?? process.execPath;
   const version = execFileSync(path, ['--version'], { encoding: 'utf8' });
@@ -36,7 +42,8 @@ function findUserNode() {
 }
 
 /**
- * Installs the newest Node of the major version that exists for this platform. Returns its path below the prefix.
+ * Installs the newest release of Node `NODE_MAJOR` that npm has for this platform into the directory `prefix`. Returns
+ * the path of the program, relative to that directory.
  * @param {string} prefix
  */
 function installPlatformNode(prefix) {
@@ -49,7 +56,10 @@ function installPlatformNode(prefix) {
   return path;
 }
 
-/** The Node that runs the scripts of a checkout: the pinned one, else the user's, else one for this platform. */
+/**
+ * Returns the path of the Node.js that runs the build scripts. It prefers the pinned Node, and then the user's Node. If
+ * neither is usable, it installs one for this platform.
+ */
 function findBuildNode() {
   if (existsSync(PINNED_NODE)) return resolve(PINNED_NODE);
   return findUserNode() ?? resolve(PLATFORM_NODE_PREFIX, installPlatformNode(PLATFORM_NODE_PREFIX));
@@ -58,21 +68,22 @@ function findBuildNode() {
 /** Builds the package for `npm pack` and for an installation from git or from a directory. */
 function prepare() {
   delete process.env.npm_package_resolved;
-  // The build runs on Node 24, so the `engines` of its tools do not concern the user's.
+  // Hide npm's warnings about `engines`. The build runs on Node 24, so it does not matter if the user's Node is older.
   if (!existsSync('node_modules/esbuild')) npm('ci', '--include=dev', '--prefix=.', '--loglevel=error');
   execFileSync(findBuildNode(), ['tools/release/npm/npm-package.ts'], { stdio: ['ignore', 2, 2] });
 }
 
 /**
- * Gives the commands a private Node if the user's is too old. A dependency on `node` would be downloaded by every user,
- * and would replace the Node of the scripts of the installing project.
+ * If the user's Node.js is too old, installs a private one and makes the package's commands use it. A dependency on the
+ * npm package `node` would be worse: every user would download it, and it would replace the Node that runs the scripts
+ * of the installing project.
  */
 function provideNode() {
   if (findUserNode() !== undefined) return;
   const node = `"$(dirname "$(readlink -f "$0")")/../node/${installPlatformNode(`${OUTPUT}/node`)}"`;
   for (const file of readdirSync(`${OUTPUT}/bin`)) {
     const path = `${OUTPUT}/bin/${file}`;
-    // The second line is a command for the shell, and a string and a comment for Node.
+    // The shell runs the second line, and so starts the private Node. Node reads that line as a string and a comment.
     const header = `#!/bin/sh\n':' //; exec ${node} "$0" "$@"`;
     writeFileSync(
       path,
@@ -82,8 +93,9 @@ function provideNode() {
 }
 
 /**
- * For `npm install --global git+URL`, npm prepares its temporary clone with `--global` too. That replaces the
- * destination by a link to the clone, and the package would be unpacked through this link and then deleted.
+ * Works around a problem of `npm install --global git+URL`. npm also passes `--global` when it prepares its temporary
+ * clone, which replaces the destination with a link to that clone. The package would be unpacked through the link and
+ * deleted with the clone, so this function replaces the link with an empty directory.
  */
 function restoreGlobalDirectory() {
   const destination = `${process.env.npm_config_global_prefix ?? ''}/lib/node_modules/runtime-enforcer`;
@@ -96,7 +108,7 @@ if (process.argv[2] === 'provide-node') {
   process.chdir(fileURLToPath(new URL('../../..', import.meta.url)));
   provideNode();
 } else if (process.argv[2] === 'find-node') process.stdout.write(findBuildNode());
-// `npm ci` in a checkout runs both scripts too, but without this variable.
+// `npm ci` in a checkout also runs `prepare` and `postinstall`. It does not set this variable, so both then do nothing.
 else if (process.env.npm_package_resolved !== undefined) {
   if (process.argv[2] === 'prepare') prepare();
   else if ('_PACOTE_NO_PREPARE_' in process.env && existsSync('package-lock.json')) restoreGlobalDirectory();

@@ -12,10 +12,16 @@ import { bundlePlugin } from '../plugin/bundle.ts';
 const OUTPUT = join(REPOSITORY, 'dist/npm');
 const NODE_MAJOR = Number(process.versions.node.split('.')[0]);
 const NATIVE_SOURCES = ['bpf/{Makefile,*.c,*.h}', 'agent/native/{Makefile,src/*}'];
-/** npm packs no directory of the name `node_modules`; see `NODE_MODULES` in the addon's Makefile. */
+/**
+ * The Node-API headers that the addon needs. They are copied to a directory `headers`, because npm does not pack a
+ * directory named `node_modules`. See `NODE_MODULES` in the addon's Makefile.
+ */
 const NODE_HEADERS = ['node-addon-api/*.h', 'node-api-headers/include/*.h'];
 
-/** Writes the bundles and the commands of the npm package. It has no dependencies, and nothing is compiled. */
+/**
+ * Writes the bundles and the commands of the npm package to dist/npm. The bundles need no other npm packages, and no
+ * native code is compiled at this point.
+ */
 async function main(): Promise<void> {
   await rm(OUTPUT, { recursive: true, force: true });
   const plugin = await bundlePlugin(OUTPUT);

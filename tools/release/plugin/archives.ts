@@ -14,19 +14,25 @@ import { findNodeRelease } from './node-release.ts';
 import { executableName, type Platform, platformName } from './platform.ts';
 
 const MEBIBYTE = 1_048_576;
-/** With this placeholder, krew needs `--archive`. */
+/**
+ * The dummy URL that the krew manifest gets if no release URL is given. Such a manifest works only with `--archive`.
+ */
 const NO_RELEASE_URL = 'https://release.invalid/runtime-enforcer';
 
-/** The executable acts on the name that it is called by. krew rejects an archive that contains a link. */
+/**
+ * The script that starts the plugin's executable under the name `wpgen`, which selects that command. A symbolic link
+ * would do the same, but krew rejects an archive that contains a link.
+ */
 const WPGEN_SCRIPT = `#!/usr/bin/env bash
 exec -a wpgen "$(dirname "$(readlink -f "$0")")/kubectl-runtime_enforcer" "$@"
 `;
 
 /**
- * Writes an archive and a bill of materials for each platform, their unpacked contents, and the krew manifest.
+ * Writes the krew manifest and, for each platform, the plugin's archive, its unpacked contents and its bill of
+ * materials.
  *
- * @param output an absolute path
- * @param releaseUrl where the archives will be published, without `/vVERSION/FILE`
+ * @param output the absolute path of the output directory
+ * @param releaseUrl the URL under which the archives will be published, without the final `/vVERSION/FILE`
  */
 export async function buildPluginArchives(
   platforms: readonly Platform[],

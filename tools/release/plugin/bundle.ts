@@ -8,11 +8,11 @@ import { bundledPackages } from '../bundle/program-bundle.ts';
 
 export interface Bundle {
   readonly file: string;
-  /** Directories of the bundled packages. */
+  /** The directories of the npm packages that the bundle contains. */
   readonly packages: readonly string[];
 }
 
-/** Bundles the plugin into one CommonJS file. Each command is evaluated on first use. */
+/** Bundles the plugin into one CommonJS file, in which the code of each command is evaluated only when it is used. */
 export async function bundlePlugin(directory: string): Promise<Bundle> {
   const file = join(directory, 'kubectl-runtime_enforcer.cjs');
   await mkdir(directory, { recursive: true });
@@ -25,7 +25,8 @@ export async function bundlePlugin(directory: string): Promise<Bundle> {
     platform: 'node',
     format: 'cjs',
     target: 'node24',
-    // Stack traces need the names. `keepNames` would define one on each closure at run time, which slows the matcher.
+    // Do not minify identifiers, because stack traces need the names. esbuild's `keepNames` is no alternative: it sets
+    // the name of each closure at run time, which slows down the matching of policies.
     minifySyntax: true,
     minifyWhitespace: true,
     plugins: [withLazyImports(), withEmbeddedPage(page.files)],
@@ -36,7 +37,7 @@ export async function bundlePlugin(directory: string): Promise<Bundle> {
   return { file, packages: [...bundledPackages(metafile), ...bundledPackages(page.metafile)] };
 }
 
-/** Puts the built page in place of the module that builds it. */
+/** Returns an esbuild plugin that embeds the already built browser page, in place of the module that would build it. */
 function withEmbeddedPage(files: PageFiles): Plugin {
   const contents = `export const loadPageFiles = async () => (${JSON.stringify(files)});`;
   return {
@@ -45,7 +46,10 @@ function withEmbeddedPage(files: PageFiles): Plugin {
   };
 }
 
-/** esbuild escapes the code, but not the licence notices. One non-ASCII letter slows decoding the script at each start. */
+/**
+ * Escapes the non-ASCII characters in a bundle's licence notices, which esbuild escapes only in code. A single such
+ * character makes Node.js decode the script more slowly at each start.
+ */
 function withAsciiNotices(script: string): string {
   return script.replace(/^\/\*! Bundled license information:.*/ms, (notices) =>
     notices.replaceAll(/\P{ASCII}/gu, (letter) => `\\u{${(letter.codePointAt(0) ?? 0).toString(16)}}`),

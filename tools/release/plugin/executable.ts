@@ -10,15 +10,18 @@ import { hostPlatform, type Platform, platformName } from './platform.ts';
 
 const run = promisify(execFile);
 
-/** See "Single executable applications" in the Node.js documentation. */
+/** This name and the next two are prescribed by "Single executable applications" in the Node.js documentation. */
 const RESOURCE = 'NODE_SEA_BLOB';
 const FUSE = 'NODE_SEA_FUSE_fce680ab2cc467b6e072b8b5df1996b2';
 const MACHO_SEGMENT = 'NODE_SEA';
-/** Offsets of the PE32+ format: the pointer to its header, and from there the entry of the certificate table. */
+/**
+ * The offset at which a Windows executable (PE32+) stores the position of its header. `CERTIFICATE_ENTRY` is the offset
+ * from that header to the entry that locates the signature.
+ */
 const PE_HEADER_POINTER = 0x3c;
 const CERTIFICATE_ENTRY = 168;
 
-/** Builds a single executable from Node and a script in `directory`, and returns its path. */
+/** Combines Node.js and a script into a single executable in `directory`, and returns the executable's path. */
 export async function createExecutable(
   script: string,
   directory: string,
@@ -30,7 +33,8 @@ export async function createExecutable(
   const executable = join(directory, 'kubectl-runtime_enforcer');
   await copyFile(node.forTarget, executable);
   await chmod(executable, 0o755);
-  // Debug symbols are half of Node's size on Linux. `strip` handles only the host architecture.
+  // Strip the debug symbols, which are half of Node's size on Linux. `strip` can do that only for the host's
+  // architecture.
   if (isHost && platform.os === 'linux') await run('strip', [executable]);
   if (platform.os === 'windows') await removeAuthenticode(executable);
   const blob = join(directory, 'blob');
@@ -39,12 +43,12 @@ export async function createExecutable(
     main: script,
     output: blob,
     disableExperimentalSEAWarning: true,
-    // The code cache halves start-up time, but is specific to the platform and Node version.
+    // The code cache halves the start-up time. It works only on the platform that created it, so cross builds get none.
     useCodeCache: isHost,
   };
   await writeFile(config, JSON.stringify(settings));
   await run(node.forHost, ['--experimental-sea-config', config]);
-  // A child process hides postject's harmless warnings about the Node binary.
+  // Run postject as a child process, so that its harmless warnings about the Node binary are not shown.
   const injector = fileURLToPath(import.meta.resolve('postject/dist/cli.js'));
   const segment = platform.os === 'darwin' ? ['--macho-segment-name', MACHO_SEGMENT] : [];
   await run(process.execPath, [injector, executable, RESOURCE, blob, '--sentinel-fuse', FUSE, ...segment]);
@@ -58,7 +62,10 @@ async function signAdHoc(executable: string): Promise<void> {
   await run(quill, ['sign', '--ad-hoc', executable]);
 }
 
-/** Removes the Authenticode signature from the end of a PE file. After a change Windows would report it as corrupt. */
+/**
+ * Removes Node's Authenticode signature from the end of a Windows executable. Injecting the script changes the file,
+ * and Windows would then report the signature as corrupt.
+ */
 async function removeAuthenticode(executable: string): Promise<void> {
   const file = await readFile(executable);
   const entry = file.readUInt32LE(PE_HEADER_POINTER) + CERTIFICATE_ENTRY;

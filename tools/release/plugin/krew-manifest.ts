@@ -3,13 +3,17 @@ import { type Platform, platformName, executableName } from './platform.ts';
 
 export interface PublishedArchive {
   readonly platform: Platform;
-  /** Its file name. */
+  /** The file name of the archive. */
   readonly name: string;
   readonly sha256: string;
   readonly files: readonly string[];
 }
 
-/** @param releaseUrl base URL of the published archives, without a trailing slash */
+/**
+ * Returns the YAML manifest with which krew installs the plugin.
+ *
+ * @param releaseUrl the base URL of the published archives, without a trailing slash
+ */
 export function createKrewManifest(
   version: string,
   releaseUrl: string,
@@ -21,7 +25,7 @@ export function createKrewManifest(
     metadata: { name: 'runtime-enforcer' },
     spec: {
       version: `v${version}`,
-      // On GitHub, the address of downloads is not a page.
+      // On GitHub, `.../releases/download` is not a web page, so use the repository's URL as the homepage.
       homepage: releaseUrl.replace(/\/releases\/download$/, ''),
       shortDescription: 'Decide which executables containers may start',
       description: [
@@ -45,7 +49,7 @@ export function createKrewManifest(
   });
 }
 
-/** `kubectl-runtime_enforcer_vVERSION_linux-amd64.tar.gz` */
+/** Returns the file name of the plugin's archive, such as `kubectl-runtime_enforcer_v1.2.3_linux-amd64.tar.gz`. */
 export function archiveName(version: string, platform: Platform): string {
   const extension = platform.os === 'windows' ? 'zip' : 'tar.gz';
   return `kubectl-runtime_enforcer_v${version}_${platformName(platform)}.${extension}`;

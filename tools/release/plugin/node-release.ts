@@ -4,7 +4,10 @@ import { runHostCommand } from '../../host/host-command.ts';
 import { printProgress } from '../../host/progress.ts';
 import { executableName, hostPlatform, type Platform } from './platform.ts';
 
-/** One version of Node for two platforms. A single executable reads only the blob that its own version wrote. */
+/**
+ * The Node.js binaries of one version for the target platform and for this host. The host's binary prepares the script
+ * for injection, and the target's binary can read the result only if both have the same version.
+ */
 export interface NodeRelease {
   readonly version: string;
   readonly forTarget: string;
@@ -13,7 +16,10 @@ export interface NodeRelease {
   readonly licensePackage: string;
 }
 
-/** The running version for this machine. For another platform, the newest release of that major version in npm. */
+/**
+ * Downloads the Node.js from which the plugin's executable is made. For this host's platform, that is the running
+ * version. For another platform, it is the newest release of the same major version that npm has for both platforms.
+ */
 export async function findNodeRelease(platform: Platform): Promise<NodeRelease> {
   const host = hostPlatform();
   const version = platform === host ? process.versions.node : await findNewestVersion(platform, host);
@@ -46,7 +52,7 @@ async function listVersions({ nodePackage }: Platform): Promise<ReadonlySet<stri
   return new Set([JSON.parse(json) as string | string[]].flat());
 }
 
-/** Returns the directory of the package. */
+/** Installs the npm package with Node.js for a platform into the cache, and returns the package's directory. */
 async function fetchNode({ nodePackage }: Platform, version: string): Promise<string> {
   const asset: Asset = {
     kind: `${nodePackage}-${version}`,

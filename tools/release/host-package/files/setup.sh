@@ -33,7 +33,7 @@ case "${1:-}" in
     scripts/postrm "$1"
     if [ "$1" = purge ]; then
       rm -f /etc/runtime-enforcer/agent.conf
-      # Policy files stay.
+      # Remove the directories only if they are empty, so that the user's policy files stay.
       rmdir /etc/runtime-enforcer/policies /etc/runtime-enforcer 2> /dev/null || true
     fi
     ;;
