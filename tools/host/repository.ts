@@ -6,6 +6,6 @@ export const REPOSITORY = resolve(import.meta.dirname, '../..');
 export const CHART = resolve(REPOSITORY, 'charts/runtime-enforcer');
 
 /**
- * The path of the Node.js binary whose version package.json pins. The tests' amd64 virtual machines run a copy of it.
+ * The path of the Node.js that tools/package.json pins. The tests' amd64 virtual machines run a copy of it.
  */
 export const NODE_BINARY = resolve(REPOSITORY, 'node_modules/node/bin/node');

@@ -9,7 +9,7 @@ import { isJsonObject } from './kube-object.ts';
 /** A parsed label selector: the requirements that an object's labels must meet. An empty list selects everything. */
 export type LabelSelector = readonly Requirement[];
 
-/** An invalid label selector; the message names the fault. */
+/** Thrown if a label selector is invalid. The message says what is wrong with the selector. */
 export class LabelSelectorError extends Error {
   constructor(message: string) {
     super(`not a label selector: ${message}`);

@@ -8,7 +8,7 @@ import type { WireTimestamp } from './gen/messages.ts';
 /** Encodes and decodes the messages of one type. */
 export interface MessageCodec<T> {
   encode(value: T): Buffer;
-  /** @throws Error that names the message type if `bytes` are not such a message */
+  /** Decodes one message. Throws an error that names the message type if `bytes` are not such a message. */
   decode(bytes: Uint8Array): T;
 }
 
