@@ -13,30 +13,39 @@ import type { CommandOptions, RunCommand } from '../cluster/command-context.ts';
 import { withGitWarnings } from '../cluster/git-managers.ts';
 import { type Batch, type Plan, type PlanStep, type Wait, SKIPPED } from './plan.ts';
 
-/** Progress is printed only after this time, because most changes are faster. */
+/** A wait prints its progress only after this time. Most changes finish sooner, and then need no progress message. */
 const QUIET_MS = 2_000;
 
-/** What a command does without `--yes`, `--wait`, `--no-wait` and `--timeout`. Scripts rely on these values. */
+/**
+ * Says whether a command asks for confirmation and waits for its change, when the user gives none of `--yes`, `--wait`,
+ * `--no-wait` and `--timeout`. Scripts rely on these defaults.
+ */
 export interface WriteDefaults {
-  /** Without a terminal, `onTerminal` continues and `always` fails. */
+  /**
+   * When the command asks for confirmation. If there is no terminal to ask on, `onTerminal` continues without the
+   * question, and `always` fails.
+   */
   readonly asks: 'never' | 'onTerminal' | 'always';
   readonly waits: boolean;
-  /** The limit of each wait. */
+  /** The longest time for each single wait of the command, such as `5m`. */
   readonly timeout: string;
 }
 
 export const PROTECTING: WriteDefaults = { asks: 'onTerminal', waits: true, timeout: '5m' };
-/** For commands that replace pods. */
+/** The defaults of commands that replace pods. Without a terminal, such a command fails unless it gets `--yes`. */
 export const ROLLING: WriteDefaults = { ...PROTECTING, asks: 'always' };
 export const PROMOTING: WriteDefaults = { ...PROTECTING, timeout: '30s' };
 export const EDITING: WriteDefaults = { asks: 'onTerminal', waits: false, timeout: '1m' };
 
 export interface ApplyOptions extends WriteDefaults {
-  /** `client` sends no write. With `server`, the server validates each write without persisting it. */
+  /** The value of `--dry-run`. `client` sends no write, and with `server` the API server only validates writes. */
   readonly dryRun: 'none' | 'client' | 'server';
 }
 
-/** Turns a function from options to a plan into a command. */
+/**
+ * Creates a command that changes the cluster. The command parses the common options, such as `--dry-run` and
+ * `--timeout`, calls `makePlan` to find out what to change, and then carries out that plan.
+ */
 export function createWriteCommand(
   defaults: WriteDefaults,
   makePlan: (...given: Parameters<RunCommand>) => Promise<Plan>,
@@ -72,9 +81,8 @@ function withDryRun(client: ApiClient): ApiClient {
 }
 
 /**
- * Shows the preview of a plan, asks, writes and waits. For a dry run on the server, the plan must have been made with
- * a client whose writes the server only validates.
- *
+ * Carries out a plan: prints its preview, asks for confirmation, writes the changes and waits for their effect. For
+ * `--dry-run=server`, the plan must have been made with a client that marks every write as a dry run.
  * @throws PluginError if the user declines, or a step fails
  */
 export async function applyPlan(terminal: Terminal, plan: Plan, options: ApplyOptions): Promise<ExitCode> {

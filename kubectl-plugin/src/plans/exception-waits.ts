@@ -10,15 +10,18 @@ import type { Wait } from './plan.ts';
 import { type AwaitedChange, awaitPolicy, createControllerTimeout, UNDONE_REMEDY } from './waits.ts';
 
 export interface AwaitedEdit extends AwaitedChange {
-  /** The policy that nodes load. */
+  /** The WorkloadPolicy that the agents on the nodes must load. */
   readonly policy: ObjectHandle;
-  /** The object that was changed: the policy, or its cluster policy. */
+  /** The object that the command changed: either `policy` itself, or the cluster policy of which it is a copy. */
   readonly source: ObjectHandle;
-  /** Returns undefined for a source that has the change. */
+  /** The edit that the command made. It returns undefined for an object that already contains the edit. */
   readonly change: Change;
 }
 
-/** Until a policy has a change of its rules or exceptions, and the nodes of the covered pods have loaded it. */
+/**
+ * Returns a step that waits until an edit of a policy's rules or exceptions is in force. If a cluster policy was
+ * edited, the step first waits for the controller to copy it into the namespace, and then for the nodes to load it.
+ */
 export function awaitEdit({ policy, source, change, ...others }: AwaitedEdit): Wait {
   const loaded = awaitPolicy(policy, others);
   return {

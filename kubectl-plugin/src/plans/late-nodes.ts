@@ -1,5 +1,6 @@
-// Decides whether a command must wait for the nodes that have not confirmed a policy. It waits for a node whose agent is
-// loading the policy, which takes a moment. Any other node may take hours, and counts only if the change covers a pod there.
+// Decides whether a command must keep waiting for "late" nodes, which have not yet confirmed a changed policy. The
+// command always waits for a node whose agent is loading the policy, because that takes only a moment. Any other late
+// node may take hours, so it usually counts only if it runs a pod that the change affects.
 import { isImplicit } from '@runtime-enforcer/api/policy/applied-policies';
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import type { PolicyException } from '@runtime-enforcer/api/resources/policy-exception';
@@ -20,23 +21,29 @@ import { findWorkloadOf, type PodOwners, readPodOwners, toOwnerKey } from '../cl
 
 type Scope = Pick<PolicyException, 'workload' | 'image'>;
 
-/** The pods that a change covers. By default, all to which the policy applies. */
+/** Describes which pods a change of a policy affects. If no field is set, those are all pods of the policy. */
 export interface Coverage {
-  /** For a change of exceptions: only their pods. */
+  /** If only exceptions changed, the workloads and images that they name. The change affects no other pod. */
   readonly scopes?: readonly Scope[] | undefined;
-  /** The policy has applied to pods that do not name it, before the change. */
+  /** Whether the policy applied to pods without its label before the change, as a policy for all pods does. */
   readonly wasImplicit?: boolean;
-  /** A workload whose pods will name the policy. */
+  /** A workload that is about to be bound to the policy. Its pods count although they lack the label so far. */
   readonly joining?: Scope;
 }
 
-/** The nodes that have not confirmed the policy. The last may be the marker of a truncated list. */
+/**
+ * Lists the nodes that failed to load the policy or have not confirmed it yet. If the status had no room for all nodes,
+ * one item is named `MORE_NODES` and stands for the rest.
+ */
 export function listLateNodes(status: WorkloadPolicyStatus) {
   const failed = Array.from(status.nodesWithIssues, ([nodeName, issue]) => ({ nodeName, ...issue }));
   return [...failed, ...listTransitioning(status)];
 }
 
-/** Whether the change is in force for every pod that it covers, except pods that are being deleted. */
+/**
+ * Returns whether the nodes have loaded a changed policy for every pod that the change affects. Pods that have finished
+ * or are being deleted do not count.
+ */
 export async function isInForce(
   client: ApiClient,
   policy: WorkloadPolicy,
@@ -44,7 +51,8 @@ export async function isInForce(
   coverage: Coverage,
 ): Promise<boolean> {
   const late = listLateNodes(status);
-  // The phase knows only the pods to which the policy applies now.
+  // The phase Ready considers only the pods to which the policy applies now. If the policy has just stopped applying to
+  // pods without its label, a late node may still enforce it for those pods.
   if (status.phase === 'Ready' && (late.length === 0 || coverage.wasImplicit !== true)) return true;
   const names = new Set<string | undefined>(late.map(({ nodeName }) => nodeName));
   if (!mayLeaveOutLateNodes(status, coverage)) return false;
@@ -63,7 +71,10 @@ export async function isInForce(
   return !onLateNodes.some(isCovered);
 }
 
-/** {@link isInForce} for the managed policies of a cluster policy. It lists pods by node, and not by namespace. */
+/**
+ * Returns whether the nodes have loaded all copies of a cluster policy, as {@link isInForce} does for one policy. It
+ * lists the pods of each node that has not confirmed, and so needs no request for each namespace.
+ */
 export async function areCopiesInForce(
   client: ApiClient,
   copies: readonly WorkloadPolicy[],
@@ -86,13 +97,17 @@ export async function areCopiesInForce(
   return true;
 }
 
-/** Whether the late nodes are all known, and matter only if the change covers a pod there. */
+/**
+ * Returns whether a command may ignore those unconfirmed nodes that run no affected pod. That requires that the status
+ * names all unconfirmed nodes, that some node has confirmed, and that no agent is still loading the policy.
+ */
 function mayLeaveOutLateNodes(status: WorkloadPolicyStatus, { scopes }: Coverage): boolean {
   const late = listLateNodes(status);
   const isTruncated = late.some(({ nodeName }) => nodeName === MORE_NODES);
   const isComplete = !isTruncated && status.successfulNodes + late.length === status.totalNodes;
   if (!isComplete || status.successfulNodes === 0 || late.some(isLoading)) return false;
-  // A node that cannot enforce a whole policy would refuse its next pod.
+  // A node that failed to load the policy would refuse the policy's next pod. So unless only exceptions changed, such a
+  // node cannot be ignored, even if it runs no affected pod now.
   return scopes !== undefined || late.every(({ code }) => code !== 'Failed');
 }
 
@@ -105,7 +120,7 @@ function mayCover({ workload, image }: Scope, pod: Pod, owners: PodOwners): bool
     return false;
   if (workload === undefined || isSameWorkload(workload, findWorkloadOf(pod, owners))) return true;
   const owner = findOwnerToRead(toOwnedPod(pod.metadata));
-  // Without its owner, the workload of the pod is not known.
+  // If the pod's owner could not be read, the pod's workload is unknown, so assume that the change affects the pod.
   return (
     owner !== undefined && !owners.has(toOwnerKey(pod.metadata.namespace, owner.resource.kind, owner.name))
   );

@@ -1,4 +1,4 @@
-// Whether the controller has copied a cluster policy into its namespaces.
+// Checks whether the controller has brought the copies of a cluster policy up to date in its namespaces.
 import { isTrial } from '@runtime-enforcer/api/policy/applied-policies';
 import {
   selectClusterPolicies,
@@ -16,7 +16,10 @@ import { labelsOf } from '../base/kube-types.ts';
 import { ignoreForbidden, listObjects, policyOrOutlineOf } from '../cluster/objects.ts';
 import { listManagedPolicies } from '../cluster/policy-lookup.ts';
 
-/** Of a policy that cannot be read, only the temporary exceptions are compared. */
+/**
+ * Returns whether the WorkloadPolicy `managed` is an up-to-date copy of the cluster policy `source`. If the plugin
+ * cannot parse one of the two, only their temporary exceptions are compared.
+ */
 export function isCopyOf(managed: WorkloadPolicy, source: ClusterWorkloadPolicy): boolean {
   const toCopy = isTrial(managed) ? toTrialPolicy : toManagedPolicy;
   const wanted = toCopy(source, managed.metadata.namespace);
@@ -26,9 +29,9 @@ export function isCopyOf(managed: WorkloadPolicy, source: ClusterWorkloadPolicy)
 }
 
 /**
- * The managed policies of a cluster policy, with those of its trial. Undefined if one is missing or outdated, or if the
- * user may not list them.
- * @param namespaceCount the namespaces in which it applies, as its status reports them
+ * Returns the copies of a cluster policy in all selected namespaces, including the copies for its trial. Returns
+ * undefined if a copy is missing or outdated, or if the user may not list the copies or the namespaces.
+ * @param namespaceCount the number of namespaces in which the cluster policy applies, according to its status
  */
 export async function findCurrentCopies(
   client: ApiClient,
@@ -39,7 +42,8 @@ export async function findCurrentCopies(
     listManagedPolicies(client, source.metadata.name, undefined),
     listObjects(client, NAMESPACES, undefined).catch(ignoreForbidden),
   ]);
-  // A copy that is about to be deleted must not stand in for a missing one.
+  // Count only the copies in namespaces that are still selected. Otherwise a copy that is about to be deleted could
+  // make up for a missing copy in the count below.
   const selected = new Set<string>();
   for (const each of namespaces) {
     const { name, deletionTimestamp } = each.metadata;
@@ -50,7 +54,7 @@ export async function findCurrentCopies(
   const trials = copies.filter(isTrial).length;
   const wantedTrials = source.spec.trial === undefined ? 0 : namespaceCount;
   if (trials !== wantedTrials || copies.length - trials !== namespaceCount) return undefined;
-  // If a cluster policy cannot be read, commands change only its mode.
+  // If the plugin cannot parse a cluster policy, commands change only its mode, so the mode is compared instead.
   const isCurrent = (copy: WorkloadPolicy): boolean =>
     (isReadable(source) ? isReadable(copy) : copy.spec.mode === source.spec.mode) && isCopyOf(copy, source);
   return copies.every(isCurrent) ? copies : undefined;

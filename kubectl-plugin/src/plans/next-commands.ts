@@ -1,4 +1,5 @@
-// The rows of `workloads` and of the browser page, each with the command that brings its workload closer to protection.
+// Builds the list of workloads that the command `workloads` and the browser page show. For each workload, it suggests
+// the next command on the way to protect mode.
 import { shortName } from '@runtime-enforcer/api/learning/promotion';
 import { managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import type { PolicyMode } from '@runtime-enforcer/api/resources/container-rules';
@@ -29,7 +30,7 @@ import {
   violationsCommand,
 } from './protect/workload-steps.ts';
 
-/** The workloads of a namespace with their violations and next steps, sorted by name. */
+/** Lists the workloads of a namespace by name, each with its number of violations and the command to run next. */
 export function listWorkloadSteps(
   facts: WorkloadFacts,
   verdicts: readonly NamedReadiness[],
@@ -64,7 +65,10 @@ function describeNextCommit({ row, object, intended }: WorkloadDetails): string 
   return describeCommit(object.tool, intended?.metadata.name ?? shortName(row.proposal ?? ''));
 }
 
-/** The column NEXT STEP of `workloads`. `violations` is null if they cannot be read. */
+/**
+ * Returns the arguments of the command that `workloads` suggests in its column NEXT STEP, or an empty list.
+ * @param violations the number of the workload's violations, or null if they cannot be read
+ */
 function findNextCommand(
   workload: WorkloadDetails,
   violations: number | null,
@@ -78,7 +82,8 @@ function findNextCommand(
   if (missed !== undefined && missed.length > 0) return findReplacement(row, workload.object, missed) ?? [];
   if (verdict?.readiness.isWaiting === true && violations === 0) return toPreviewWords(verdict);
   if (violations !== 0) return violationsCommand(row);
-  // A workload under a policy that only monitors should switch that policy before it gets an allow-list.
+  // Suggest promoting the proposal only if no policy checks the workload yet, or its policies already deny. If a policy
+  // only monitors the workload, switching that policy to protect mode comes before an allow-list.
   const shouldPromote = state === 'learning' || (state === 'protected' && row.allowList === 'learning');
   if (shouldPromote || own !== undefined || intended !== undefined) {
     const command = findProtectCommand(workload, 'monitor') ?? findProtectCommand(workload, 'protect');
@@ -88,7 +93,10 @@ function findNextCommand(
   return findSwitchCommand(workload);
 }
 
-/** The first command of a waiting workload's step. Where it only has to wait, the preview of the next round. */
+/**
+ * Returns the next command for a workload that `protect --ready-after` has left in monitor mode. If the advice for the
+ * workload has no command, for example because only time must pass, returns a dry run of `protect --ready-after`.
+ */
 function findStepCommand(verdict: NamedReadiness | undefined): string | undefined {
   if (verdict?.readiness.step === undefined) return undefined;
   const [command] = verdict.readiness.step.advice.flatMap(({ commands = [] }) => commands);
@@ -99,12 +107,15 @@ function toPreviewWords({ policy }: NamedReadiness): string[] {
   return [...toRoundWords(policy), '--dry-run'];
 }
 
-/** The command that brings the workload's own allow-list closer to a mode. */
+/**
+ * Returns the next command on the way to a workload having its own policy in `mode`, such as `protect` or `bind`.
+ * Returns undefined if the workload is already there, or if no command helps.
+ */
 function findProtectCommand(workload: WorkloadDetails, mode: PolicyMode): readonly string[] | undefined {
   const { row } = workload;
   const step = findStep(workload, mode);
   if (step === undefined) return undefined;
-  // With `autoBind`, the next pods get the label by themselves.
+  // The policy has `autoBind`, so new pods get the policy label automatically, and no command is needed.
   if (workload.own === undefined && findMissedPods(workload) !== undefined) return [];
   if (step.kind === 'manual') return step.command.length > 0 ? step.command : undefined;
   const [first] = step.actions;
@@ -114,13 +125,14 @@ function findProtectCommand(workload: WorkloadDetails, mode: PolicyMode): readon
   return findGitCommand(workload, step) ?? commandFor(row, 'protect', ...flags);
 }
 
-/** The command for the first policy of the workload that only monitors. Empty if there is none. */
+/** Returns the command that switches the workload's first monitoring policy to protect mode, or an empty list. */
 function findSwitchCommand({ row, policies }: WorkloadDetails): readonly string[] {
   const where = ['-n', row.namespace];
   const name = row.policies.find(({ mode }) => mode !== 'protect')?.name;
   const monitoring = policies.find(({ metadata }) => metadata.name === name);
   if (monitoring === undefined) return [];
-  // A container's own mode, an exception or a canary overrides the mode of the policy.
+  // The policy is in protect mode already, yet only monitors this workload. The cause is a container's own mode, an
+  // exception or the pod's mode label, so suggest looking at the policy.
   if (monitoring.spec.mode === 'protect') return ['policy', 'show', monitoring.metadata.name, ...where];
   const manager = managerOf(monitoring);
   return manager === undefined

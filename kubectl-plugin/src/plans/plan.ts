@@ -1,69 +1,88 @@
-// Every command that changes the cluster first makes a Plan, which only reads. apply-plan.ts then carries the plan out.
+// Every command that changes the cluster works in two phases. It first reads the cluster and describes the intended
+// changes as a Plan. Then apply-plan.ts carries out that plan.
 import { type Line, type Sentence, toPlainText } from '../base/line.ts';
 import type { ExitCode } from '../base/exit-code.ts';
 import type { PluginError } from '../base/plugin-error.ts';
 import type { Attempt } from '../base/poll.ts';
 import type { Note, Terminal, Warning } from '../base/terminal.ts';
 
-/** What a command or the page intends to change. Making a plan only reads; `applyPlan` carries it out. */
+/**
+ * Describes what a command, or an action in the browser page, will print, ask, write and wait for. Making a plan
+ * changes nothing in the cluster; `applyPlan` carries it out.
+ */
 export interface Plan {
-  /** Printed first, to standard output. A string is printed as it is. */
+  /** The preview that is printed first, to standard output. A single string is printed without escaping. */
   readonly summary?: string | readonly Line[] | ((terminal: Terminal) => void);
   /** Warnings and other lines for standard error. */
   readonly notes?: readonly Note[];
-  /** For a plan that depends on an answer: returns the plan that continues this one. */
+  /**
+   * Asks the user a question on which the changes depend, and returns the plan to continue with. If this is set, only
+   * the `summary` and `notes` of the present plan are printed before it.
+   */
   readonly decide?: (terminal: Terminal, mayAsk: boolean) => Promise<Plan>;
-  /** Replaces all of this plan but its notes. A dry run ignores it. */
+  /**
+   * If set, the command must not make its change, and runs this other plan instead to report why. The `notes` are still
+   * printed. A dry run ignores this field, and so still shows the preview.
+   */
   readonly refusal?: Plan | undefined;
-  /** Set if the change deserves a confirmation. The lines before the question are shown only with it. */
+  /**
+   * The question that asks the user to confirm the change. The last string is the question itself, and the strings
+   * before it are an explanation that is printed only when confirmation is needed.
+   */
   readonly question?: readonly [...string[], string] | undefined;
   readonly steps?: readonly PlanStep[];
-  /** Applied one after another. If one fails, the others continue, and the exit code is 1. */
+  /** Further plans to make and apply in order. If one fails, the others still run, and the exit code is 1. */
   readonly parts?: readonly (() => Promise<Plan>)[];
-  /** The next steps. A dry run omits them. */
+  /** Advice on what the user can do next, printed after the change. A dry run omits it. */
   readonly next?: readonly Line[];
-  /** What the command has left undone. It is printed last, where it cannot scroll away, and also in a dry run. */
+  /** Notes on what the command has left undone. They are printed last so that they stay in view, also in a dry run. */
   readonly closingNotes?: readonly Note[] | undefined;
   readonly exitCode?: ExitCode;
 }
 
 export type PlanStep = Write | Wait | Batch | Outcome;
 
-/** What a write returns if it changed nothing, and the plan continues. Its `done` and `would` are not printed. */
+/** A step's `write` returns this symbol if it made no change. The plan then continues without reporting the step. */
 export const SKIPPED = Symbol('skipped');
 
-/** A request, and the lines that report it. Either may be absent. */
+/** A step of a plan that sends a request, prints some lines, or does both. */
 export interface Write {
   readonly write?: () => Promise<unknown>;
-  /** The server cannot validate it without the previous write, so a dry run does not send it. */
+  /** Set if the request can succeed only after an earlier write of the plan. A dry run then does not send it. */
   readonly isDependent?: boolean;
   readonly done?: readonly string[];
-  /** Replaces `done` in a dry run. The default is kubectl's suffix, as in "created (server dry run)". */
+  /** The lines that a dry run prints instead of `done`. The default is `done` with a suffix like "(server dry run)". */
   readonly would?: readonly string[];
   /** Prints the server's response, which is undefined if no request was sent. */
   readonly show?: (response: unknown) => void;
 }
 
-/** Decides whether the plan has failed. It makes no request, so a dry run has it too. */
+/** A step that checks whether the plan has failed. It sends no request, so it also runs in a dry run. */
 export interface Outcome {
   /** Returns the error that ends the command, if any. */
   readonly findFailure: () => PluginError | undefined;
 }
 
 export interface Wait {
-  /** Reads the cluster once. Throws a PluginError if waiting cannot help. */
+  /** Checks once whether the change has taken effect. Throws a PluginError if further waiting cannot help. */
   readonly check: (attempt: Attempt) => Promise<Progress>;
-  /** A later step needs the result, so `--no-wait` does not skip it. */
+  /** Set if a later step depends on this wait. `--no-wait` then does not skip it. */
   readonly isRequired?: boolean;
 }
 
-/** `timeout` is thrown if the change is still pending when the time is over. */
+/**
+ * The result of one check during a wait: either `done` with the lines to print, or `pending` with what is still
+ * missing. `timeout` is the error to throw if the change is still pending when the time is up.
+ */
 export type Progress = { readonly notes?: readonly Note[] } & (
   | { readonly done: readonly Line[] }
   | { readonly pending: string; readonly timeout: PluginError }
 );
 
-/** Tasks that run concurrently and print only their `done`. After a failure, no further task starts. */
+/**
+ * A step that runs up to `parallel` tasks at the same time. Each task prints only its `done` line, and the output of
+ * its own steps is hidden. After a task has failed, no further task starts.
+ */
 export interface Batch {
   readonly parallel: number;
   readonly tasks: readonly Task[];
@@ -78,12 +97,12 @@ export interface Task {
 
 export const CONTINUE = ['Continue?'] as const;
 
-/** The reports of a write, such as `Successfully set X.` and `Would set X.` */
+/** Builds the messages of a write for a real run and for a dry run, such as "Removed X." and "Would remove X." */
 export function reporting(done: string, would: string, what: string): Pick<Write, 'done' | 'would'> {
   return { done: [`${done} ${what}.`], would: [`Would ${would} ${what}.`] };
 }
 
-/** A step that prints the same lines in a dry run. */
+/** Returns a step that only prints these lines, both in a real run and in a dry run. */
 export function saying(...lines: readonly string[]): Write {
   return { done: lines, would: lines };
 }

@@ -1,4 +1,5 @@
-// Waits until Kubernetes has replaced the pods of a workload whose policy label has changed, and says why if it does not.
+// Waits until Kubernetes has replaced the pods of a workload whose policy label has changed. If the rollout does not
+// finish, the error says why.
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { listAllPages } from '@runtime-enforcer/kube/paged-list';
@@ -16,12 +17,15 @@ import { groupByWorkload } from '../views/workload-pods.ts';
 import type { Progress, Wait } from './plan.ts';
 import { UNDONE_REMEDY } from './waits.ts';
 
-/** A rollout can end sooner than the owner of a workload restores its template. */
+/**
+ * How long the command at least watches a changed policy label. An operator that owns the workload may restore the old
+ * label, and a fast rollout can finish before that happens.
+ */
 const MIN_LABEL_AGE_MS = 1_400;
 
 /**
- * Waits until the pod template and all pods name the policy, and the new pods are available.
- * @param policy undefined to wait until they name no policy
+ * Returns a step that waits until the pod template and all pods name the policy, and the new pods are available.
+ * @param policy the name of the policy, or undefined to wait until the pods have no policy label
  */
 export function awaitPods(
   connection: Connection,
@@ -52,12 +56,14 @@ export function awaitPods(
         throw new PluginError(`${title}: the policy label of its pod template was ${what}`, UNDONE_REMEDY);
       }
       const { total, updated, available, isDone, hasFailed } = progressOf(object, resource);
-      // A rollout that is complete at the first look was not started by this change.
+      // Watch for an operator that restores the label only if the label may have just changed. A rollout that is
+      // already complete at the first check was not started by this command.
       isRecent ||= !isDone || total === 0 || !hasRollouts(resource);
       if (isRecent && waitedMs < MIN_LABEL_AGE_MS && !isLast)
         return { pending: 'checking that no operator restores the previous label', timeout };
       if (!hasRollouts(resource)) return { done: [] };
-      // The failure of the previous rollout stays in the status until this one makes progress.
+      // The failure of an earlier rollout stays in the status until the new one makes progress. So give up only if two
+      // checks in a row show a failure.
       if (hasFailed && hadFailed && !isDone)
         throw await explain(`${title}: the rollout exceeded its progress deadline`, object);
       hadFailed = hasFailed;
@@ -100,7 +106,11 @@ async function listFailedCreations(
   return events.filter(({ involvedObject }) => involvedObject.uid === metadata.uid);
 }
 
-/** @param others the pods that do not have the wanted label */
+/**
+ * Returns the state of the wait once Kubernetes reports the rollout as complete. A binding stays pending while some
+ * pods lack the label, whereas an unbinding ends with a warning about the pods that still have one.
+ * @param others the names of the pods whose policy label is not the wanted one
+ */
 function describeFinishedRollout(
   {
     title,

@@ -1,5 +1,5 @@
-// The waits that follow a write: for the nodes, or for the namespaces of a cluster policy. A
-// current status is not enough, because a tool may have undone the change. So each wait also checks the change itself.
+// Waits until a changed policy or cluster policy is in force on the nodes. An up-to-date status does not prove that,
+// because a GitOps tool may have undone the change. So each wait also checks that the change is still there.
 import { isTrial } from '@runtime-enforcer/api/policy/applied-policies';
 import { toPolicyKey } from '@runtime-enforcer/api/resources/policy-key';
 import type { NamespaceIssue } from '@runtime-enforcer/api/resources/cluster-policy-status';
@@ -27,7 +27,7 @@ import { findCurrentCopies } from './managed-copies.ts';
 import type { Wait } from './plan.ts';
 import { kubectlPrefix, pluginPrefix } from '../base/programs.ts';
 
-/** The error for a wait that only the controller can end. */
+/** Returns the error for a wait that timed out on the controller. It advises the user to run `doctor`. */
 export function createControllerTimeout(message: string): PluginError {
   return new PluginError(
     message,
@@ -35,10 +35,13 @@ export function createControllerTimeout(message: string): PluginError {
   );
 }
 
-/** What to do if another program has undone a change while the plugin waited. */
+/** The advice to print if another program has undone a change while the plugin was waiting. */
 export const UNDONE_REMEDY =
   "an operator or a GitOps tool may have restored the object. If so, make the change in the operator's resource or in git";
-/** A cluster policy is usually ready by then, and listing its managed policies is expensive. */
+/**
+ * How long to wait for a cluster policy before checking whether only irrelevant nodes are missing. That check lists all
+ * copies of the policy, which is expensive, and the policy is usually ready sooner.
+ */
 const LATE_NODES_AFTER_MS = 5_000;
 
 function lacks(object: KubeObject, change: Change | undefined): boolean {
@@ -48,11 +51,13 @@ function lacks(object: KubeObject, change: Change | undefined): boolean {
 
 export interface AwaitedChange extends Coverage {
   readonly change?: Change;
-  /** Reports only the nodes that have not confirmed the change. */
+  /** Omits the message of success. Nodes that have not confirmed the change are still reported. */
   readonly isQuiet?: boolean;
 }
 
-/** Until the policy has the change, and the nodes of the pods that the change covers have loaded it. */
+/**
+ * Returns a step that waits until the policy contains the change, and the nodes of the affected pods have loaded it.
+ */
 export function awaitPolicy(
   { client, namespace, name, title, get }: ObjectHandle,
   { change, isQuiet = false, ...coverage }: AwaitedChange = {},
@@ -77,7 +82,8 @@ export function awaitPolicy(
         return { pending: 'no node has reported the change yet', timeout };
       const total = counted(status.totalNodes, 'node');
       if (!(await isInForce(client, policy, status, coverage))) {
-        // A node is Missing while its agent starts, so only other issues end the wait early.
+        // A node has the code Missing while its agent starts, which passes. So fail before the timeout only if a node
+        // reports the code Failed.
         const hasFailure = status.nodesWithIssues.values().some(({ code }) => code === 'Failed');
         if (status.phase === 'Failed' && (hasFailure || isLast)) {
           const nodes = `${counted(status.failedNodes, 'node')} (${shortList([...status.nodesWithIssues.keys()].map(quote))})`;
@@ -105,7 +111,7 @@ export function awaitPolicy(
   };
 }
 
-/** Until the cluster policy has the change, and the nodes of the pods in its namespaces have loaded it. */
+/** Returns a step that waits until a changed cluster policy is in force for the pods in all of its namespaces. */
 export function awaitClusterPolicy({ client, name, title, get }: ObjectHandle, change?: Change): Wait {
   const message = `${title} was written, but is not in force in all namespaces yet`;
   return {
@@ -130,7 +136,7 @@ export function awaitClusterPolicy({ client, name, title, get }: ObjectHandle, c
           done: [inForce, ...describeExcludedPods(statuses)],
         };
       }
-      // A namespace also counts as failed while an agent restarts, so only the timeout ends the wait.
+      // Keep waiting even if a namespace has failed, because a namespace also counts as failed while an agent restarts.
       return {
         notes: namespacesWithIssues.map(warnOfIssue),
         pending: `the policy is ready in ${readyNamespaces} of ${counted(total, 'namespace')}`,
@@ -147,19 +153,19 @@ function warnOfIssue({ namespace, message }: NamespaceIssue): Warning {
   return { warning: `namespace ${namespace}: ${message}` };
 }
 
-/** Whether only nodes that run none of its pods keep a cluster policy from being ready. */
+/** Returns whether a cluster policy is not Ready only because of nodes that run no pod of its namespaces. */
 async function lacksOnlyUnusedNodes(
   client: Connection['client'],
   policy: ClusterWorkloadPolicy,
   namespaceCount: number,
 ): Promise<boolean> {
   const copies = await findCurrentCopies(client, policy, namespaceCount);
-  // If all copies are ready, the status of the cluster policy follows, or has another cause.
+  // If all copies are ready, no node is the cause. The cluster policy's status either lags or has another problem.
   if (copies === undefined || copies.every(({ status }) => status?.phase === 'Ready')) return false;
   return await areCopiesInForce(client, copies);
 }
 
-/** Names the nodes that a wait has left out. */
+/** Warns of the nodes that have not confirmed the change, and that the command did not wait for. */
 function warnOfLateNodes(statuses: Iterable<WorkloadPolicyStatus>): readonly Warning[] {
   const causes = new Map<string, string>();
   for (const { nodeName, code, message } of [...statuses].flatMap(listLateNodes))
@@ -168,7 +174,7 @@ function warnOfLateNodes(statuses: Iterable<WorkloadPolicyStatus>): readonly War
   return [{ warning: `the change is not confirmed on these nodes: ${shortList([...causes.values()])}` }];
 }
 
-/** The statuses of the policies that a cluster policy manages, by namespace. A trial has the same nodes. */
+/** Returns the status of a cluster policy's copy in each namespace. A trial is skipped, as it has the same nodes. */
 async function listManagedStatuses(client: Connection['client'], name: string) {
   const statuses = new Map<string, WorkloadPolicyStatus>();
   for (const policy of (await listCopies(client, name)) ?? [])
@@ -177,7 +183,9 @@ async function listManagedStatuses(client: Connection['client'], name: string) {
   return statuses;
 }
 
-/** Names the namespaces in which a cluster policy has pods on nodes that cannot have an agent. */
+/**
+ * Returns a line that names the namespaces with pods on nodes where no agent can run, so the policy is not enforced.
+ */
 function describeExcludedPods(statuses: ReadonlyMap<string, WorkloadPolicyStatus>): readonly string[] {
   const namespaces = [...statuses.keys()].filter((each) => statuses.get(each)?.excludedNodes !== undefined);
   if (namespaces.length === 0) return [];

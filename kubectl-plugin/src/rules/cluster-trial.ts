@@ -1,4 +1,5 @@
-// What a request of `protect cluster` means for a cluster policy. The decision is made once, before the preview.
+// Decides what `protect cluster` does to a cluster policy: create it, change its mode, add rules, or start or adopt a
+// trial. The decision is made once, before the preview.
 import { isDeepStrictEqual } from 'node:util';
 import { withTrialAdopted } from '@runtime-enforcer/api/policy/cluster-policy';
 import type { ClusterWorkloadPolicySpec } from '@runtime-enforcer/api/resources/cluster-workload-policy';
@@ -14,26 +15,30 @@ import { editClusterExceptions } from './policy-exceptions.ts';
 
 export type Trial = NonNullable<ClusterWorkloadPolicySpec['trial']>;
 
-/** What `protect cluster` asks for. */
+/** The mode and rules that the user asks for with `protect cluster`. */
 export interface ClusterRequest {
-  /** Undefined: the policy keeps its mode. */
+  /** The value of `--mode`. If it is undefined, the policy keeps its mode. */
   readonly mode: PolicyMode | undefined;
-  /** Rules that deny more. */
+  /** The stricter rules to add, such as `shells: Deny` for `--restrict`. */
   readonly additions?: Settings | undefined;
 }
 
 export type ClusterChange =
   | { readonly kind: 'create' }
-  /** The rules stay as they are. The mode may stay too. */
+  /** The policy already has the requested rules, so at most its mode changes. */
   | { readonly kind: 'change-mode' }
-  /** The additions join the enforced rules, because these only report, or because the request gives a mode. */
+  /** The new rules are added without a trial, because the policy only monitors or the user gave `--mode`. */
   | { readonly kind: 'add-rules'; readonly additions: Settings }
-  /** The additions begin a trial, or join the present one. */
+  /** The new rules start a trial, or are added to the running trial. */
   | { readonly kind: 'start-trial'; readonly additions: Settings }
-  /** `untried` are additions that neither the policy nor its trial has. */
+  /**
+   * The trial's rules become enforced. `untried` is set if the user also asks for rules that the trial has not tested.
+   */
   | { readonly kind: 'adopt-trial'; readonly trial: Trial; readonly untried: Settings | undefined };
 
-/** @param spec undefined if the policy does not exist */
+/**
+ * Decides which kind of change a request makes to a cluster policy. `spec` is undefined if the policy does not exist.
+ */
 export function classifyRequest(
   spec: ClusterWorkloadPolicySpec | undefined,
   { mode, additions = {} }: ClusterRequest,
@@ -62,8 +67,9 @@ export function withRulesOnTrial(object: KubeObject, additions: Settings): KubeO
 }
 
 /**
- * Moves the trial that the preview has shown into the enforced rules. A policy that has adopted it stays as it is.
- * @throws PluginError if the policy has another trial by now, or has lost this one
+ * Adopts the trial that the preview has shown: its rules and exceptions move into the enforced policy. A policy that
+ * has already adopted the trial is returned unchanged.
+ * @throws PluginError if the trial was changed or removed after the preview
  */
 export function withAdoption(object: KubeObject, shown: Trial): KubeObject {
   const policy = clusterPolicyOf(object);
@@ -77,14 +83,17 @@ export function withAdoption(object: KubeObject, shown: Trial): KubeObject {
   }
   const adopted = withSpec(object, { executables, trial: undefined });
   if (shown.exceptions === undefined || shown.exceptions.length === 0) return adopted;
-  // An exception with an end outlasts a sync only if it is temporary.
+  // Store each exception with an end time as temporary, outside the spec. Otherwise a sync from git would remove it.
   const moved = shown.exceptions.map((each): PolicyException =>
     each.until === undefined ? each : { ...each, temporary: true },
   );
   return editClusterExceptions(adopted, 'enforced', (exceptions) => [...exceptions, ...moved]);
 }
 
-/** A trial only reports, so it never tries the mode of an exception. Adopted, that mode would apply to all rules. */
+/**
+ * Returns the exceptions of a trial that set a mode. A trial only reports, so it never tests that mode, and after the
+ * adoption the mode would apply to all rules of the policy.
+ */
 export function findUntriedModes(trial: Trial): readonly PolicyException[] {
   return (trial.exceptions ?? []).filter(({ mode }) => mode !== undefined);
 }

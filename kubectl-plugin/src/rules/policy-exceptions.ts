@@ -30,7 +30,7 @@ import type { RuleChange } from './rule-edits.ts';
 import { clusterNowMs } from '../base/cluster-clock.ts';
 import { pluginPrefix } from '../base/programs.ts';
 
-/** The remedy for a policy with too many exceptions. @param namespace undefined for a cluster policy */
+/** Returns the advice for a policy that has too many exceptions. `namespace` is undefined for a cluster policy. */
 export function adviseOnRoom(namespace: string | undefined): string {
   const remedy =
     namespace === undefined
@@ -39,13 +39,13 @@ export function adviseOnRoom(namespace: string | undefined): string {
   return `the limit counts both the exceptions that allow programs and those that keep a workload in monitor mode. ${remedy}`;
 }
 
-/** The value of `--workload` for the workload of an exception. */
+/** Returns the workload of an exception as `--workload` takes it, such as `deployment/web`. */
 export function workloadOperand(written: WorkloadReference): string {
   const { kind, name } = fromExceptedWorkload(written);
   return `${kind.toLowerCase()}/${name}`;
 }
 
-/** The exceptions that make these changes. `common` has what they all share. */
+/** Turns changes of rules into exceptions, one for each container and scope. Each also gets the fields of `common`. */
 export function toExceptions(changes: readonly RuleChange[], common: PolicyException): PolicyException[] {
   const groups = Map.groupBy(changes, ({ container, scope }) => JSON.stringify([container, scope]));
   const exceptions: PolicyException[] = [];
@@ -61,7 +61,7 @@ export function toExceptions(changes: readonly RuleChange[], common: PolicyExcep
 
 export type ExceptionEdit = (exceptions: readonly PolicyException[]) => readonly PolicyException[];
 
-/** Grants each exception. See {@link addException}. */
+/** Returns an edit that adds these exceptions to a policy's list, each with {@link addException}. */
 export function adding(added: readonly PolicyException[], nowMs = clusterNowMs()): ExceptionEdit {
   return (exceptions) => added.reduce((all, each) => addException(all, each, nowMs), exceptions);
 }
@@ -71,7 +71,10 @@ export function placedExceptions({ metadata, spec }: WorkloadPolicy): PolicyExce
   return (spec.exceptions ?? []).map((each) => ({ namespace: metadata.namespace, ...each }));
 }
 
-/** Edits the exceptions of a WorkloadPolicy. Returns `object` if nothing changes. Throws a PluginError beyond a limit. */
+/**
+ * Returns a WorkloadPolicy with its exceptions edited, or `object` itself if nothing changes.
+ * @throws PluginError if the result is invalid or exceeds a limit
+ */
 export function editExceptions(object: KubeObject, edit: ExceptionEdit): KubeObject {
   const policy = policyOf(object);
   const after = edit(placedExceptions(policy)).map(({ namespace: _own, ...each }) => each);
@@ -83,7 +86,7 @@ export function editExceptions(object: KubeObject, edit: ExceptionEdit): KubeObj
   return edited;
 }
 
-/** Like {@link editExceptions}, for a cluster policy or its trial. A trial has no temporary exceptions. */
+/** Edits the exceptions of a cluster policy or of its trial, as {@link editExceptions} does for a WorkloadPolicy. */
 export function editClusterExceptions(
   object: KubeObject,
   part: 'enforced' | 'trial',
@@ -109,7 +112,10 @@ export function editClusterExceptions(
   return edited;
 }
 
-/** Changes the spec only if the lasting exceptions change, so that it stays what a repository has. */
+/**
+ * Stores a policy's exceptions: the temporary ones in its metadata, and the others in its spec. The spec is changed
+ * only if its exceptions differ, so that a temporary exception leaves it equal to the version in git.
+ */
 function withExceptionsStored(
   object: KubeObject,
   before: readonly PolicyException[],
@@ -122,7 +128,7 @@ function withExceptionsStored(
       `policy ${quote(object.metadata.name)} would have ${lasting.length} exceptions, but a policy can hold at most ${MAX_EXCEPTIONS}`,
       adviseOnRoom(object.metadata.namespace),
     );
-  // An unused field is removed, because earlier agents reject it.
+  // Remove the field instead of writing an empty list, because older agents reject a policy that has the field.
   if (!isSameList(lastingExceptions(before), lasting))
     edited = withSpec(edited, { exceptions: lasting.length > 0 ? lasting : undefined });
   const temporary = after.filter(isTemporary);
@@ -140,7 +146,9 @@ function isSameList(one: readonly PolicyException[], other: readonly PolicyExcep
   return isDeepStrictEqual(one.map(exceptionKey), other.map(exceptionKey));
 }
 
-/** Edits the exceptions of a policy of either kind. Undefined if nothing changes. */
+/**
+ * Returns a function that edits the exceptions of a policy or a cluster policy, and returns undefined if none changes.
+ */
 export function toExceptionChange(edit: ExceptionEdit, part: 'enforced' | 'trial' = 'enforced'): Change {
   return (object) => {
     const isOfCluster = object.metadata.namespace === undefined;
@@ -149,13 +157,16 @@ export function toExceptionChange(edit: ExceptionEdit, part: 'enforced' | 'trial
   };
 }
 
-/** Like {@link toExceptionChange}. Of a policy that cannot be read, `edit` gets only the temporary exceptions. */
+/**
+ * Works like {@link toExceptionChange}, but also accepts a policy whose spec the plugin cannot parse. For such a
+ * policy, `edit` gets only the temporary exceptions.
+ */
 export function toTemporaryChange(edit: ExceptionEdit): Change {
   return (object) => {
     const { namespace } = object.metadata;
     const { spec, unreadable, exceptionProblem } = anyPolicyOf(object);
     if (unreadable === undefined) return toExceptionChange(edit)(object);
-    // A new list would replace the entries that cannot be read.
+    // Some temporary exceptions cannot be parsed either. Writing a new list would delete them, so refuse the change.
     if (exceptionProblem !== undefined) throw new PluginError(unreadable.cause, UNREADABLE_REMEDY);
     const { exceptions: before = [] } = spec;
     const after =

@@ -32,14 +32,17 @@ import { recordOf, uncheckedPolicy } from '../base/kube-types.ts';
 import { PluginError } from '../base/plugin-error.ts';
 import { policyOf, proposalOf, withSpec } from '../cluster/objects.ts';
 
-/** `allow` adds settings, `deny` removes them, `extend` and `detach` set `extendsDefault`. */
+/**
+ * One change of a container's rules. The verb `allow` adds the settings, and `deny` removes them. `extend` turns
+ * `extendsDefault` on, and `detach` turns it off.
+ */
 export interface RuleChange {
   readonly verb: 'allow' | 'deny' | 'extend' | 'detach';
   readonly container: string;
   readonly settings: Settings;
-  /** `allow` adds a container that has no rules, instead of failing. */
+  /** Lets `allow` add a container that the policy does not list yet, instead of failing. */
   readonly addsContainer?: boolean;
-  /** With it, the change is written as an exception. */
+  /** Limits the change to a workload or an image. Such a change is written as an exception. */
   readonly scope?: NarrowScope | undefined;
 }
 
@@ -50,16 +53,18 @@ export function toRemoval(container: string, path: ExecutablePath): RuleChange {
 export interface EditedObject {
   readonly object: KubeObject;
   readonly rules: RulesByContainer;
-  /** The added or removed entries of each container that changed. */
+  /** For each container whose rules changed, the paths and settings that were added or removed. */
   readonly changed: ReadonlyMap<string, readonly string[]>;
 }
 
-/** Throws a PluginError if a change is refused. */
+/**
+ * Applies changes to the rules of a policy, in memory. Throws a PluginError for an unknown container or beyond a limit.
+ */
 export function editPolicy(object: KubeObject, changes: readonly RuleChange[]): EditedObject {
   return editRules(object, policyOf(object).spec.rulesByContainer, changes);
 }
 
-/** Throws a PluginError if a change is refused. */
+/** Applies changes to the rules of a proposal, as {@link editPolicy} does for a policy. */
 export function editProposal(object: KubeObject, changes: readonly RuleChange[]): EditedObject {
   return editRules(object, proposalOf(object).spec.rulesByContainer, changes);
 }
@@ -123,7 +128,9 @@ function refusalError(refusal: RulesRefusal, policy: string, container: string):
   return new PluginError(...texts[refusal]);
 }
 
-/** Warns of entries that allow too much, and of removed paths that the edited `rules` still allow. */
+/**
+ * Yields warnings about added paths and settings that allow too much, and about removed paths that `rules` still allow.
+ */
 export function* changeWarnings(
   { verb, container, settings }: RuleChange,
   rules: RulesByContainer,

@@ -37,7 +37,9 @@ function parseEntry(list: string, text: string): unknown {
   return list === 'allowedCommands' ? parseCommand(text) : parseExecutableArgument(text);
 }
 
-/** Reads an entry of `allowedCommands`, or only its arguments, as JSON or YAML. */
+/**
+ * Parses an item of `allowedCommands` from JSON or YAML: a whole object, or only its arguments, as in `[sh, -c, id]`.
+ */
 function parseCommand(text: string): unknown {
   const read = readYaml(Buffer.from(text));
   const [document, second] = read.ok ? read.documents : [];
@@ -50,7 +52,7 @@ function parseCommand(text: string): unknown {
   );
 }
 
-/** Throws a UsageError. */
+/** Validates the value of one setting under `executables`. Throws a UsageError if it is invalid. */
 export function parseSetting(name: string, value: unknown): Settings {
   return validValue(parseWith(executables, { [name]: value }), (problems) => new UsageError(problems));
 }

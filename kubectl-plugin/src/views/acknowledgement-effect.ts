@@ -1,4 +1,4 @@
-// What an acknowledgement does to the alerts, as notes. They are not escaped.
+// Builds the notes that say how acknowledging violations affects their alerts. The caller must escape the notes.
 import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
 import {
   findAcknowledgementEffect,
@@ -63,7 +63,8 @@ function describeTextRecording(policy: KubeObject, records: readonly ViolationRe
   try {
     return formatParagraphs(adviseOnRecording(adviseNow(policyOf(policy), [], records), 'policy ack'));
   } catch (error) {
-    // A spec of a newer version has no remedy here, but its violations can be acknowledged.
+    // The plugin cannot parse the policy, for example because a newer version wrote it. Omit the advice, so that the
+    // violations can still be acknowledged.
     if (error instanceof PluginError) return [];
     throw error;
   }

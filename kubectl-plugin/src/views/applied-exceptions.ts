@@ -1,5 +1,5 @@
-// What applying a file does to the openings and temporary exceptions of a policy. A file that lacks their label and
-// annotation leaves them alone, unless the file that was applied before had them.
+// Shows how applying a file would change the temporary exceptions of a policy, which are stored in a label and an
+// annotation. A file without those two leaves the exceptions alone, unless the previously applied file had them.
 import {
   describeTemporary,
   findTemporaryChanges,
@@ -12,8 +12,9 @@ import { clusterNowMs } from '../base/cluster-clock.ts';
 import { isAppliedField } from '../cluster/applied-fields.ts';
 
 /**
- * Lines of a diff: `+` for what lowers protection, `-` for what ends earlier. Not escaped.
- * @param written the temporary exceptions of the file; undefined if it has neither the label nor the annotation
+ * Returns a line for each temporary exception that applying a file changes. `+` marks one that is added or extended,
+ * and `-` one that ends earlier. The caller must escape the lines.
+ * @param written the temporary exceptions in the file, or undefined if the file has no label or annotation for them
  */
 export function diffTemporaryExceptions(
   stored: KubeObject | undefined,

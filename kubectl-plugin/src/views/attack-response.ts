@@ -1,5 +1,5 @@
-// The branch "if this is an attack". None of its commands changes a policy or a violation, or starts a program in the
-// attacked container.
+// Builds the advice on what to do if a violation is an attack. None of the suggested commands changes a policy or a
+// violation, or starts a program in the attacked container.
 import type { Advice } from '@runtime-enforcer/api/advice/adviser';
 import { EVIDENCE_CONTAINER, findCopyObstacle } from '@runtime-enforcer/api/policy/debug-container';
 import { subjectOf } from '@runtime-enforcer/api/policy/exceptions/exceptions';
@@ -10,16 +10,22 @@ import type { Paragraph } from '../output/paragraphs.ts';
 import { shellWord } from '../output/shell-word.ts';
 import { kubectlPrefix, pluginPrefix } from '../base/programs.ts';
 
-/** By name. Undefined if the user may not list them. */
+/** The pods of a namespace by name, or undefined if the user may not list them. */
 export type NamespacePods = ReadonlyMap<string, Pod> | undefined;
 
-/** A memory file and a deleted file have no path, and no shell would decode an escaped one. */
+/**
+ * Matches the recorded paths by which a file cannot be copied: those of a memory file and a deleted file, an empty
+ * path, and a path with escaped characters, which a shell would not decode.
+ */
 const WITHOUT_PATH = /^\/memfd:| \(deleted\)$|\\|^$/;
 const COPY_PAGE =
   'To copy the file in another way, see the manual: docs/guides/respond-to-a-denial.md#copying-the-file';
 const COPY_STARTED = `{.status.ephemeralContainerStatuses[?(@.name=="${EVIDENCE_CONTAINER}")].state.running}`;
 
-/** @param records of one program in one container of a workload, the latest first */
+/**
+ * Returns the steps for responding to an attack: save the evidence, copy the file, and delete the pods.
+ * @param records the violations of one program in one container of a workload, the latest first
+ */
 export function adviseOnAttack(
   step: Advice,
   records: readonly ViolationRecord[],
@@ -55,7 +61,10 @@ export function adviseOnAttack(
   ];
 }
 
-/** A debug container reads the file through the first process of the attacked container, so it needs no program there. */
+/**
+ * Returns the commands that copy a suspicious file out of a pod, or says why that is not possible. A debug container
+ * reads the file through `/proc/1/root`, so no program has to start in the attacked container.
+ */
 function adviseOnCopy({ policy, policies, nowMs }: Advice, record: ViolationRecord, pod?: Pod): Paragraph[] {
   const { podName, containerName, executablePath } = record;
   if (pod === undefined || isFinished(pod)) return [];
@@ -70,7 +79,8 @@ function adviseOnCopy({ policy, policies, nowMs }: Advice, record: ViolationReco
       },
     ];
 
-  // With the user of the pod, it needs no capability, and Pod Security admits it.
+  // If the container runs as the pod's non-root user, so does the debug container. It then needs no capability to read
+  // the file, and can use the profile `restricted`, which Pod Security admits.
   const ownUser = containers.find(({ name }) => name === containerName)?.securityContext?.runAsUser;
   const podUser = securityContext?.runAsUser;
   const profile = podUser && podUser === (ownUser ?? podUser) ? 'restricted' : 'general';

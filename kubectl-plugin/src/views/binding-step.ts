@@ -1,4 +1,5 @@
-// The next step for a workload whose policy exists, and whose pods do not name it yet. `promote`, `workloads` and `doctor` share it.
+// Suggests how to bind a workload whose policy exists but whose pods do not name it yet. `promote`, `workloads` and
+// `doctor` all print this advice.
 import type { Pod } from '../base/kube-types.ts';
 import { describeCommittedLabel } from '../cluster/git-managers.ts';
 import type { WorkloadObject } from './workload-pods.ts';
@@ -9,16 +10,16 @@ export const OPERATOR_LABEL_DANGER =
   'Admission refuses that for the policy label, and the operator can then stop working, including its failover.';
 
 interface UnboundWorkload {
-  /** Such as `deployment/web`. */
+  /** The name of the workload as commands take it, such as `deployment/web`. */
   readonly operand: string;
-  /** The tool that applies it from a repository. */
+  /** The tool that deploys the workload from git, such as Argo CD, if there is one. */
   readonly tool: string | undefined;
 }
 
 export interface BindingStep {
-  /** The arguments of the plugin's command. */
+  /** The arguments of the plugin command to run next: `bind`, or `export` for a workload that is deployed from git. */
   readonly command: readonly string[];
-  /** What to do in the repository, as a clause. Undefined if the command binds the workload. */
+  /** Says what the user must commit to git. Undefined if `command` binds the workload by itself. */
   readonly inGit: string | undefined;
 }
 
@@ -33,12 +34,15 @@ export function findBindingStep(
   };
 }
 
-/** What binds a workload that a tool applies from a repository, as a clause. */
+/** Returns the advice on binding a workload that is deployed from git: commit the policy and the policy label. */
 export function describeCommit(tool: string, policy: string): string {
   return `${tool} manages the workload, so commit the policy, and ${describeCommittedLabel(policy)}`;
 }
 
-/** The arguments that print the policy of a proposal. Git can remove any field only of a policy that git has created. */
+/**
+ * Returns the arguments of the command that prints a proposal as a policy, for committing to git. The policy should be
+ * created from git, because only then can a later commit remove any of its fields.
+ */
 export function toExportCommand(
   proposal: string,
   namespace: string,
@@ -48,8 +52,8 @@ export function toExportCommand(
 }
 
 /**
- * The words of the kubectl command that replaces the pods which `autoBind` has missed. Undefined for the pods of a Job:
- * the command would interrupt a run.
+ * Returns the kubectl command that replaces a workload's pods, for example so that `autoBind` labels the new ones.
+ * Returns undefined for a Job or a CronJob, because the command would interrupt a running Job.
  */
 export function findReplacement(
   { kind, name, namespace }: Readonly<Record<'kind' | 'name' | 'namespace', string>>,
@@ -59,7 +63,7 @@ export function findReplacement(
   if (kind === 'Job' || kind === 'CronJob') return undefined;
   if (object?.progress !== undefined && object.blocker === undefined)
     return ['kubectl', 'rollout', 'restart', `${kind.toLowerCase()}/${name}`, '-n', namespace];
-  // One at a time, so that the workload stays available.
+  // Suggest deleting only one pod at a time, so that the workload stays available.
   const [pod] = missed;
   return pod && ['kubectl', 'delete', 'pod', pod.metadata.name, '-n', namespace];
 }

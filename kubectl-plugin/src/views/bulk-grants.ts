@@ -1,4 +1,5 @@
-// Gathers what a namespace shows for lib/api's `findBulkGrants`.
+// Collects the facts about a namespace that `policy allow --from-violations -A` needs. From them, `findBulkGrants` in
+// lib/api decides which recorded shell commands to allow.
 import {
   type BulkGrant,
   findBulkGrants,
@@ -15,13 +16,16 @@ import type { NamespaceWorkloads } from './workload-pods.ts';
 import { findEntered } from './workload-readiness.ts';
 import { type WorkloadFacts, workloadKeyOf, workloadOfViolation } from './workload-rows.ts';
 
-/** It is constant, so that a later grant adds to the same exceptions. */
+/** The default `reason` of the command's exceptions. It never varies, so a later run extends the same exceptions. */
 export const GRANT_REASON = 'shell commands that monitor mode recorded';
 
 type GrantFacts = NamespaceWorkloads &
   Pick<WorkloadFacts, 'name' | 'policies' | 'proposals' | 'areProposalsHidden'>;
 
-/** What the bulk grant does with the active violations of a policy. @param policy one of `facts.policies` */
+/**
+ * Returns the shell commands that `policy allow --from-violations -A` would allow or leave out for one policy.
+ * @param policy one of `facts.policies`
+ */
 export function listBulkGrants(
   facts: GrantFacts,
   policy: WorkloadPolicy,

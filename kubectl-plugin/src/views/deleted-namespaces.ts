@@ -1,4 +1,5 @@
-// A cluster policy keeps its exceptions when their namespace is deleted. No verdict covers them any more.
+// Finds the exceptions that `protect --ready-after` added for a namespace that has since been deleted. The cluster
+// policy keeps them, and no later run ends them, because it no longer checks the workloads there.
 import { isWaiting } from '@runtime-enforcer/api/policy/exceptions/waiting';
 import type { ClusterWorkloadPolicy } from '@runtime-enforcer/api/resources/cluster-workload-policy';
 import { describeWorkload } from '@runtime-enforcer/api/resources/workload';
@@ -6,13 +7,16 @@ import { pluginPrefix } from '../base/programs.ts';
 
 export interface LeftoverWaiting {
   readonly policy: string;
-  /** A clause. Not escaped. */
+  /** Describes the problem, without a final full stop. The caller must escape it. */
   readonly message: string;
-  /** Removes the waiting. */
+  /** The command that removes these exceptions. */
   readonly command: string;
 }
 
-/** One entry for each missing namespace in which something waits. @param namespaces all that exist */
+/**
+ * Returns an item for each deleted namespace in which the cluster policy still keeps workloads in monitor mode.
+ * @param namespaces the names of all existing namespaces
+ */
 export function findLeftoverWaiting(
   { metadata, spec }: ClusterWorkloadPolicy,
   namespaces: ReadonlySet<string>,

@@ -1,4 +1,5 @@
-// The warning with which every command that starts denying names the recorded shell commands that it will deny.
+// Builds the warning that lists the recorded shell commands which a change will begin to deny. All commands that start
+// denying print this warning.
 import { findNewlyDeniedCommands } from '@runtime-enforcer/api/advice/denied-commands';
 import { textOf } from '@runtime-enforcer/api/advice/suspicion';
 import { isReadable } from '@runtime-enforcer/api/resources/policy-outline';
@@ -9,10 +10,10 @@ import type { Warning } from '../base/terminal.ts';
 import { toShellCommandLine } from './shell-offer.ts';
 import { workloadOfViolation } from './workload-rows.ts';
 
-/** A policy with its violations, and the spec that it will have. */
+/** A stored policy with its violations, paired with the spec that it will have after a change. */
 export type PolicyChange = readonly [policy: WorkloadPolicy, next: WorkloadPolicySpec];
 
-/** Returns one warning, or none if no recorded shell command will be denied. Its lines are not escaped. */
+/** Returns a warning that lists the recorded shell commands that the changes will deny, if any. It is not escaped. */
 export function warnOfDeniedCommands(changes: readonly PolicyChange[]): Warning[] {
   const placesByCommand = new Map<string, Set<string>>();
   for (const [policy, next] of changes.filter(([each]) => isReadable(each))) {
@@ -25,7 +26,7 @@ export function warnOfDeniedCommands(changes: readonly PolicyChange[]): Warning[
   }
   if (placesByCommand.size === 0) return [];
 
-  // The commands that ran in the same containers share one heading.
+  // Print the shell commands that ran in the same containers under one heading.
   const details: Line[] = [];
   const byPlaces = Map.groupBy(placesByCommand, ([, places]) => [...places].sort().join(', '));
   for (const [places, commands] of byPlaces)

@@ -4,7 +4,7 @@ import { isFull } from '@runtime-enforcer/api/status/violations/violation-status
 import { clusterNowMs } from '../base/cluster-clock.ts';
 import { counted } from '../output/named.ts';
 
-/** A status without a violation for this long has displaced none for as long. */
+/** If a status has counted no violation for this long (a week), lists of violations stop warning that it is full. */
 const QUIET_MS = 7 * 24 * 3_600_000;
 
 interface ReportingPolicy {
@@ -12,7 +12,7 @@ interface ReportingPolicy {
   readonly status?: WorkloadPolicyStatus | undefined;
 }
 
-/** A warning for each policy whose status may not list all of its violations. */
+/** Returns a warning for each policy whose status is full, or recently had no room for some violations. */
 export function describeDisplaced(policies: readonly ReportingPolicy[], nowMs = clusterNowMs()): string[] {
   const warnings: string[] = [];
   for (const { metadata, status } of policies) {
@@ -32,7 +32,10 @@ export function describeDisplaced(policies: readonly ReportingPolicy[], nowMs = 
   return warnings;
 }
 
-/** For a view of the present. A change of rules needs {@link describeDisplaced}, because a rare exec can be missing. */
+/**
+ * Does the same as {@link describeDisplaced}, but only for policies with a violation in the last week. A command that
+ * changes rules must use `describeDisplaced`, because a rare exec may have been dropped longer ago.
+ */
 export function describeRecentlyDisplaced(
   policies: readonly ReportingPolicy[],
   nowMs = clusterNowMs(),

@@ -18,13 +18,15 @@ import { ignoreForbidden, listObjects, PODS } from '../cluster/objects.ts';
 import { findWorkloadOf, type PodOwners, readPodOwners } from '../cluster/pod-owners.ts';
 import { findAgents, listPolicies } from './protection-facts.ts';
 
-/** A container of an unfinished pod, under one of the policies that apply to it. */
+/**
+ * A container of an unfinished pod, paired with one policy that applies to it. Each further policy has its own pair.
+ */
 export interface CheckedContainer extends ExceptionSubject {
   readonly pod: Pod;
   readonly policy: WorkloadPolicy;
 }
 
-/** The policy that has an exception. */
+/** Identifies the policy or cluster policy that contains an exception. */
 export interface ExceptionHolder {
   readonly kind: 'ClusterWorkloadPolicy' | 'WorkloadPolicy';
   readonly policy: string;
@@ -37,7 +39,7 @@ export interface CoverageFacts {
   readonly productNamespaces?: ReadonlySet<string> | undefined;
 }
 
-/** By namespace. */
+/** The containers to which policies apply, grouped by namespace. */
 export type CheckedContainers = ReadonlyMap<string, readonly CheckedContainer[]>;
 
 export function listCheckedContainers(facts: CoverageFacts): CheckedContainers {
@@ -67,7 +69,10 @@ export function listCheckedContainers(facts: CoverageFacts): CheckedContainers {
   return result;
 }
 
-/** Reads one namespace, or all. Undefined if the user may not list pods or policies. */
+/**
+ * Lists the containers to which a policy applies, in one namespace or in all if `namespace` is undefined. Returns
+ * undefined if the user may not list pods or policies.
+ */
 export async function fetchCheckedContainers(
   client: ApiClient,
   namespace: string | undefined,
@@ -82,7 +87,7 @@ export async function fetchCheckedContainers(
   return listCheckedContainers({ pods, policies, owners, productNamespaces });
 }
 
-/** The containers that fit an exception now, whether it has ended or not. */
+/** Returns the existing containers that the scope of an exception matches. The exception's end time is ignored. */
 export function findCovered(
   containers: CheckedContainers,
   { kind, policy: name }: ExceptionHolder,

@@ -1,5 +1,6 @@
-// Gathers what the objects of a namespace show of a workload's origin. lib/api's narrow-scope.ts decides from that whether
-// an exception names the workload or its image.
+// Finds out what created a workload, such as an operator, from the objects of its namespace. From that, narrow-scope.ts
+// in lib/api decides whether an exception should name the workload, or its image because the workload's name will
+// change.
 import {
   findImageReason,
   type ImageReason,
@@ -32,11 +33,11 @@ type RecordedContainer = Pick<ViolationRecord, 'containerName' | 'image'>;
 type Placed = RecordedContainer & Pick<ViolationRecord, 'workloadKind' | 'workloadName'>;
 type WithReason<Exec> = Exec & Pick<PlacedContainer, 'imageReason'>;
 
-/** The origins of the workloads in one namespace. */
+/** Looks up how the workloads of one namespace are created, which shows whether their names will stay the same. */
 export class WorkloadOrigins {
   readonly #listed: NamespaceWorkloads;
   readonly #objects: ReadonlyMap<WorkloadKey, WorkloadObject>;
-  /** By `Kind/name`, and by the kind alone. Only a custom kind needs it. */
+  /** Whether the pods of a custom resource run only once, keyed by `Kind/name` and by `Kind`. Computed at first use. */
   #runsOnce: ReadonlyMap<string, boolean> | undefined;
 
   constructor(listed: NamespaceWorkloads) {
@@ -44,7 +45,11 @@ export class WorkloadOrigins {
     this.#objects = new Map(listed.workloads.map((each) => [each.key, each]));
   }
 
-  /** @param recorded its violations. They identify a revision whose Deployment was deleted. */
+  /**
+   * Returns what is known about how a workload is created.
+   * @param recorded the workload's violations. If its Deployment was deleted, their image shows whether an operator has
+   * generated a similar Deployment under another name.
+   */
   of({ kind, name }: WorkloadReference, recorded: readonly RecordedContainer[] = []): WorkloadOrigin {
     const key = `${kind}/${name}`;
     const object = this.#objects.get(key);
@@ -57,7 +62,7 @@ export class WorkloadOrigins {
     return { kind, runsOnce: this.#runsOnce.get(key) ?? this.#runsOnce.get(kind) };
   }
 
-  /** Adds what `narrowestScope` needs to cover the next run or revision too. */
+  /** Adds `imageReason` to an exec, which says why an exception for it should name the image and not the workload. */
   place<Exec extends Placed>(exec: Exec): WithReason<Exec> {
     const origin = this.of(toReference(exec), [exec]);
     return { ...exec, imageReason: findImageReason(origin, exec.containerName) };
@@ -73,7 +78,10 @@ export class WorkloadOrigins {
   }
 }
 
-/** For each controller, and for each kind: whether all of its pods end by themselves. */
+/**
+ * Returns whether all pods of an owner run only once, as those of a Job do. The keys are `Kind/name` for each owner of
+ * pods or Jobs, and `Kind` for all owners of that kind.
+ */
 function findRunsOnce({ pods = [], workloads }: NamespaceWorkloads): ReadonlyMap<string, boolean> {
   const runsOnce = new Map<string, boolean>();
   const note = ({ kind, name }: WorkloadReference, restartPolicy = 'Always'): void => {
@@ -89,7 +97,7 @@ function findRunsOnce({ pods = [], workloads }: NamespaceWorkloads): ReadonlyMap
   return runsOnce;
 }
 
-/** Reads only what the origins of these workloads depend on. What the user may not read counts as missing. */
+/** Reads only the objects that show how the `wanted` workloads are created. A forbidden object counts as missing. */
 export async function readOrigins(
   client: ApiClient,
   namespace: string,
@@ -113,7 +121,9 @@ export async function readOrigins(
   return new WorkloadOrigins({ workloads, pods });
 }
 
-/** {@link WorkloadOrigins.place} for a command that has not listed the namespace. */
+/**
+ * Adds `imageReason` to each exec as {@link WorkloadOrigins.place} does, and first reads the objects needed for that.
+ */
 export async function withImageReasons<Exec extends Placed>(
   client: ApiClient,
   namespace: string,

@@ -14,7 +14,9 @@ import { describeCovered, toShellCommandLine } from './shell-offer.ts';
 import { grantCommand } from './violation-remedies.ts';
 import { workloadOfViolation } from './workload-rows.ts';
 
-/** Each continues "Left out, because". They are printed in this order. */
+/**
+ * The reasons for not allowing a shell command, in the order of printing. Each follows the words "Left out, because".
+ */
 const REASONS: Readonly<Record<LeftCause, string>> = {
   suspected: 'the shell command may be an attack',
   intrusion: 'another shell command of the same program may be an attack',
@@ -39,7 +41,10 @@ const NO_PLACEHOLDER =
   'No placeholder can stand for the token here, so pass the token in an environment variable or a file.';
 const AS_CONSTANT = 'If the value is not a secret, allow the shell command with that exact value instead:';
 
-/** Returns one warning, or none if nothing is left out. Its lines are not escaped. @param reason for `--reason` */
+/**
+ * Returns a warning that lists the shell commands that were not allowed, if there are any. It is not escaped.
+ * @param reason the value of `--reason` in the suggested commands
+ */
 export function warnOfLeftCommands(grants: readonly BulkGrant[], reason: string): Note[] {
   const all = grants.flatMap((grant) => grant.left.map((left) => ({ grant, left })));
   const order = Object.keys(REASONS);
@@ -84,7 +89,10 @@ function describeEntry(grant: BulkGrant, left: LeftEntry, reason: string): Line[
   return [...lines, ...formatParagraphs(advice).map(indentLine)];
 }
 
-/** The command that allows a shell command without writing its token into the policy. Undefined if there is none. */
+/**
+ * Returns advice on allowing a shell command that contains a secret token, with a placeholder instead of the token.
+ * Returns undefined if no placeholder can be used there.
+ */
 export function adviseOnToken(
   grant: BulkGrant,
   { token }: LeftEntry,

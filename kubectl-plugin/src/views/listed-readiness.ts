@@ -1,5 +1,5 @@
-// The verdicts that `workloads`, `doctor` and the page show. They ask what the preview of `--ready-after` asks: whether
-// a workload is ready if its policy for all pods protects, and no workload waits.
+// Checks which workloads are ready for protect mode, for `workloads`, `doctor` and the browser page. The question is
+// the same as in the preview of `--ready-after`: what if the policy for all pods protected every workload now?
 import { managerOf, summarizePolicies } from '@runtime-enforcer/api/policy/applied-policies';
 import { toManagedPolicy } from '@runtime-enforcer/api/policy/cluster-policy';
 import { isWaiting } from '@runtime-enforcer/api/policy/exceptions/waiting';
@@ -17,7 +17,7 @@ import type { WorkloadKey } from './workload-pods.ts';
 import { type JudgedWorkload, judgeWorkloads, rulesSinceOf, withoutWaiting } from './workload-readiness.ts';
 import type { WorkloadFacts } from './workload-rows.ts';
 
-/** What a verdict needs beyond the objects of a namespace. */
+/** The facts from outside a namespace that are needed to check the readiness of its workloads. */
 export interface ReadinessContext {
   readonly clusterPolicies: readonly ClusterWorkloadPolicy[];
   /** The resources that the user may not list. */
@@ -26,14 +26,14 @@ export interface ReadinessContext {
 
 export interface NamedReadiness {
   readonly key: WorkloadKey;
-  /** Such as `Deployment shop/web`. Not escaped. */
+  /** The name of the workload in messages, such as `Deployment shop/web`. The caller must escape it. */
   readonly title: string;
   readonly policy: WorkloadPolicy;
   readonly judged: JudgedWorkload;
   readonly readiness: ListedReadiness;
 }
 
-/** Empty if the user may not list them. */
+/** Reads the cluster policies that the plugin can parse. The list is empty if the user may not list them. */
 export async function fetchClusterPolicies(client: ApiClient): Promise<ClusterWorkloadPolicy[]> {
   const objects = await listObjects(client, CLUSTER_POLICIES, undefined).catch(ignoreUnreadable);
   return (objects ?? []).map(orError(clusterPolicyOf)).filter(isParsed);
@@ -43,7 +43,11 @@ export function hasWaiting({ spec }: WorkloadPolicy): boolean {
   return spec.exceptions?.some(isWaiting) === true;
 }
 
-/** One verdict for each monitored workload. Of two policies, the one under which it waits counts, or else the cluster's. */
+/**
+ * Returns the readiness of each workload that a policy for all pods only monitors. If both the cluster and the
+ * namespace have such a policy, the one with an exception of `--ready-after` for the workload counts, or else the
+ * cluster's.
+ */
 export function listReadiness(facts: WorkloadFacts, context: ReadinessContext): NamedReadiness[] {
   const { clusterWide, namespaceWide } = summarizePolicies(facts.policies);
   const byTitle = new Map<string, NamedReadiness>();
@@ -59,7 +63,10 @@ export function listReadiness(facts: WorkloadFacts, context: ReadinessContext): 
   return [...byTitle.values()];
 }
 
-/** One line for each workload that waits and has no row, such as a Job that has ended. Not escaped. */
+/**
+ * Returns a line for each workload that `--ready-after` keeps in monitor mode but that the table does not list, such as
+ * a finished Job. The caller must escape the lines.
+ */
 export function describeAbsentWaiting(
   verdicts: readonly NamedReadiness[],
   rows: readonly WorkloadRow[],
@@ -85,7 +92,8 @@ function judgeUnder(
 ): NamedReadiness[] {
   const manager = managerOf(policy);
   const source = context.clusterPolicies.find(({ metadata }) => metadata.name === manager);
-  // An exception of the cluster policy can keep a whole namespace in monitor mode.
+  // Switch the cluster policy and copy it again, instead of only changing the mode of its copy. An exception of the
+  // cluster policy may keep this whole namespace in monitor mode.
   const switched =
     source && toManagedPolicy({ ...source, spec: { ...source.spec, mode: 'protect' } }, facts.name);
   const spec = switched?.spec ?? { ...policy.spec, mode: 'protect' as const };
@@ -111,7 +119,8 @@ function toListed(
   unread: readonly string[],
 ): ListedReadiness {
   const common = { observedSeconds: Math.floor(observedMs / 1_000), isWaiting: waiting.length > 0 };
-  // Without its pods, a workload only seems not to have started.
+  // With unreadable data, "ready" cannot be trusted. Nor can "cannot be checked" if the pods are unreadable, because
+  // the workload then only seems never to have started.
   const isDoubtful = verdict === 'ready' || (verdict === 'cannotBeJudged' && unread.includes('pods'));
   if (isDoubtful && unread.length > 0) {
     const reason = `no obstacle is known, but you cannot read ${unread.join(', ')}`;

@@ -1,5 +1,5 @@
-// The two branches that follow the evidence of a violation: "if this is an attack" and "if the workload needs it".
-// The adviser chooses; this module writes the sentences and the commands.
+// Writes the two kinds of advice that follow a violation: what to do if it is an attack, and what to do if the workload
+// needs the program. `advise` in lib/api chooses the rules to suggest, and this file words them as commands.
 import { type Advice, RECORDING_COST } from '@runtime-enforcer/api/advice/adviser';
 import { findApplied, listPrinted, type Place, withoutDoubted } from '@runtime-enforcer/api/advice/places';
 import type { ExecutablePath } from '@runtime-enforcer/api/paths/executable-path';
@@ -20,18 +20,19 @@ import { shortList } from '../output/named.ts';
 import { adviseOnAttack, type NamespacePods } from './attack-response.ts';
 import { fromViolationsCommand, adviseNow, optionCommand, policyOperand } from './violation-remedies.ts';
 
-/** `violations` prints a command for this many programs of a policy. */
+/** For each policy, `violations` prints a command for at most this many programs. */
 const MAX_OFFERED_PROGRAMS = 5;
 const NO_COMMAND = 'The plugin cannot suggest a command that allows this program.';
 
 const GRAVEST_FIRST = ['injection', 'droppedProgram', 'applicationShell', 'startedBySuspect'] as const;
 
-/** For a violation in a status. */
+/** The advice for a violation that is stored in a policy's status, and so has an ID. */
 export type StoredAdvice = Advice<ViolationRecord>;
 
 /**
- * Both branches for the evidence of one exec. The attack comes first if any of its records has a suspicion.
- * @param steps for its records; not empty
+ * Returns both kinds of advice for an exec: for an attack, and for a workload that needs the program. The advice for an
+ * attack comes first if any violation of the exec looks suspicious.
+ * @param steps the advice for each violation of the exec; must not be empty
  */
 export function toBranches(
   { records }: ViolationEvidence,
@@ -39,7 +40,7 @@ export function toBranches(
   need: readonly Paragraph[],
   pods: NamespacePods,
 ): Branch[] {
-  // An honest text after an injected one must not hide the injection.
+  // Use the most suspicious violation and not the latest, so a later harmless shell command cannot hide an injection.
   const gravest = findGravest(steps);
   const step = gravest ?? steps[0];
   const attack = { title: ATTACK_TITLE, advice: step ? adviseOnAttack(step, records, pods) : [] };
@@ -47,22 +48,22 @@ export function toBranches(
   return gravest === undefined ? [needed, attack] : [attack, needed];
 }
 
-/** The first of those with the gravest suspicion. Undefined if none has any. */
+/** Returns the violation that looks most like an attack, or undefined if none is suspicious. */
 export function findGravest<Step extends Pick<Advice, 'suspicion' | 'exec'>>(
   steps: readonly Step[],
 ): Step | undefined {
   for (const kind of GRAVEST_FIRST) {
     const own = steps.filter(({ suspicion }) => suspicion?.kind === kind);
-    // Many applications unpack libraries, which must not hide a dropped program.
+    // Prefer a program to a library. Many applications unpack libraries, and those must not hide an attacker's program.
     if (own.length > 0) return own.find(({ exec }) => exec.loadedAs !== 'Library') ?? own[0];
   }
   return undefined;
 }
 
 /**
- * The commands that let an exec pass all of its policies. Empty if one policy has none, because changing the others
- * would only weaken them.
- * @param twin the path that the kernel sees instead if a directory of the exec's path is a link
+ * Returns the commands that allow an exec, one for each policy that it violates. The list is empty if one policy has no
+ * such command, because changing only the others would weaken them and still not allow the exec.
+ * @param twin the path that the kernel sees if a directory is a symbolic link, such as `/usr/bin/id` for `/bin/id`
  */
 export function listAllowCommands(steps: readonly Advice[], place: Place, twin?: ExecutablePath): string[] {
   const commands = steps.flatMap((step) => {
@@ -74,7 +75,10 @@ export function listAllowCommands(steps: readonly Advice[], place: Place, twin?:
   return commands.length === steps.length ? commands : [];
 }
 
-/** @param commands from {@link listAllowCommands} */
+/**
+ * Returns the advice for a workload that needs the program: why each policy objects, and how to allow the program.
+ * @param commands the result of {@link listAllowCommands}
+ */
 export function adviseOnNeed(
   steps: readonly Advice[],
   place: Place,
@@ -91,7 +95,7 @@ export function adviseOnNeed(
   return [...causes, ...adviseOnRecording(steps, place), ...allowing, ...adviseOnDirectories(steps, place)];
 }
 
-/** The second option for libraries that a container wrote: one command for each directory. */
+/** Suggests allowing a whole directory of libraries that a container wrote, as an alternative to allowing each one. */
 export function adviseOnDirectories(steps: readonly Advice[], place: Place): Paragraph[] {
   const advice = steps.flatMap((step) =>
     listPrinted(step.options, place)
@@ -104,14 +108,14 @@ export function adviseOnDirectories(steps: readonly Advice[], place: Place): Par
   return joinEqualParagraphs(advice);
 }
 
-/** As in every sentence, a managed policy goes by the name of its cluster policy. */
+/** Names a policy in a message. The copy of a cluster policy is called by the name of the cluster policy. */
 function namePolicy(policy: WorkloadPolicy): string {
   const manager = managerOf(policy);
   if (manager === undefined) return `policy ${policy.metadata.name}`;
   return `cluster policy ${manager}${isTrial(policy) ? ' (trial)' : ''}`;
 }
 
-/** For the violations that lack their arguments, the commands that record them. */
+/** Returns the commands that start recording arguments, for the violations whose arguments were not recorded. */
 export function adviseOnRecording(steps: readonly Advice[], place: Place): Paragraph[] {
   const recordings = steps.flatMap((step) => {
     const option = listPrinted(step.options, place).find(({ kind }) => kind === 'record');
@@ -127,9 +131,9 @@ export function adviseOnRecording(steps: readonly Advice[], place: Place): Parag
 }
 
 /**
- * Known causes, and a command for each program that a list may print one for. The shells of an application have an offer
- * of their own.
- * @param offered the steps whose exec no other rule denies
+ * Returns the advice below a list of violations: their known causes, and commands that allow the unsuspicious programs.
+ * Shells that an application started are covered by shell-offer.ts instead.
+ * @param offered those of `steps` whose exec no other rule denies. Only they get a command that allows them.
  */
 export function adviseOnViolations(
   steps: readonly StoredAdvice[],
@@ -168,7 +172,8 @@ export function adviseOnViolations(
       text: `Init containers left ${listPaths(ofInit)}. To allow the files that init containers leave, as long as no other container changes them:`,
       commands: commandsFor(ofInit),
     });
-  // An injection can start any program, so no command allows two.
+  // Print a separate command for each program. An attacker may have started one of them, and it must not be allowed
+  // along with a harmless one.
   const programs = [...Map.groupBy(others, ({ exec }) => exec.executablePath)];
   for (const [path, some] of programs.slice(0, MAX_OFFERED_PROGRAMS)) {
     const isByIds = some.every(
@@ -187,7 +192,10 @@ export function adviseOnViolations(
   return advice;
 }
 
-/** An honest shell command can add to another one too. No command is printed, because a team may paste them all. */
+/**
+ * Warns of shell commands that extend a usual one, as `gzip a; id` extends `gzip a`. That may be harmless or an
+ * injection, so the advice has no ready command: users may paste all printed commands without reading them.
+ */
 function adviseOnAdditions(steps: readonly StoredAdvice[]): Paragraph[] {
   const additions = steps.filter(({ options }) => options[0]?.kind === 'injection');
   const policy = additions[0]?.policy;
@@ -212,7 +220,7 @@ function listPaths(steps: readonly Advice[]): string {
   return shortList([...new Set(steps.map(({ exec }) => exec.executablePath))], 'violations');
 }
 
-/** The violations whose exec is none of the blocking ones. */
+/** Removes the violations that have the same pod, container and executable as one of the violations in `blocking`. */
 export function withoutBlocked(
   violations: readonly ViolationRecord[],
   blocking: readonly ViolationRecord[],

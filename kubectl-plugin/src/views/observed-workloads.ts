@@ -1,5 +1,5 @@
-// The workloads of a namespace that protect mode can affect, each with all that is left of it. Unlike the rows of
-// `workloads`, these include the runs that have ended, because the next run will meet the same policy.
+// Lists the workloads of a namespace that protect mode can affect, each with its object, pods and violations. Unlike
+// the command `workloads`, it includes finished Jobs, because the next such Job will meet the same policy.
 import { isProductPod } from '@runtime-enforcer/api/policy/applied-policies';
 import { type ExceptionScope, exceptionsFor } from '@runtime-enforcer/api/policy/exceptions/exceptions';
 import { type Naming, namingOf } from '@runtime-enforcer/api/policy/exceptions/narrow-scope';
@@ -24,21 +24,21 @@ import {
   type WorkloadObject,
 } from './workload-pods.ts';
 
-/** The image has no tag. It is empty if its name is not known. */
+/** The name of a container and its image without a tag. The image is empty if it is not known. */
 export type ContainerImage = readonly [container: string, image: string];
 
 export interface WorkloadTraces {
   readonly key: WorkloadKey;
-  /** The name is empty for runs of which only the image is known. */
+  /** The kind and name of the workload. The name is empty for past Jobs or pods of which only the image is known. */
   readonly workload: PodWorkload;
   readonly naming: Naming;
   readonly object: WorkloadObject | undefined;
-  /** Includes the finished ones. */
+  /** The pods of the workload, including those that have finished. */
   readonly pods: readonly Pod[];
-  /** It still has its object, a Job or a pod. */
+  /** Whether a pod spec is known, from the workload's object, one of its Jobs or one of its pods. */
   readonly hasSpec: boolean;
   readonly records: readonly ViolationRecord[];
-  /** Without the debug containers of its pods. */
+  /** The containers of the workload with their images. Ephemeral containers in the pod specs are left out. */
   readonly containers: readonly ContainerImage[];
 }
 
@@ -47,7 +47,9 @@ interface Sources extends NamespaceWorkloads {
   readonly productNamespaces?: ReadonlySet<string> | undefined;
 }
 
-/** The workloads that have an object, a pod or one of the records. */
+/**
+ * Lists the workloads that have an object or a pod, or that one of the violations names, with what is known of each.
+ */
 export function listTraces(sources: Sources, allRecords: readonly ViolationRecord[]): WorkloadTraces[] {
   const owners = ownersIn(sources);
   const keysByPod = new Map<string, WorkloadKey>();
@@ -60,7 +62,8 @@ export function listTraces(sources: Sources, allRecords: readonly ViolationRecor
   const keys = new Set([...podsOf.keys(), ...sources.workloads.map(keyOfItsPods)]);
   const recordsOf = Map.groupBy(allRecords, ({ workloadKind, workloadName, podName }) => {
     const key = workloadKind && workloadName ? `${workloadKind}/${workloadName}` : `Pod/${podName}`;
-    // A node that has not read the owners of a pod yet derives the workload from the pod's name.
+    // An agent that has not yet read a pod's owners guesses the workload from the pod's name. So if the violation names
+    // an unknown workload, use the workload to which the pod really belongs.
     return keys.has(key) ? key : (keysByPod.get(podName) ?? key);
   });
 
@@ -81,7 +84,8 @@ export function listTraces(sources: Sources, allRecords: readonly ViolationRecor
     const workload = pods[0] === undefined ? parseWorkloadKey(key) : findWorkloadOf(pods[0], owners);
     const naming = namingOf(origins.of(workload, records));
     const hasSpec = specs.length > 0;
-    // No template shows an injected sidecar, and only a name that lasts covers it anyway.
+    // Without pods, only the violations show injected sidecars. They matter if exceptions must name the workload's
+    // images, whereas an exception that names the workload covers its sidecars anyway.
     const needsRecords = !hasSpec || (pods.length === 0 && naming !== 'lasting');
     const containers = listContainers(specs, needsRecords ? records : []);
     traces.push({ key, workload, naming, object, pods, hasSpec, records, containers });
@@ -89,7 +93,7 @@ export function listTraces(sources: Sources, allRecords: readonly ViolationRecor
   return traces;
 }
 
-/** Stands for a workload of which only an exception, or a note of lost evidence, is left. */
+/** Builds a stand-in for a workload that no longer exists, but is still named in an exception or in `lostEvidence`. */
 export function toAbsentTraces({ workload, image = '', container = '' }: ExceptionScope): WorkloadTraces {
   const reference = workload === undefined ? { kind: 'Job', name: '' } : fromExceptedWorkload(workload);
   return {
@@ -113,13 +117,18 @@ export function exceptionsOf(spec: WorkloadPolicySpec, { workload, containers }:
   ];
 }
 
-/** Whether its kind is one that the plugin lists, and the list lacks it. A run or a revision returns under another name. */
+/**
+ * Returns whether a workload is known to be deleted. That is never assumed for a custom resource, which is not listed,
+ * nor for a Job or a generated Deployment, which returns under another name.
+ */
 export function isDeleted({ workload, naming, object, pods }: WorkloadTraces): boolean {
   if (object !== undefined || pods.length > 0 || isTruncatedName(workload.name)) return false;
   return naming === 'lasting' && WORKLOADS.some(({ kind }) => kind === workload.kind);
 }
 
-/** Whether it is a run or a revision that has all of these containers, each with the same image. */
+/**
+ * Returns whether a workload has a changing name, as a Job does, and has all `wanted` containers with the same images.
+ */
 export function isOfFamily(
   { naming, containers }: WorkloadTraces,
   wanted: readonly ContainerImage[],
@@ -130,13 +139,14 @@ export function isOfFamily(
 }
 
 /**
- * The workload, and the other runs or revisions that stand for it. A run never stands for a revision, nor the reverse, but
- * both stand for an image of which nothing else is known.
+ * Returns the workload and those that count as the same workload under another name: other Jobs with the same images,
+ * or other generated Deployments with the same images. Jobs never count for Deployments, nor the reverse. Both count
+ * for a workload of which only the image is known.
  */
 export function familyOf(traces: WorkloadTraces, all: readonly WorkloadTraces[]): WorkloadTraces[] {
   const { workload, naming, object, pods, containers } = traces;
   if (naming === 'lasting' || containers.some(([, image]) => image === '')) return [traces];
-  // Only pods show all injected sidecars.
+  // Injected sidecars appear only in pods. So unless both workloads have pods, compare only the template's containers.
   const written = object === undefined ? containers : listContainers([object.template], []);
   const isRelative = (each: WorkloadTraces): boolean =>
     each !== traces &&
@@ -145,7 +155,7 @@ export function familyOf(traces: WorkloadTraces, all: readonly WorkloadTraces[])
   return [traces, ...all.filter(isRelative)];
 }
 
-/** The containers that its pod template lacks. */
+/** Returns the containers that the workload's pod template lacks, which are the injected sidecars. */
 export function listInjected({ object, containers }: WorkloadTraces): ContainerImage[] {
   if (object === undefined) return [];
   const written = containerNames(object.template);

@@ -1,5 +1,5 @@
-// Joins pods with their policies, agents and Events, and gives each pod its state. lib/api's `judgePod` makes the
-// decision.
+// Works out the state of each pod, such as protected or monitored, from its policies, its node's agent and its Events.
+// This file collects the facts, and `judgePod` in lib/api makes the decision.
 import {
   type ExclusionReason,
   findPlatformExclusion,
@@ -37,50 +37,55 @@ export interface JudgedPod extends PodVerdict {
   readonly nodeName: string;
   readonly workloadKind: string;
   readonly workloadName: string;
-  /** The policy that it names, or else the first that applies. */
+  /** The policy in the pod's label, or else the first policy that applies to the pod. */
   readonly policyName: string;
   readonly policy: WorkloadPolicy | undefined;
   readonly enforcement: Enforcement;
-  /** It names a policy, or one applies to it. */
+  /** Whether the pod names a policy in its label, or a policy applies to the pod without that. */
   readonly isBound: boolean;
-  /** When its opening ends (RFC 3339). */
+  /** The time at which the pod's temporary monitor mode ends, if it has one (RFC 3339). */
   readonly openUntil?: string | undefined;
 }
 
 /**
- * `enforced`: the node has a ready agent and reports no error for the policy. `notEnforced`: a known cause
- * prevents it, or the node has not confirmed it. `finished`: the pod has terminated. `pending`: the pod is not scheduled.
+ * Says whether a pod's node enforces its policies.
+ * - `enforced`: the node has a ready agent and reports no error for the policy.
+ * - `notEnforced`: a known cause prevents it, or the node has not confirmed the policy.
+ * - `finished`: the pod has terminated.
+ * - `pending`: the pod is not scheduled yet.
  */
 export type Enforcement =
   | { readonly state: 'enforced' | 'finished' | 'pending' }
   | { readonly state: 'notEnforced'; readonly why: string };
 
 export interface AgentFacts {
-  /** Nodes with a ready agent; undefined where the agents could not be listed. */
+  /** The names of the nodes with a ready agent, or undefined if the agents could not be listed. */
   readonly agentNodes: ReadonlySet<string> | undefined;
-  /** Nodes with an agent, ready or not. */
+  /** The names of the nodes that have an agent, whether it is ready or not. */
   readonly installedNodes?: ReadonlySet<string> | undefined;
-  /** Why the statuses of all policies may be out of date. */
+  /**
+   * Set if the statuses of all policies may be out of date, for example because no controller is ready. It says why.
+   */
   readonly outage?: string | undefined;
-  /** The namespaces of the agents. */
+  /** The namespaces in which the agents run. They identify Runtime Enforcer's own pods, which are exempt. */
   readonly productNamespaces?: ReadonlySet<string> | undefined;
 }
 
 export interface ProtectionFacts extends AgentFacts {
   readonly pods: readonly Pod[];
   readonly owners?: PodOwners | undefined;
-  /** By `namespace/name`. */
+  /** The policies, keyed by `namespace/name`. */
   readonly policies: ReadonlyMap<string, WorkloadPolicy>;
-  /** The latest Event for each container; undefined where Events could not be listed. */
+  /** The latest Event that an agent wrote for each container, or undefined if Events could not be listed. */
   readonly containerEvents?: readonly ContainerEvent[] | undefined;
 }
 
-/** Evaluates every pod that names a policy or has one applied to it, in input order. */
+/** Returns the state of each pod that names a policy or to which a policy applies, in the order of `facts.pods`. */
 export function podProtections(facts: ProtectionFacts): readonly JudgedPod[] {
   return judgePods(facts).filter(({ isBound }) => isBound);
 }
 
-/** Evaluates every pod, in input order. */
+/** Returns the state of every pod, including those without a policy, in the order of `facts.pods`. */
 export function judgePods(facts: ProtectionFacts): readonly JudgedPod[] {
   const { pods, policies, agentNodes, productNamespaces = new Set(), containerEvents, outage } = facts;
   const byNamespace = Map.groupBy(policies.values(), ({ metadata }) => metadata.namespace);
@@ -150,14 +155,16 @@ export function judgePods(facts: ProtectionFacts): readonly JudgedPod[] {
 }
 
 /**
- * The platform without agents that a pod or template demands. The author of a pod controls it, so it counts only for a
- * pod without a node, and only to lower its state.
+ * Returns the platform without agents, such as Windows, that a pod spec asks for, if any. The pod's author controls
+ * this, so it is used only for a pod without a node, and only to report the pod as less protected.
  */
 export function findSelectedExclusion({ spec }: Pod): ExclusionReason | undefined {
   return spec?.os?.name === 'windows' ? 'Windows' : findPlatformExclusion(textsOf(spec?.nodeSelector));
 }
 
-/** The names of the policies that a pod uses. The one that it names counts even if it is missing. */
+/**
+ * Returns the names of the policies that apply to a pod, including the one in its label even if that does not exist.
+ */
 export function policyNamesOf({ policyName, policies }: JudgedPod): readonly string[] {
   return [...new Set([policyName, ...policies.map(({ policy }) => policy.metadata.name)])].filter(Boolean);
 }
@@ -174,14 +181,16 @@ export function countPodsByPolicy(pods: readonly JudgedPod[]): ReadonlyMap<Polic
   return counts;
 }
 
-/** The agent's message if it reports that a container runs unchecked. */
+/**
+ * Returns the message of the agent's Event which says that this container runs unchecked, if there is such an Event.
+ */
 export function uncheckedReason(pod: Pod, container: string, events: readonly ContainerEvent[] = []) {
   return eventsOfPod(pod.metadata, pod.spec?.nodeName, events).find(
     (event) => event.fieldPath === containerFieldPath(container) && isUnchecked(event),
   )?.message;
 }
 
-/** A clause for each container of the pods that started unchecked although its policy existed. */
+/** Describes each container of these pods that ran unchecked at its start, although its policy already existed. */
 export function describeUncheckedStarts(
   pods: readonly Pod[],
   events: readonly ContainerEvent[] = [],

@@ -11,24 +11,27 @@ import { type InitSpec, readInitLayout } from '@runtime-enforcer/api/policy/init
 import { listOf, numberOf, textOf, type Unchecked, unchecked } from '../base/kube-types.ts';
 
 const EXECUTE_BITS = 0o111;
-/** `INIT_MOUNTS_MAX` of bpf/abi.h. */
+/** The most mounts of one container that `initFiles` can cover. It must equal `INIT_MOUNTS_MAX` in bpf/abi.h. */
 export const MAX_INIT_MOUNTS = 32;
 
 export interface VolumeMount {
   readonly container: string;
   readonly volume: string;
-  /** Absolute, without a final slash. */
+  /** The absolute path of the mount in the container, without a final slash. */
   readonly path: string;
-  /** The mount can be a single file. */
+  /** Whether the mount has a `subPath` or `subPathExpr`, in which case it may be a single file. */
   readonly hasSubPath: boolean;
-  /** `scripts` and `data`: a read-only ConfigMap, Secret or projected volume, with and without an execute bit. */
+  /**
+   * What the volume holds. A ConfigMap, Secret or projected volume counts as `scripts` if a file mode has an execute
+   * bit, and otherwise as `data`. All other volumes are `other`.
+   */
   readonly content: 'scripts' | 'data' | 'other';
   readonly isWritable: boolean;
-  /** It has the host's /proc, through which a container can enter the host's namespaces. */
+  /** Whether the mount exposes the host's /proc, through which a container can enter the host's namespaces. */
   readonly hasHostProcesses: boolean;
-  /** The container can write to its files through no mount, so `readOnlyVolumes: Allow` applies. */
+  /** Whether none of the container's mounts can write these files, so that `readOnlyVolumes: Allow` applies. */
   readonly isReadOnly: boolean;
-  /** Another container of the pod can write to its files. */
+  /** Whether another container of the pod can write the files of this mount. */
   readonly hasOtherWriter: boolean;
 }
 
@@ -36,7 +39,7 @@ export function volumeMounts(podSpec: unknown): readonly VolumeMount[] {
   const volumes = new Map(listOf(unchecked<V1PodSpec>(podSpec).volumes).map((each) => [each.name, each]));
   const mounts = [...containersOf(podSpec)].flatMap(([container, spec]) =>
     listOf(unchecked<V1Container>(spec).volumeMounts).map((mount) => {
-      // The template of a StatefulSet has no volumes for its `volumeClaimTemplates`.
+      // A StatefulSet's template mounts its `volumeClaimTemplates` without listing them as volumes, so allow for that.
       const volume = volumes.get(mount.name) ?? { name: textOf(mount.name) };
       const source = volume.configMap ?? volume.secret ?? volume.projected ?? undefined;
       let content: VolumeMount['content'] = 'other';
@@ -71,13 +74,18 @@ export function isAlwaysReadOnly(volume: Unchecked<V1Volume>): boolean {
   );
 }
 
-/** Names the files of a volume as a path. Two volumes can have the same claim or directory of the host. */
+/**
+ * Returns a path-like key for the storage behind a volume, such as `claim/data`. Two volumes can share a claim or a
+ * directory of the host, so their names do not show whether they hold the same files.
+ */
 function storageOf({ name, hostPath, persistentVolumeClaim: claim }: Unchecked<V1Volume>): string {
   if (hostPath) return `host/${textOf(hostPath.path)}`;
   return claim ? `claim/${textOf(claim.claimName)}` : `volume/${textOf(name)}`;
 }
 
-/** The innermost mount of a container that holds a path, in any of its {@link kernelPaths}. */
+/**
+ * Returns the innermost volume mount of a container that contains `path`. Usual symbolic links such as /bin count too.
+ */
 export function mountOf(podSpec: unknown, container: string, path: string): VolumeMount | undefined {
   const resolved = resolveUsualLinks(path);
   return volumeMounts(podSpec)
@@ -85,12 +93,15 @@ export function mountOf(podSpec: unknown, container: string, path: string): Volu
     .sort((one, other) => resolveUsualLinks(other.path).length - resolveUsualLinks(one.path).length)[0];
 }
 
-/** The paths that the kernel can report for a path of a pod spec. Only the image decides which. */
+/**
+ * Returns the paths that the kernel may report for a path in a pod spec, such as `/bin/sh` and `/usr/bin/sh`. Which one
+ * it reports depends on the symbolic links in the image.
+ */
 export function kernelPaths(path: string): readonly string[] {
   return [...new Set([path, resolveUsualLinks(path)])];
 }
 
-/** The kernel reports resolved paths, and most images make these directories symbolic links. */
+/** Resolves the directories that are symbolic links in most images, such as /bin to /usr/bin, as the kernel would. */
 function resolveUsualLinks(path: string): string {
   return path.replace(/^\/var\/run(?=\/|$)/, '/run').replace(/^\/(s?bin|lib|lib64)(?=\/|$)/, '/usr/$1');
 }
@@ -107,8 +118,11 @@ export function isWithin(path: string, directory: string): boolean {
 }
 
 /**
- * `left`: by the spec, the files of the volume are those that `initFiles: Allow` allows.
- * `tooMany`: the container has more such mounts than the kernel holds, and its runtime decides which come first.
+ * Says whether `initFiles: Allow` covers a volume that an init container fills, judging by the pod spec.
+ * - `left`: it does.
+ * - `inMemory`: it does not, because the emptyDir is not on disk.
+ * - `tooMany`: it may not, because the kernel holds only some of the container's mounts, in the runtime's order.
+ * - `afterSidecar`: it does not, because a sidecar can write the volume before the init containers have filled it.
  */
 export type InitFilling =
   | { readonly kind: 'left' | 'inMemory' | 'tooMany' }
@@ -118,7 +132,10 @@ export interface FillingSpec extends InitSpec {
   readonly containers?: InitSpec['initContainers'];
 }
 
-/** Undefined unless the volume is an `emptyDir` that an init container can write before the mount's container starts. */
+/**
+ * Returns whether `initFiles: Allow` would cover the files of a mount, or why not. Returns undefined unless the volume
+ * is an `emptyDir` that an init container can write before the mount's container starts.
+ */
 export function findInitFilling(
   podSpec: FillingSpec | undefined,
   { container, volume }: Pick<VolumeMount, 'container' | 'volume'>,

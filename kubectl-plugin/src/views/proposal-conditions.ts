@@ -9,7 +9,7 @@ import type { ContainerConditions } from '@runtime-enforcer/api/learning/propose
 import { formatCommand } from '@runtime-enforcer/api/resources/allowed-command';
 import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
 
-/** The lines that show who runs what in a container. Empty without callers. */
+/** Draws the tree of which program started which in a container. Empty if learning has recorded no callers. */
 export function treeNotes(container: ContainerConditions): readonly string[] {
   const { containerName, tree } = container;
   const parts = (Object.keys(TREE_TITLES) as (keyof typeof tree)[]).filter((part) => tree[part].length > 0);
@@ -47,7 +47,7 @@ function describeNode({ executablePath, commands, interpreter, keepsRunning }: P
   return words.join(' ');
 }
 
-/** What `--restrict` would make of a container. Empty without callers. */
+/** Describes the effect that `--restrict` would have on a container. Empty if learning has recorded no callers. */
 export function restrictionNotes(container: ContainerConditions): readonly string[] {
   if (!hasTree(container)) return [];
   return [
@@ -61,7 +61,7 @@ function hasTree({ tree }: ContainerConditions): boolean {
   return [tree.startUp, tree.probes, tree.application].some((nodes) => nodes.length > 0);
 }
 
-/** The programs that these start, directly or not. */
+/** Returns the paths of the programs that the given programs start, directly or indirectly. */
 export function descendantsOf(nodes: readonly ProgramNode[]): readonly string[] {
   return nodes.flatMap(({ children }) => [
     ...children.map((each) => each.executablePath),

@@ -1,4 +1,4 @@
-// The findings that `proposal review`, `promote` and `doctor` share. All texts are safe to print.
+// Describes what `proposal review`, `promote` and `doctor` find in a proposal. All lines are safe to print.
 import type { Call } from '@runtime-enforcer/api/learning/call-graph';
 import { dangerOf } from '@runtime-enforcer/api/policy/dangerous-executables';
 import { withDraftedCalls } from '@runtime-enforcer/api/learning/drafted-calls';
@@ -15,7 +15,7 @@ import { proposalOf } from '../cluster/objects.ts';
 import { counted } from '../output/named.ts';
 import { editProposal, type RuleChange } from '../rules/rule-edits.ts';
 
-/** One line for each reason why some of the paths are dangerous to allow, with a source. */
+/** Explains why some of the paths are dangerous to allow, in one line for each kind of danger, with a source. */
 export function dangerNotes(paths: readonly string[]): readonly string[] {
   return groupsOf(new Set(paths), (path) => dangerOf(path)?.class).flatMap(([first, ...others]) => {
     const danger = dangerOf(first);
@@ -38,20 +38,25 @@ export function coverageNotes(containers: readonly ContainerCoverage[]): readonl
   ]);
 }
 
-/** Whether learning has seen several paths for a suggested pattern. The next one would then be denied without it. */
+/**
+ * Returns whether learning has seen several paths that match a suggested pattern. The path then seems to vary, and the
+ * next one would be denied without the pattern.
+ */
 export function hasVaried({ replaces = [] }: ReviewedPattern): boolean {
   return replaces.length > 1;
 }
 
 /** The changes that `--add-draft`, `--hook-commands` and `--patterns` make to a proposal. */
 export interface Amendments {
-  /** Such as "/usr/bin/sleep to container web". */
+  /** Describes each thing that is added, such as "/usr/bin/sleep to container web". */
   readonly added: readonly string[];
-  /** Makes the same changes in any version of the proposal. */
+  /** Applies the changes to a proposal. It also works on a newer version of the proposal, as after a conflict. */
   readonly apply: (object: KubeObject) => KubeObject;
 }
 
-/** The paths that only the draft of a container has, and who starts its restricted programs. */
+/**
+ * The paths that analyzing a container's image found and the proposal lacks, with the calls that the analysis found.
+ */
 export interface DraftAddition {
   readonly container: string;
   readonly paths: readonly ExecutablePath[];

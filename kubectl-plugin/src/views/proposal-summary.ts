@@ -9,9 +9,8 @@ import { statusErrorOf } from '../cluster/objects.ts';
 import { descendantsOf } from './proposal-conditions.ts';
 
 /**
- * The findings of `proposal review` in a few words each. A proposal with any needs a look.
- *
- * @param podSpec of its workload, if that is known
+ * Summarizes the findings of `proposal review` in a few words each. A proposal with any finding should be reviewed.
+ * @param podSpec the pod spec of the proposal's workload, if it is known
  */
 export function summarizeProposal(proposal: WorkloadPolicyProposal, podSpec: unknown) {
   if (statusErrorOf(proposal) !== undefined) return { gaps: ['unreadable status'], concerns: [] };
@@ -26,8 +25,8 @@ export function summarizeProposal(proposal: WorkloadPolicyProposal, podSpec: unk
   const trees = new Map(
     proposeConditions(proposal, podSpec).map(({ containerName, tree }) => [containerName, tree]),
   );
-  // Nearly every container starts through a shell or is an interpreter. Such a program is a concern only if the application
-  // or a person started it.
+  // Nearly every container starts through a shell or runs an interpreter. So such a program is a concern only if the
+  // application started it, or a person did through `kubectl exec`.
   const isUsual = ({ containerName, executablePath, concerns }: ReviewedPath): boolean => {
     const application = trees.get(containerName)?.application ?? [];
     if (concerns.includes('interactive')) return false;
@@ -44,9 +43,9 @@ export function summarizeProposal(proposal: WorkloadPolicyProposal, podSpec: unk
     .map((each) => CONCERN_TEXTS[each]);
   if (ruleWarnings(proposal, patterns).length > 0) concerns.push('broad rule');
   return {
-    /** What learning may have missed. */
+    /** The signs that learning may have missed programs. */
     gaps,
-    /** Where the proposal may allow too much. */
+    /** The signs that the proposal may allow too much. */
     concerns,
   };
 }

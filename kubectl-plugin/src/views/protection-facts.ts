@@ -38,7 +38,10 @@ import { listWorkloads } from './workload-pods.ts';
 import type { WorkloadFacts } from './workload-rows.ts';
 import { readPodOwners } from '../cluster/pod-owners.ts';
 
-/** Fetches pods, policies, agents and Events. `note` receives an outage, and the `unreadable` policies and statuses. */
+/**
+ * Reads the pods, policies, agents and Events from which the states of pods follow. `note` receives a message if the
+ * statuses may be out of date, and one for each policy or status that cannot be parsed; `unreadable` counts those.
+ */
 export async function fetchProtectionFacts(
   { client }: Connection,
   namespace: string | undefined,
@@ -58,7 +61,7 @@ export async function fetchProtectionFacts(
   return { pods, owners, policies, ...agents, containerEvents, unreadable: unreadable.length };
 }
 
-/** How many pods use each policy. Undefined if listing pods or policies is forbidden. */
+/** Counts the pods that use each policy. Returns undefined if the user may not list pods or policies. */
 export async function fetchPodCounts(
   client: Connection['client'],
   namespace: string | undefined,
@@ -75,27 +78,30 @@ export async function fetchPodCounts(
   return pods && countPodsByPolicy(podProtections({ pods, policies, ...agents }));
 }
 
-/** The label selector for pods that can have one of these policies. Some policies also bind pods without the label. */
+/**
+ * Returns a label selector for the pods to which these policies may apply. Returns undefined, which selects all pods,
+ * if one of the policies also applies to pods without the policy label.
+ */
 export function boundPodSelector(policies: Iterable<WorkloadPolicy>): string | undefined {
   return [...policies].some(isImplicit) ? undefined : POLICY_LABEL;
 }
 
-/** Every policy by `namespace/name`. One that cannot be read is an outline. */
+/** Parses policies into a map by `namespace/name`. An unparsable policy stays in the map, marked as `unreadable`. */
 export function parsePolicies(objects: readonly KubeObject[]): ReadonlyMap<string, WorkloadPolicy> {
   return new Map(objects.map((object) => [objectKey(object), policyOrOutlineOf(object)]));
 }
 
-/** Includes the outlines of those that cannot be read. */
+/** Lists and parses policies. A policy that cannot be parsed is included too, marked as `unreadable`. */
 export async function listPolicies(client: ApiClient, namespace: string | undefined, selector?: string) {
   return (await listObjects(client, POLICIES, namespace, selector)).map(policyOrOutlineOf);
 }
 
-/** The managed policies of a cluster policy, in one namespace or in all. Undefined if the user may not list them. */
+/** Lists the copies of a cluster policy, in one namespace or in all. Undefined if the user may not list them. */
 export async function listCopies(client: ApiClient, name: string, namespace?: string) {
   return await listPolicies(client, namespace, `${CLUSTER_POLICY_LABEL}=${name}`).catch(ignoreForbidden);
 }
 
-/** Makes a parser return its error. */
+/** Wraps a parser so that it returns its error instead of throwing it. */
 export function orError<Value>(parse: (object: KubeObject) => Value): (object: KubeObject) => Value | Error {
   return (object) => {
     try {
@@ -110,7 +116,7 @@ export function isParsed<Value>(value: Value | Error): value is Value {
   return !(value instanceof Error);
 }
 
-/** Why objects, or their statuses, cannot be read. */
+/** Collects the errors of those parsed objects whose spec or status could not be read. */
 export function errorsOf(results: readonly (object | Error)[]): readonly Error[] {
   return results.flatMap((each) =>
     each instanceof Error ? each : (specErrorOf(each) ?? statusErrorOf(each) ?? []),
@@ -129,7 +135,9 @@ export async function findContainerEvents(
   return events && toContainerEvents(events.objects as Event[]);
 }
 
-/** Where agents run, and whether statuses are current. Nothing is known if listing pods is forbidden. */
+/**
+ * Finds out where agents run, and whether policy statuses are current. All fields are unset if pods may not be listed.
+ */
 export async function findAgents(client: Connection['client']): Promise<AgentFacts> {
   return toAgentFacts(await findComponents(client).catch(ignoreForbidden));
 }
@@ -144,7 +152,10 @@ export function toAgentFacts(components: Components | undefined): AgentFacts {
   };
 }
 
-/** Reads one namespace, or all if it is undefined. `note` receives each object or status that cannot be read. */
+/**
+ * Reads the workloads, pods, policies, proposals and Events of one namespace, or of all if `namespace` is undefined.
+ * `note` receives a message for each object or status that cannot be parsed.
+ */
 export async function fetchWorkloadFacts(
   client: ApiClient,
   namespace: string | undefined,
@@ -158,7 +169,7 @@ export async function fetchWorkloadFacts(
     for (const error of errorsOf(results)) note(reportError(error).text);
     return Map.groupBy(results.filter(isParsed), ({ metadata }) => metadata.namespace);
   };
-  // Parsing overlaps with the wait for the other lists.
+  // Parse each list as soon as it arrives, while the other requests are still under way.
   const [policiesIn, proposalsIn, listed, agents, events] = await Promise.all([
     listObjects(client, POLICIES, namespace).then((objects) => byNamespace(objects, policyOrOutlineOf)),
     listObjects(client, PROPOSALS, namespace).then(
@@ -187,7 +198,10 @@ export async function fetchWorkloadFacts(
   };
 }
 
-/** The policies of a policy's namespace, as far as the user may list them. Another one can have the shell that started a program. */
+/**
+ * Lists all policies in a policy's namespace, or only that policy if listing is forbidden. Advice needs the others,
+ * because the shell that started a program may be a violation of another policy.
+ */
 export async function listNeighbours(
   client: ApiClient,
   policy: WorkloadPolicy,
@@ -195,7 +209,7 @@ export async function listNeighbours(
   return (await listPolicies(client, policy.metadata.namespace).catch(ignoreForbidden)) ?? [policy];
 }
 
-/** Undefined if the user may not list pods. */
+/** Returns the pods of a namespace by name, or undefined if the user may not list pods. */
 export async function listPodsByName(client: ApiClient, namespace: string) {
   const pods = await listObjects(client, PODS, namespace).catch(ignoreForbidden);
   return pods && new Map(pods.map((pod) => [pod.metadata.name, pod]));

@@ -1,5 +1,5 @@
-// The commands that repair a release whose shell commands are denied: switch the workload to monitor mode for a limited
-// time, record its shell commands, allow them, and return to protect mode.
+// Suggests the steps for a new version of a workload whose shell commands are denied: switch the workload to monitor
+// mode for a limited time, record its shell commands, allow them, and return to protect mode.
 import { type Advice, RECORDING_COST } from '@runtime-enforcer/api/advice/adviser';
 import {
   beganWithRelease,
@@ -32,12 +32,13 @@ import { workloadOperand } from '../rules/policy-exceptions.ts';
 import { hasRollouts } from './rollout-progress.ts';
 import { grantCommand, policyOperand } from './violation-remedies.ts';
 
-/** Long enough for a review and a sync. */
+/** The suggested time in monitor mode. It is long enough to review the shell commands and to sync them from git. */
 const OPENING_TIME = '2h';
 
 /**
- * Opens a workload in one policy, or closes it with the time `0`. Unlike `unprotect`, it accepts an absent workload.
- * @param policy an operand, such as `cwp/only-images`
+ * Returns the command that switches a workload to monitor mode in one policy for `time`, or ends that if `time` is `0`.
+ * Unlike `unprotect`, the command also accepts a workload that does not exist.
+ * @param policy the policy's name as commands take it, such as `cwp/only-images`
  */
 export function monitorCommand(
   policy: string,
@@ -49,15 +50,16 @@ export function monitorCommand(
   return `${pluginPrefix()} policy monitor ${words.map(shellWord).join(' ')}`;
 }
 
-/** Records the arguments in all containers of a workload. */
+/** Returns the command that records the arguments of violations in all containers of a workload, for `time`. */
 export function recordingCommand(policy: WorkloadPolicy, workload: WorkloadReference, time: string): string {
   const command = grantCommand(policy, OTHER_CONTAINERS, { violationArguments: 'Record' }, { workload });
   return `${command} --for ${shellWord(time)} --wait`;
 }
 
 /**
- * For each workload whose denied shells began with a release, the way that needs no further failed rollout.
- * @param steps of one namespace
+ * Returns repair steps for each workload whose shells began to be denied right after it rolled out a new version. The
+ * steps use monitor mode, so that finding its shell commands takes no further failed rollout.
+ * @param steps the advice for violations of one namespace
  */
 export async function adviseOnReleases(
   client: ApiClient,
@@ -78,7 +80,7 @@ export async function adviseOnReleases(
 }
 
 /**
- * For advice that is printed together with the steps for a release, which replace the usual recording. A recording in
+ * Removes the usual suggestion to record arguments, for use beside the steps of {@link adviseOnReleases}. Recording in
  * protect mode would mark the first shell command as denied, and `policy allow` would then leave that command out.
  */
 export function withoutRecording<Step extends Advice>(step: Step): Step {
@@ -87,7 +89,10 @@ export function withoutRecording<Step extends Advice>(step: Step): Step {
 
 type NamespaceHistory = (workload: WorkloadReference) => WorkloadHistory;
 
-/** A user who may not list the pods gets no revisions, because a denial in an older pod would not be seen. */
+/**
+ * Reads when the workloads of a namespace rolled out new versions, and when their pods were created. If the user may
+ * not list pods, no versions are returned, because a denial in a pod of an older version could not be recognized.
+ */
 async function readHistory(client: ApiClient, namespace: string): Promise<NamespaceHistory> {
   const pods = await listObjects(client, PODS, namespace).catch(ignoreForbidden);
   const podsMs = new Map(pods?.map((pod) => [pod.metadata.name, createdMsOf(pod)]));
@@ -110,7 +115,10 @@ async function readHistory(client: ApiClient, namespace: string): Promise<Namesp
   });
 }
 
-/** A CronJob stores no revisions. Its release shows in the Job whose images differ from those of the previous Job. */
+/**
+ * Returns the Jobs whose images differ from those of their owner's previous Job. A CronJob stores no revisions, so this
+ * is how its new versions are recognized.
+ */
 function findRunsWithNewImage(jobs: readonly KubeObject[]): KubeObject[] {
   const found: KubeObject[] = [];
   const imagesByOwner = new Map<string, string>();
@@ -127,7 +135,10 @@ function createdMsOf({ metadata }: KubeObject): number {
   return Date.parse(String(metadata['creationTimestamp']));
 }
 
-/** Monitor mode comes before the recording, because `policy allow` leaves out a command that was recorded as denied. */
+/**
+ * Returns the four steps that repair the workload. Monitor mode must come before the recording, because `policy allow`
+ * leaves out a shell command that was recorded as denied.
+ */
 function describeWay(policy: WorkloadPolicy, workload: WorkloadReference): Paragraph[] {
   const { namespace } = policy.metadata;
   const operand = workloadOperand(workload);
@@ -151,7 +162,7 @@ function describeWay(policy: WorkloadPolicy, workload: WorkloadReference): Parag
       commands: resource !== undefined && hasRollouts(resource) ? [restart] : [],
     },
     {
-      // With --wait, it would fail when a sync takes the grant back before the commit.
+      // This command has no `--wait`, because that would fail if a sync from git removed the exception before step 4.
       text: '3. Review the recorded shell commands, and allow them:',
       commands: [
         `${pluginPrefix()} policy allow ${managerOf(policy) ?? ''} ns/${namespace} --from-violations`,
@@ -164,7 +175,10 @@ function describeWay(policy: WorkloadPolicy, workload: WorkloadReference): Parag
   ];
 }
 
-/** After a grant, the commands that close the alerts of the starts from before the recording. */
+/**
+ * Suggests acknowledging the shells that were denied before arguments were recorded. Allowing the recorded shell
+ * commands does not resolve those violations, so their alerts would keep firing.
+ */
 export function adviseOnLeftAlerts(granted: readonly GrantedPlace[]): Paragraph[] {
   const commands: string[] = [];
   for (const [policy, places] of Map.groupBy(granted, (place) => place.policy)) {

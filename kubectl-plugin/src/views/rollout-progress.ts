@@ -9,13 +9,15 @@ const OTHER_DEFAULTS = { maxSurge: 0, maxUnavailable: 1 };
 
 export interface RolloutProgress {
   readonly total: number;
-  /** Updated pods, minus the old pods that remain. */
+  /**
+   * The number of updated pods minus the old pods that still exist, so it reaches `total` only when no old pod is left.
+   */
   readonly updated: number;
   readonly available: number;
   readonly isDone: boolean;
-  /** Its controller has written a status at least once. */
+  /** Whether the workload's controller has written a status at least once. */
   readonly isReported: boolean;
-  /** A Deployment has exceeded its progress deadline. */
+  /** Whether the workload is a Deployment that has exceeded its progress deadline. */
   readonly hasFailed: boolean;
 }
 
@@ -26,7 +28,7 @@ export function hasRollouts({ kind }: Pick<WorkloadResource, 'kind'>): boolean {
 
 interface PodCounts {
   readonly wanted: number;
-  /** With the template that the controller has last observed. */
+  /** The number of pods that have the latest pod template that the workload's controller has seen. */
   readonly current: number;
   readonly old: number;
   readonly available: number;
@@ -54,7 +56,7 @@ function podCountsOf({ spec, status }: Workload, kind: string): PodCounts {
   };
 }
 
-/** Follows the rules of `kubectl rollout status`. */
+/** Returns how far the rollout of a workload has come, by the same rules as `kubectl rollout status`. */
 export function progressOf(object: Workload, { kind }: WorkloadResource): RolloutProgress {
   const { wanted: total, current, old, available } = podCountsOf(object, kind);
   const observedGeneration = countOf(object.status?.observedGeneration);
@@ -71,7 +73,10 @@ export function progressOf(object: Workload, { kind }: WorkloadResource): Rollou
   };
 }
 
-/** Why a change of the pod template does not replace all pods. Undefined if it does, or if each run has new pods. */
+/**
+ * Returns why changing a workload's pod template would not replace all its pods, such as a paused rollout. Returns
+ * undefined if it would, or if the workload gets new pods anyway, as a CronJob does.
+ */
 export function findRolloutBlocker(
   { metadata, spec }: Workload,
   { kind }: WorkloadResource,
@@ -88,7 +93,7 @@ export function findRolloutBlocker(
     : undefined;
 }
 
-/** Whether a rollout replaces no pod while any pod is not ready, not even that pod. StatefulSets do so by default. */
+/** Returns whether a single unready pod stalls the workload's rollout. That is the default for StatefulSets. */
 export function waitsForReadyPods(object: Workload, resource: WorkloadResource): boolean {
   if (resource.kind !== 'StatefulSet' || findRolloutBlocker(object, resource) !== undefined) return false;
   return object.spec?.podManagementPolicy !== 'Parallel';
@@ -122,12 +127,12 @@ export function stopsAllPods(object: Workload, resource: WorkloadResource): bool
   const round = resource.kind === 'DaemonSet' ? Math.ceil : Math.floor;
   const unavailable = round(toPodCount(maxUnavailable, total));
   const hasSurge = toPodCount(maxSurge, total) > 0;
-  // Without a surge, at least one pod stops first.
+  // Without `maxSurge`, a rollout must stop at least one old pod before it starts a new one.
   const stopped = hasSurge ? unavailable : Math.max(unavailable, 1);
   return stopped >= total;
 }
 
-/** @param value a number of pods, or a percentage of `total` */
+/** Converts `maxSurge` or `maxUnavailable`, which is a number or a percentage of `total`, to a number of pods. */
 function toPodCount(value: unknown, total: number): number {
   return numberOf(value) ?? (Number(textOf(value).replace('%', '')) * total) / 100;
 }

@@ -1,4 +1,4 @@
-// Offers one exception for all namespaces, where several need the same shell commands.
+// Suggests one exception for all namespaces, if several namespaces need the same shell commands.
 import type { Advice } from '@runtime-enforcer/api/advice/adviser';
 import { ALL_NAMESPACES_COST, findSharedEntries } from '@runtime-enforcer/api/advice/shared-entries';
 import { isTrial, managerOf } from '@runtime-enforcer/api/policy/applied-policies';
@@ -22,7 +22,10 @@ export function adviseOnAllNamespaces(
   return commands.length === 0 ? [] : [{ text, commands }];
 }
 
-/** For the denied commands that another namespace was granted. Equal denials alone can be one attack on several. */
+/**
+ * Suggests allowing a denied shell command in all namespaces, if another namespace already has an exception for it.
+ * Equal denials in several namespaces are not enough for that, because they can be one attack on all of them.
+ */
 export async function adviseOnGrantedElsewhere(
   client: ApiClient,
   offers: readonly ShellOffer[],

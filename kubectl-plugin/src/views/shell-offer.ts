@@ -1,5 +1,5 @@
-// Shows the offer of shell exceptions for one container: each entry with its evidence, and the commands that accept it.
-// Each command has its entries written out, so it grants nothing that was recorded after it was printed.
+// Formats the shell commands that the plugin suggests allowing for a container, with when each was seen and the plugin
+// commands that allow them. Those commands spell out what they allow, so they never allow anything recorded later.
 import { type Advice, LAST_RESORT_PAGE } from '@runtime-enforcer/api/advice/adviser';
 import { listPrinted, type OptionKind, type Place } from '@runtime-enforcer/api/advice/places';
 import { managerOf } from '@runtime-enforcer/api/policy/applied-policies';
@@ -25,7 +25,10 @@ type OfferedEntry = NonNullable<Advice['entry']>;
 
 const STATUS_IS_FULL =
   'The status of the policy has no room for further violations, so some shell commands may be missing here. Allow the expected ones to make room, and then let the workload run each of its tasks again.';
-/** The options that get a command of their own, below their entry. `COST` stands for their costs. */
+/**
+ * The kinds of suggestion whose command is printed directly below one shell command, each with its introduction. `COST`
+ * in an introduction is replaced by the risks of the suggestion.
+ */
 const SINGLE_OPTIONS: readonly (readonly [OptionKind, string])[] = [
   ['injection', 'If you know that the application itself needs this shell command, allow it:'],
   ['textBesideInjection', 'To allow this shell command, if intended:'],
@@ -34,20 +37,24 @@ const SINGLE_OPTIONS: readonly (readonly [OptionKind, string])[] = [
 ];
 const ALL_THE_SAME = 'To allow the shell command anyway, at the cost that COST:';
 
-/** The entries for the containers that one exception covers. */
+/** The shell commands that the plugin suggests allowing, for the containers that one exception would cover. */
 export interface ShellOffer {
   readonly policy: WorkloadPolicy;
   readonly container: string;
-  /** Undefined: the change goes into the policy's own rules. */
+  /** The workload or image that the exception names. Undefined if the change goes into the policy's own rules. */
   readonly scope: NarrowScope | undefined;
   readonly steps: readonly Advice[];
-  /** The texts first, and then the starts without one. */
+  /** The recorded shell commands, followed by the shells whose command was not recorded. */
   readonly entries: readonly OfferedEntry[];
-  /** For `--reason` of its commands. */
+  /** The value of `--reason` in the printed commands. */
   readonly reason?: string;
 }
 
-/** The offers for those of the execs that are shells of an application. @param steps of one policy */
+/**
+ * Groups the shells that applications started into one suggestion for each container and scope. Other execs are
+ * ignored.
+ * @param steps the advice for the execs under one policy
+ */
 export function findShellOffers(steps: readonly Advice[]): ShellOffer[] {
   const shells = steps.filter(({ entry }) => entry !== undefined);
   const rankOf = ({ kind, text }: OfferedEntry) => (text === undefined ? 2 : Number(kind === 'leftOut'));
@@ -60,8 +67,8 @@ export function findShellOffers(steps: readonly Advice[]): ShellOffer[] {
 }
 
 /**
- * Why no entry can list some of the texts among these violations, as a clause. An acknowledgement changes nothing: the
- * next text is denied all the same.
+ * Returns an explanation if some shell commands in these violations vary too much for a rule to allow them.
+ * Acknowledged violations count too, because the next such shell command is denied all the same.
  */
 export function findUnlistable(policy: WorkloadPolicy, all: readonly ViolationRecord[]): string | undefined {
   const recorded = all.filter((record) => record.reason === 'Caller' && record.arguments !== undefined);
@@ -70,7 +77,10 @@ export function findUnlistable(policy: WorkloadPolicy, all: readonly ViolationRe
   )[0];
 }
 
-/** Why the credential in one of these shell commands gets no plain entry, and which change helps, as a clause. */
+/**
+ * Returns an explanation if a redacted credential prevents a narrow rule for one of these shell commands. The
+ * explanation also says which change would help.
+ */
 export function findUnlistableCredential(execs: readonly RecordedExec[]): string | undefined {
   const commands = execs
     .filter(({ reason }) => reason === 'Caller')
@@ -84,8 +94,9 @@ export function findUnlistableCredential(execs: readonly RecordedExec[]): string
 }
 
 /**
- * Who starts which shell, each entry with its evidence, and the commands that a place may print. Offers that differ only in
- * their containers, and in when and how often a text was seen, are printed once. The lines are not escaped.
+ * Formats the suggestions: which program starts which shell, each shell command with when it was seen, and the plugin
+ * commands that allow them. Suggestions that differ only in their containers, times and counts are printed once. The
+ * caller must escape the lines.
  */
 export function describeOffers<Offer extends ShellOffer>(
   offers: readonly Offer[],
@@ -128,7 +139,7 @@ export function describeOffers<Offer extends ShellOffer>(
   return lines;
 }
 
-/** The containers that the exception of an offer covers. */
+/** Describes, for a message, the containers to which a suggested exception or rule would apply. */
 export function describeCovered({
   policy,
   container,
@@ -140,7 +151,9 @@ export function describeCovered({
     : describeScope({ namespace, container, ...scope });
 }
 
-/** Shows a tenant's shell command. Without the label, it could pass for a command that this program advises. */
+/**
+ * Formats a tenant's shell command as a line. Its prefix keeps it from looking like a command that the plugin advises.
+ */
 export function toShellCommandLine(text: string): Verbatim {
   return { verbatim: `shell command: ${toOperand(text)}` };
 }
@@ -171,7 +184,7 @@ function remarksOn(entry: OfferedEntry): readonly string[] {
     case 'unlistable':
       return [
         `WILL BE DENIED: ${entry.why}${entry.wider === undefined && entry.cause !== 'credential' ? `; ${LAST_RESORT_PAGE}` : ''}`,
-        // The first cost stands above the command.
+        // Skip the first risk, because it is printed above the command that allows this shell command.
         ...(entry.wider?.costs.slice(1) ?? []).map((caveat) => `if you allow it, ${caveat}`),
       ];
     case 'notKept':
@@ -210,7 +223,7 @@ function adviseOnTexts(offer: ShellOffer, place: Place): Paragraph[] {
   );
 }
 
-/** One command for all options of a kind. */
+/** Returns one command that makes all suggested changes of the given kind, introduced by `text`. */
 function adviseOnKind(
   { policy, container, scope, steps, reason }: ShellOffer,
   place: Place,
@@ -232,7 +245,10 @@ function adviseOnKind(
   return [{ text: text.replace('COST', () => cost), commands: [command] }];
 }
 
-/** After a denial, how to end a recording that has no end. A trial records until its adoption, which prints this. */
+/**
+ * Suggests ending a permanent recording of arguments, once a shell has been denied. A trial denies nothing and so gets
+ * no such advice: it records until it is adopted, and the adoption prints its own advice.
+ */
 export function adviseOnRecordingEnd({ policy, container, scope, steps }: ShellOffer): Paragraph[] {
   const denied = steps.find(({ entry }) => entry?.starts.some(({ action }) => action === 'protect'));
   const lasting = denied && rulesForRecord(policy.spec, denied.exec, Number.MAX_SAFE_INTEGER);

@@ -21,7 +21,9 @@ export interface ContainerStarts {
   readonly usesHostFiles: boolean;
 }
 
-/** What the commands, probes, hooks and variables of a pod's spec start from outside the images. */
+/**
+ * Finds what each container runs from volumes or from the host, according to its command, probes, hooks and variables.
+ */
 export function findSpecStarts(podSpec: unknown): readonly ContainerStarts[] {
   const hooks = hookCommands(podSpec);
   const { hostPID } = unchecked<V1PodSpec>(podSpec);
@@ -46,7 +48,9 @@ export function findSpecStarts(podSpec: unknown): readonly ContainerStarts[] {
   });
 }
 
-/** Whether a container that mounts the root of the node names `chroot` in its command, also inside a script. */
+/**
+ * Returns whether a container mounts the node's root or /proc, and has the word `chroot` in its command or arguments.
+ */
 export function isChrootIntoHost(podSpec: unknown): boolean {
   return containersOf(podSpec)
     .entries()
@@ -71,7 +75,9 @@ function preloadedBy({ env }: Container): readonly string[] {
   );
 }
 
-/** Undefined if the path depends on the image or on a variable. */
+/**
+ * Returns the absolute path of a program in a pod spec, or undefined if the path depends on the image or a variable.
+ */
 function toAbsolute(name: string, { workingDir }: Container): string | undefined {
   const directory = name.startsWith('/') ? '/' : textOf(workingDir);
   if (!name.includes('/') || name.includes('$') || !directory.startsWith('/')) return undefined;

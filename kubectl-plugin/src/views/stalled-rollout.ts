@@ -98,7 +98,7 @@ function findRefusedCreation({ object, pods, failedCreations }: StalledRollout):
   const timeOf = ({ lastTimestamp = '' }: Event): number => Date.parse(lastTimestamp);
   const [latest] = failedCreations.toSorted((one, other) => timeOf(other) - timeOf(one));
   if (latest === undefined) return undefined;
-  // An Event stays for an hour, also if a later attempt has succeeded.
+  // An Event stays for an hour even if a later attempt has succeeded, so ignore it if a pod was created after it.
   const isResolved = pods.some(
     ({ metadata }) => Date.parse(metadata.creationTimestamp ?? '') > timeOf(latest),
   );
@@ -122,7 +122,9 @@ function toDeletion(pods: readonly Pod[]): string {
   return `${kubectlPrefix()} delete pod ${namesOf(pods).join(' ')} -n ${pods[0]?.metadata.namespace ?? ''}`;
 }
 
-/** The reason that the scheduler or the kubelet gives, in parentheses. Empty if there is none. */
+/**
+ * Returns why a pod is unscheduled or its container is waiting, in parentheses. Empty if the pod's status does not say.
+ */
 function describeWaiting(pod: Pod): string {
   const scheduling = findCondition(pod, 'PodScheduled');
   if (scheduling?.status === 'False') return ` (${scheduling.reason}: ${scheduling.message})`;

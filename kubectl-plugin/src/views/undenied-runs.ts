@@ -1,4 +1,5 @@
-// What `explain` adds to its verdict, which is about the next exec: when the program ran, or could run, without a check.
+// `explain` says what would happen to the next exec. This file adds notes on the past: when the container ran
+// unchecked, and when the program was found already running.
 import { recordsOf } from '@runtime-enforcer/api/policy/links';
 import { parseUncheckedStart } from '@runtime-enforcer/api/resources/container-event';
 import { workloadOfRecord } from '@runtime-enforcer/api/resources/pod-workload';
@@ -11,7 +12,10 @@ import { findWorkloadOf, readPodOwners } from '../cluster/pod-owners.ts';
 import { describeUncheckedStarts } from './pod-protection.ts';
 import { listPodsByName } from './protection-facts.ts';
 
-/** Sentences for the container of the question, in its pod or in all pods of its workload. They are not escaped. */
+/**
+ * Returns a sentence for each time that the container ran unchecked, in the given pod or in any pod of its workload.
+ * The caller must escape the sentences.
+ */
 export async function describeGaps(
   { client, namespace }: Connection,
   exec: JudgedExec,
@@ -30,7 +34,10 @@ export async function describeGaps(
   );
 }
 
-/** A sentence for each pod in which an agent found the file running. Such a record has no caller, so it fits every question. */
+/**
+ * Returns a sentence for each pod in which an agent found the file already running. Such a violation has no caller, so
+ * it is reported whichever caller the user asked about.
+ */
 export function describeFoundRunning(exec: JudgedExec, path: string): string[] {
   const records = exec.policies
     .flatMap(recordsOf)

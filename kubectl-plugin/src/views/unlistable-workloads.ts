@@ -1,5 +1,5 @@
-// The note for a workload whose shell commands no entry can list. It needs an offer for each recorded command, which
-// takes longer than all other columns of `workloads`.
+// The note in `workloads` for a workload whose shell commands no rule can allow. Finding these workloads means deriving
+// a rule for each recorded shell command, which takes longer than all other columns together.
 import { recordsOf } from '@runtime-enforcer/api/policy/links';
 import { scopeFor } from '@runtime-enforcer/api/policy/exceptions/narrow-scope';
 import { offerCommands } from '@runtime-enforcer/api/policy/shell-offer/command-offer';
@@ -17,7 +17,10 @@ import { workloadOfViolation } from './workload-rows.ts';
 export const UNLISTABLE_NOTE =
   'its shell commands vary too much for a rule to allow them, so protect mode denies them';
 
-/** @param showsNote whether the caller prints the note of a row. The other rows stay as they are. */
+/**
+ * Adds {@link UNLISTABLE_NOTE} to the workloads whose shell commands vary too much for a rule.
+ * @param showsNote whether the caller prints a workload's note. The slow check is skipped for the other workloads.
+ */
 export function withUnlistableNotes<Row extends WorkloadRow>(
   rows: readonly Row[],
   policies: readonly WorkloadPolicy[],
@@ -40,7 +43,8 @@ function findUnlistableWorkloads(policy: WorkloadPolicy, asked: ReadonlySet<Work
   for (const records of groupsOf(recordsOf(policy), callerKey)) {
     const wanted = records.filter((record) => asked.has(workloadOfViolation(record)));
     if (wanted.length === 0) continue;
-    // The adviser also compiles each entry that it offers, so it is asked only where a command has no offer.
+    // The full check with `findUnlistable` is slow, because it compiles every suggested rule. So run it only if this
+    // cheaper check finds a shell command that gets no rule.
     const seen = records
       .flatMap((record) => toShellCommand(record) ?? [])
       .map((each) => ({ ...each, count: 1 }));

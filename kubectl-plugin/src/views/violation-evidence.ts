@@ -13,7 +13,7 @@ import { counted, shortList } from '../output/named.ts';
 import { formatArguments } from '../output/shell-word.ts';
 import { describeExecutable } from './violation-table.ts';
 
-/** Of texts and of nearby violations. `violations` lists all. */
+/** The most lines that are shown for shell commands, and for nearby violations. The command `violations` lists all. */
 const SHOWN_LINES = 5;
 const WITH_ARGUMENTS = new Set(['Command', 'Also tried']);
 
@@ -25,7 +25,7 @@ const FILE_STATES: ReadonlyMap<string, string> = new Map<FileState, string>([
   ['Metadata', 'its mode, owner or name was changed in the container'],
 ]);
 
-/** The evidence as a block of lines. They are not escaped. */
+/** Formats what is known about an exec, such as its pods, caller and times, as labelled lines. They are not escaped. */
 export function formatEvidence({ records, nearby }: ViolationEvidence): Line[] {
   const [latest] = records;
   const distinct = (
@@ -57,7 +57,7 @@ export function formatEvidence({ records, nearby }: ViolationEvidence): Line[] {
   );
 }
 
-/** One line for each of the other violations of the same containers. They are not escaped. */
+/** Formats the other violations that the same containers had around that time, one per line. They are not escaped. */
 export function describeNearby(nearby: readonly ViolationRecord[]): string[] {
   return limit(
     nearby.map((record) => {
@@ -78,7 +78,7 @@ function describeFile(record: ViolationRecord): string | undefined {
   return `${[words, initFile && INIT_FILE_WORDS[initFile]].filter(Boolean).join(', ')} (${fileState})`;
 }
 
-/** `denied 3 times, ran 1 time` */
+/** Counts the execs of these violations by outcome, such as "denied 3 times, ran 1 time". */
 function describeCounts(records: readonly ViolationRecord[]): string {
   const counts = Array.from(Map.groupBy(records, outcomeOf), ([outcome, some]) => {
     const count = some.reduce((sum, { occurrences }) => sum + occurrences, 0);

@@ -11,10 +11,9 @@ import { resolveWorkloadOption } from './workload-names.ts';
 export type ViolationFilter = (record: ViolationRecord) => boolean;
 
 /**
- * Reads `--workload`, `--pod`, `--action`, `--origin` and `--since`, all of which must match. Returns undefined if none
- * is given.
- *
- * @throws UsageError
+ * Builds a filter for violations from `--workload`, `--pod`, `--action`, `--origin` and `--since`. A violation must
+ * match all given options. Returns undefined if none is given.
+ * @throws UsageError if a value is invalid
  */
 export async function readViolationFilter(
   context: Pick<CommandContext, 'connect' | 'now'>,
@@ -34,7 +33,8 @@ export async function readViolationFilter(
       const ageMs = parseDuration(text, '--since');
       let sinceMs: number | undefined;
       return (record) => {
-        // The response with the first record has set the clock.
+        // Read the clock only at the first violation. By then, the API server's response has set it to the cluster's
+        // time.
         sinceMs ??= context.now().getTime() - ageMs;
         return Date.parse(record.lastObservedTimestamp) >= sinceMs;
       };
@@ -49,7 +49,9 @@ export async function readViolationFilter(
   return filters.length === 0 ? undefined : (record) => filters.every((filter) => filter(record));
 }
 
-/** Accepts `TYPE/NAME`, or a name for workloads of any kind. */
+/**
+ * Builds the filter for `--workload`, whose value is `TYPE/NAME`, or a bare name that matches workloads of any kind.
+ */
 async function readWorkloadFilter(
   context: Pick<CommandContext, 'connect'>,
   options: CommandOptions,

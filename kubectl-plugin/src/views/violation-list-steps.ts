@@ -1,4 +1,4 @@
-// What `violations` prints below its table.
+// Builds the advice that the command `violations` prints below its table.
 import { type AdvisedExec, findSuspicions } from '@runtime-enforcer/api/advice/adviser';
 import { isIntendedDenial } from '@runtime-enforcer/api/advice/doubts';
 import { findApplied } from '@runtime-enforcer/api/advice/places';
@@ -44,20 +44,20 @@ import { adviseOnReleases, withoutRecording } from './release-steps.ts';
 
 /** Advice is printed for this many policies, those with the newest violations. */
 const MAX_ADVISED_POLICIES = 5;
-/** Longer advice would push the table off the screen. */
+/** On a terminal, advice of more lines than this is summarized, so that it does not push the table off the screen. */
 const MAX_TERMINAL_LINES = 12;
 
 export interface Listing {
-  /** Those of the rows, and their neighbours. */
+  /** The policies of the listed violations, and the other policies in their namespaces. */
   readonly policies: readonly WorkloadPolicy[];
   /** The listed violations, newest first. */
   readonly rows: readonly ViolationRow[];
-  /** The violations of the policies that are not listed. */
+  /** The further violations of these policies, which the table does not show. */
   readonly others: readonly ViolationRow[];
   readonly isOfWorkload: boolean;
 }
 
-/** What the workloads under one policy may need. */
+/** The advice on allowing the listed violations of one policy, for the case that the workloads need the programs. */
 interface Needs {
   readonly advice: readonly Paragraph[];
   readonly offers: readonly ShellOffer[];
@@ -67,7 +67,7 @@ interface Needs {
 /** The listed violations of one policy. */
 interface Group {
   readonly policy: WorkloadPolicy;
-  /** All of its namespace. */
+  /** All policies in the namespace of `policy`. */
   readonly policies: readonly WorkloadPolicy[];
   readonly records: readonly ViolationRecord[];
 }
@@ -95,8 +95,8 @@ export async function describeNextSteps(
 }
 
 /**
- * Returns ever shorter summaries. Each of them begins with the possible attacks, and has the command that shows how to
- * respond to an attack.
+ * Returns summaries of the advice, from the longest to the shortest. Each begins with the possible attacks, and has the
+ * command that shows how to respond to an attack.
  */
 function listSummaries(
   { rows }: Listing,
@@ -124,14 +124,16 @@ function listSummaries(
   ];
 }
 
-/** The command that explains the gravest violation, or else the newest one. Empty if no violation has a path. */
+/** Returns the `explain` command for the most suspicious violation, or else the newest. Empty if none has a path. */
 function listExplainCommands(gravest: Finding | undefined, rows: readonly ViolationRow[]): string[] {
   const suspect = gravest && { namespace: gravest.policy.metadata.namespace, record: gravest.exec };
   const explained = [suspect ?? [], rows].flat().find(({ record }) => record.executablePath.startsWith('/'));
   return explained === undefined ? [] : [explainCommand(explained.namespace, explained.record)];
 }
 
-/** If a listed violation has a suspicion, the response to the gravest one comes first. */
+/**
+ * Returns the full advice. If a violation looks like an attack, the response to the most suspicious one comes first.
+ */
 async function describeInFull(
   client: ApiClient,
   listing: Listing,
@@ -190,7 +192,10 @@ async function describeInFull(
   ];
 }
 
-/** The response covers one workload. If others are affected too, this names them all and says how to get their response. */
+/**
+ * The steps against an attack cover only one workload. If further workloads may be attacked, this function names them
+ * all and says how to get the steps for each.
+ */
 function describeFurtherAttacks(gravest: Finding, findings: readonly Finding[]): Paragraph[] {
   const covered = nameWorkload(gravest);
   const further = findings.filter((each) => mayBeAttack(each) && nameWorkload(each) !== covered);
@@ -214,7 +219,7 @@ function groupByPolicy({ policies: all, rows }: Listing): Group[] {
   return groups;
 }
 
-/** It can be under any policy, also one whose advice is left out. */
+/** Returns the advice for the most suspicious violation, even if the advice for its policy is otherwise left out. */
 function guideGravest(groups: readonly Group[], findings: readonly Finding[]): StoredAdvice | undefined {
   const gravest = findGravest(findings);
   if (gravest === undefined) return undefined;
@@ -242,7 +247,7 @@ function describeUnadvised(groups: readonly Group[]): Line[] {
   ]);
 }
 
-/** The column POLICY has a name that the user did not choose. */
+/** Explains names such as `cluster-policy` in the column POLICY, which belong to the copies of a cluster policy. */
 function explainCopies(groups: readonly Group[]): string[] {
   const copies = groups.map(({ policy }) => policy).filter((policy) => managerOf(policy) !== undefined);
   return groupsOf(copies, ({ metadata }) => metadata.name).map((own) => {
@@ -265,7 +270,10 @@ function remarksOn(rows: readonly ViolationRow[]): string[] {
   return remarks;
 }
 
-/** What several policies or workloads need is printed once, with a command for each. */
+/**
+ * Formats the advice on allowing the violations. Advice that several policies or workloads share is printed once, with
+ * a command for each.
+ */
 function describeNeeds(needs: readonly Needs[]): Line[] {
   const advice = joinEqualParagraphs(needs.flatMap((each) => each.advice));
   const offers = needs.flatMap((each) => each.offers);
@@ -277,7 +285,7 @@ function describeNeeds(needs: readonly Needs[]): Line[] {
   ];
 }
 
-/** For each cluster policy under which one command serves several of the offers. */
+/** Suggests `policy allow --from-violations -A` for each cluster policy in which it would replace several commands. */
 function adviseOnAllWorkloads(offers: readonly ShellOffer[]): Paragraph[] {
   const served = offers.filter(({ steps }) =>
     steps.some(({ options }) => findApplied(options, '--from-violations -A')),
@@ -296,7 +304,10 @@ function adviseOnAllWorkloads(offers: readonly ShellOffer[]): Paragraph[] {
       ];
 }
 
-/** A denied shell gets an offer too, if its text is known. */
+/**
+ * Returns the advice on allowing the listed violations of one policy. That covers the violations of monitor mode, and
+ * also denied shells whose command was recorded.
+ */
 async function findNeeds(client: ApiClient, group: Group, listing: Listing): Promise<Needs> {
   const { policy, policies } = group;
   if (!isReadable(policy))
@@ -306,7 +317,8 @@ async function findNeeds(client: ApiClient, group: Group, listing: Listing): Pro
       ],
       offers: [],
     };
-  // The commands that allow a shell name a workload or an image, so the scope has to be known here.
+  // The commands that allow a shell name a workload or an image. Choosing between the two needs further objects from
+  // the cluster, so read those only if a violation is about its caller.
   const hasShells = group.records.some(({ reason }) => reason === 'Caller');
   const listed = hasShells
     ? await withImageReasons(client, policy.metadata.namespace, group.records)
@@ -314,7 +326,7 @@ async function findNeeds(client: ApiClient, group: Group, listing: Listing): Pro
   const steps = adviseNow(policy, policies, listed);
   const recordsIn = (some: readonly ViolationRow[]): ViolationRecord[] =>
     some.filter(({ namespace }) => namespace === policy.metadata.namespace).map(({ record }) => record);
-  // A command for the listed policy would not help against another one.
+  // If another policy denies the exec too, allowing it in this policy would not help, so suggest no command for it.
   const deniedByOthers = recordsIn(listing.others).filter(({ action }) => action === 'protect');
   const records = withoutBlocked(listed, deniedByOthers);
   const reported = withoutBlocked(records, recordsIn(listing.rows).filter(isIntendedDenial));
@@ -325,7 +337,8 @@ async function findNeeds(client: ApiClient, group: Group, listing: Listing): Pro
     ({ exec }) =>
       reported.includes(exec) || (records.includes(exec) && exec.action === 'protect' && hasText(exec)),
   );
-  // A team may paste all commands of a list, which must not switch many workloads to monitor mode.
+  // These steps switch a workload to monitor mode, so print them only if the list has one workload. Users may paste all
+  // printed commands, and must not unprotect many workloads that way.
   const releaseSteps = isOfOneWorkload(listing) ? await adviseOnReleases(client, steps) : [];
   const advised = releaseSteps.length > 0 ? steps.map(withoutRecording) : steps;
   return {
@@ -341,7 +354,9 @@ function isOfOneWorkload({ rows }: Listing): boolean {
   );
 }
 
-/** Names a lasting workload, because its pod may have been deleted. */
+/**
+ * Returns the `explain` command for an exec. It names the workload if possible, because the pod may have been deleted.
+ */
 export function explainCommand(
   namespace: string,
   record: AdvisedExec & { readonly podName: string },

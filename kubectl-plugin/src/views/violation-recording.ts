@@ -13,17 +13,16 @@ const SOURCES =
   'Set --recorded to the word "violations" or "proposal", or to a file that holds the violation log of an agent or the output of "violations -o json".';
 
 interface Entry {
-  /** `FILE:LINE`, or `FILE[INDEX]` in an array. */
+  /** The position of the entry for error messages: `FILE:LINE`, or `FILE[INDEX]` in a JSON array. */
   readonly place: string;
   readonly json: unknown;
 }
 
 /**
- * Parses the agent's violation output, which is JSON lines, or the array that `violations -o json` prints. Entries
- * without an `executablePath` are skipped. Counts are cumulative, so the last entry for each violation
- * wins. An exec that violates several policies counts once.
- *
- * @param policy skips the entries of other policies; an empty namespace matches any
+ * Parses a file of violations: either the agent's log in JSON lines, or the array that `violations -o json` prints.
+ * Entries without an `executablePath` are skipped. The agent's counts are cumulative, so its last line for each
+ * violation wins. An exec that violates several policies counts once.
+ * @param policy if given, the entries of other policies are skipped. An empty namespace matches any namespace.
  */
 export function readRecording(
   file: string,
@@ -64,7 +63,8 @@ export function readRecording(
         image: textOf(entry.image),
       }),
     };
-    // Only the agent's lines repeat a record; they are the ones with a container ID.
+    // The agent logs a violation again when its count grows, so a later line must replace the earlier one. Only the
+    // agent's lines have a container ID; every other entry is kept separately.
     const key = entry.containerId
       ? JSON.stringify([fileKey, policyName, entry.action, ...violationVariant(known)])
       : place;
@@ -96,7 +96,9 @@ function readOccurrences(
   return 1;
 }
 
-/** An empty field counts as absent. Throws a PluginError. */
+/**
+ * Parses the optional fields of an entry, treating an empty field as absent. Throws a PluginError if one is invalid.
+ */
 function readFacts(line: Line, place: string) {
   const fields = Object.entries(line).filter(([, value]) => Boolean(value));
   const facts = parseWith(recordedFacts, Object.fromEntries(fields));
@@ -105,8 +107,9 @@ function readFacts(line: Line, place: string) {
 }
 
 /**
- * Each policy that objects to an exec writes a line, so only the lines of one policy count for a file: of the policy
- * that knows the file's state, and among those of the policy that saw the file most often.
+ * Keeps only one policy's lines for each executable of a container. Every policy that an exec violates writes a line,
+ * so the exec would otherwise count several times. A policy that knows the file's state is preferred, and then the one
+ * with the highest count.
  */
 function onePolicyPerFile(lines: readonly RecordedLine[]): CountedExec[] {
   const bestLast = lines.toSorted(
@@ -150,7 +153,9 @@ function isOther(wanted: string | undefined, given: string): boolean {
   return wanted !== undefined && wanted !== '' && given !== '' && given !== wanted;
 }
 
-/** A spreadsheet saves each line as a CSV cell: in quotes, with the inner quotes doubled. */
+/**
+ * Undoes the quoting that a spreadsheet adds when it saves a line as a CSV cell: outer quotes, and doubled inner ones.
+ */
 function withoutCellQuotes(line: string): string {
   return /^"(\{"".*\})"[,;]*$/.exec(line)?.[1]?.replaceAll('""', '"') ?? line;
 }

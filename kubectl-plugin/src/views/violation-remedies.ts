@@ -1,4 +1,4 @@
-// From the options of the adviser to changes of a policy, and to the commands that make those changes.
+// Turns the fixes that lib/api suggests for violations into changes of a policy, and into commands that make them.
 import { isDeepStrictEqual } from 'node:util';
 import { advise, type AdvisedExec, type Advice } from '@runtime-enforcer/api/advice/adviser';
 import { findApplied, type Option } from '@runtime-enforcer/api/advice/places';
@@ -39,9 +39,12 @@ import type { RuleChange } from '../rules/rule-edits.ts';
 import { kubectlPrefix, pluginPrefix } from '../base/programs.ts';
 
 const NEEDED = 'needed by the workload';
-/** An entry that this many containers need goes into `defaultRules`. */
+/** If at least this many containers need the same path or pattern, it is added to `defaultRules` instead of to each. */
 const SHARED_BY = 3;
-/** In `defaultRules` these would change what other containers may do with their programs. */
+/**
+ * The settings that are never moved to `defaultRules`, even if many containers need them. There they would change what
+ * the other containers may do with their own programs.
+ */
 const UNSHARED = [
   ...SWITCH_NAMES,
   'allowedInScripts',
@@ -50,19 +53,22 @@ const UNSHARED = [
   'allowedDrift',
   'shellCallers',
 ];
-/** The lists that `policy allow` writes, with the options that select them. */
+/** The lists to which `policy allow` can add, each with the option that selects it. Others need `policy set`. */
 const LISTING_OPTIONS = new Map([
   ['allowed', []],
   ['allowedPatterns', ['--pattern']],
   ['allowedLibraries', ['--library']],
 ]);
 
-/** The rules that a policy has now for the container of an exec. */
+/** Returns the rules of a policy that now apply to the container of an exec, including the exceptions. */
 export function rulesFor({ spec }: WorkloadPolicy, exec: RecordedExec & PlacedContainer): EffectiveRules {
   return rulesForRecord(spec, exec, clusterNowMs());
 }
 
-/** Asks the adviser about the present. @param policies all of the namespace */
+/**
+ * Returns, for each exec, why it violates the policy's present rules and which changes would allow it.
+ * @param policies all policies in the policy's namespace
+ */
 export function adviseNow<Exec extends AdvisedExec>(
   policy: WorkloadPolicy,
   policies: readonly WorkloadPolicy[],
@@ -71,14 +77,18 @@ export function adviseNow<Exec extends AdvisedExec>(
   return advise({ policy, policies, nowMs: clusterNowMs() }, execs);
 }
 
-/** The settings that one violation needs. */
+/** The settings that would allow one violation, and the container and scope to which they must be added. */
 export interface Need {
   readonly container: string;
   readonly settings: Settings;
   readonly scope: NarrowScope | undefined;
 }
 
-/** @param target a container, {@link OTHER_CONTAINERS} for `defaultRules`, or undefined to choose for each need */
+/**
+ * Turns the settings that violations need into changes of a policy's rules.
+ * @param target the container to change, or {@link OTHER_CONTAINERS} for `defaultRules`. If it is undefined, each
+ * setting goes to its own container, or to `defaultRules` if many containers need it.
+ */
 export function toChanges(
   policy: WorkloadPolicy,
   needs: readonly Need[],
@@ -94,7 +104,10 @@ export function toChanges(
   }));
 }
 
-/** A program that the application needs too must not be restricted for the sake of a script. */
+/**
+ * Drops each change that would reserve a program for scripts (`allowedInScripts`), if another change allows the same
+ * program to the whole container. The application needs that program too.
+ */
 function withoutConflictingRestrictions(needs: readonly Need[]): readonly Need[] {
   const listed = new Set<string>();
   for (const { container, settings } of needs) {
@@ -106,7 +119,7 @@ function withoutConflictingRestrictions(needs: readonly Need[]): readonly Need[]
   );
 }
 
-/** The needs that go into `defaultRules`, because {@link SHARED_BY} containers have them. */
+/** Returns the settings that go into `defaultRules`, because at least {@link SHARED_BY} containers need them. */
 function findSharedNeeds(policy: WorkloadPolicy, needs: readonly Need[]): ReadonlySet<Need> {
   const shareable = needs.filter(
     ({ container, settings, scope }) =>
@@ -120,7 +133,10 @@ function findSharedNeeds(policy: WorkloadPolicy, needs: readonly Need[]): Readon
   );
 }
 
-/** Whether a change of `defaultRules` reaches a container. An exception for a namespace reaches all. */
+/**
+ * Returns whether a change for the container name `*` also applies to this container. In the copy of a cluster policy
+ * it always does, because the change becomes an exception for the whole namespace.
+ */
 export function followsDefault(policy: WorkloadPolicy, container: string): boolean {
   const { rulesByContainer, defaultRules } = policy.spec;
   const entry = rulesByContainer.get(container);
@@ -131,15 +147,17 @@ export function followsDefault(policy: WorkloadPolicy, container: string): boole
 }
 
 /**
- * How a command names a policy. A managed one goes by its cluster policy, which the user has named. It needs `cwp/`,
- * because a namespace can have a policy of the same name.
+ * Returns the name by which a printed command refers to a policy. For the copy of a cluster policy that is `cwp/NAME`:
+ * users know the cluster policy's name, and the prefix distinguishes it from a namespace's policy of the same name.
  */
 export function policyOperand(policy: WorkloadPolicy): string {
   const manager = managerOf(policy);
   return manager === undefined || isTrial(policy) ? policy.metadata.name : `cwp/${manager}`;
 }
 
-/** {@link remedyCommand}, with a reason if it writes an exception. */
+/**
+ * Returns the command that adds settings to a container's rules, with `--reason` if the command writes an exception.
+ */
 export function grantCommand(
   policy: WorkloadPolicy,
   container: string,
@@ -152,7 +170,10 @@ export function grantCommand(
   return isException ? `${command} --reason ${shellWord(reason)}` : command;
 }
 
-/** It quotes nothing of a tenant, and grants with the same reason share one exception. */
+/**
+ * Returns the default `--reason` for an exception with these settings. It is a fixed phrase, so it quotes nothing from
+ * a tenant, and repeated commands extend one exception instead of adding several.
+ */
 function reasonFor(settings: Settings): string {
   if (settings.violationArguments !== undefined) return 'to see what it runs';
   if ((settings.allowedShellCommands ?? settings.allowedCommands) !== undefined) return 'runs these commands';
@@ -162,7 +183,7 @@ function reasonFor(settings: Settings): string {
   return NEEDED;
 }
 
-/** The command that adds settings to the rules of a container. */
+/** Returns the `policy allow` or `policy set` command that adds settings to the rules of a container. */
 export function remedyCommand(
   policy: WorkloadPolicy,
   container: string,
@@ -193,8 +214,9 @@ export function clusterRecordingCommand(name: string, value: 'Record' | 'Omit'):
 }
 
 /**
- * The command for an option. It names a violation where that is shorter than the settings and writes the same.
- * @param twin the path that the kernel sees instead if a directory of the exec's path is a link
+ * Returns the command that makes one suggested change. For a change that needs an option such as `--allow-drift`, the
+ * command names violations by their IDs where that writes the same rules, because it is shorter.
+ * @param twin the path that the kernel sees if a directory is a symbolic link, such as `/usr/bin/id` for `/bin/id`
  */
 export function optionCommand(advice: Advice, option: Option, twin?: ExecutablePath): string {
   const { policy, policies, exec, scope } = advice;
@@ -215,7 +237,8 @@ export function optionCommand(advice: Advice, option: Option, twin?: ExecutableP
   const directory = varyingDirectoryOf(exec, settings);
   if (directory === undefined || advice.isFromApplicationShell)
     return written(withTwin(settings, exec.executablePath, twin));
-  // Other violations need patterns below the same varying directory, as the hooks of a repository do.
+  // Other violations may need patterns below the same wildcard directory, such as the hooks of a git repository. Allow
+  // them all with one command.
   const siblings = adviseNow(policy, policies, inContainer)
     .filter((other) => !other.isFromApplicationShell && isDeepStrictEqual(other.scope, scope))
     .map((other) => ({ ...other, added: other.options[0]?.settings ?? {} }))
@@ -223,13 +246,16 @@ export function optionCommand(advice: Advice, option: Option, twin?: ExecutableP
   return written(joinSettings(settings, ...siblings.map(({ added }) => added)));
 }
 
-/** Of a change that only adds a pattern for a program on a volume: the pattern up to its last directory with a star. */
+/**
+ * If the settings only add a pattern for a program on a volume, returns the start of that pattern, up to and including
+ * its last directory with a wildcard. Patterns with the same start are allowed by one command.
+ */
 function varyingDirectoryOf(exec: RecordedExec, settings: Settings): string | undefined {
   if (exec.fileState !== 'Volume' || Object.keys(settings).join() !== 'allowedPatterns') return undefined;
   return /^.*\*[^/]*\/(?=[^*]*$)/s.exec(settings.allowedPatterns?.[0] ?? '')?.[0];
 }
 
-/** Adds the twin to each list that has the path. */
+/** Adds the resolved path `twin`, such as `/usr/bin/id` for `/bin/id`, to each list that contains `path`. */
 function withTwin(settings: Settings, path: string, twin: ExecutablePath | undefined): Settings {
   if (twin === undefined) return settings;
   const lists = LIST_NAMES.filter((name) => entriesOf(settings, name).some((entry) => entry === path));
@@ -237,8 +263,9 @@ function withTwin(settings: Settings, path: string, twin: ExecutablePath | undef
 }
 
 /**
- * The violations that one command allows together with this one: a supervisor copies all its scripts into one directory,
- * and an entrypoint changes the owner of a whole tree. A file in /tmp stands alone, because anybody can add a file there.
+ * Returns the violations to allow together with this one: changed files in the same directory tree with the same
+ * caller. For example, a supervisor copies all its scripts into one directory. A file in a directory such as /tmp is
+ * never grouped, because anybody can add a file there.
  */
 function findSiblings({ policy, policies }: Advice, record: ViolationRecord): readonly ViolationRecord[] {
   const keyOf = ({ podName, containerName, executablePath, caller, fileState, loadedAs }: ViolationRecord) =>
@@ -257,7 +284,10 @@ function findSiblings({ policy, policies }: Advice, record: ViolationRecord): re
     : siblings;
 }
 
-/** Names the violations by their IDs, so that the command allows nothing that is reported after it was printed. */
+/**
+ * Returns a `policy allow --from-violations` command for these violations. It names them by their IDs, so that it
+ * allows nothing that is reported after the command was printed.
+ */
 export function fromViolationsCommand(
   policy: WorkloadPolicy,
   records: readonly ViolationRecord[],
@@ -273,7 +303,7 @@ export function fromViolationsCommand(
   return `${pluginPrefix()} policy allow ${policyOperand(policy)} ${flags.join(' ')}`;
 }
 
-/** How to get a shell beside a container in which `kubectl exec` is denied. The lines are not escaped. */
+/** Explains how to use `kubectl debug` for a container in which `kubectl exec` is denied. The lines are not escaped. */
 export function describeDebugAccess(
   access: DebugAccess,
   target: { readonly namespace: string; readonly podName: string; readonly container: string },

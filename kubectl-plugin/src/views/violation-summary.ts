@@ -9,16 +9,18 @@ import { counted } from '../output/named.ts';
 import type { Paragraph } from '../output/paragraphs.ts';
 import { workloadOfViolation } from './workload-rows.ts';
 
-/** A listed violation, with what makes it suspicious. */
+/** A listed violation with its policy, and with the reason why it looks suspicious, if there is one. */
 export type Finding = Pick<Advice<ViolationRecord>, 'policy' | 'exec' | 'suspicion'>;
 
-/** What the workloads did, for each suspicion that counts as a possible attack. The gravest comes first. */
+/**
+ * The kinds of suspicious violation that count as a possible attack, the worst first, each with its words in a message.
+ */
 const ATTACK_FACTS = [
   ['injection', 'tried to run a usual shell command with something added to it'],
   ['droppedProgram', 'tried to run a file that the container may have written'],
 ] as const;
 
-/** Names each workload in which something may be an attack, once, with the gravest fact about it. */
+/** Lists the workloads that may have been attacked. Each is named once, under the worst thing that it did. */
 export function describePossibleAttacks(findings: readonly Finding[]): Paragraph[] {
   const paragraphs: Paragraph[] = [];
   let remaining = findings;
@@ -59,8 +61,8 @@ export function describeOtherWorkloads(findings: readonly Finding[]): Paragraph[
 }
 
 /**
- * The command that reviews the recorded shell commands under a cluster policy. The same option on any other policy would
- * allow the whole shell, so those policies get no command here.
+ * Suggests `policy allow --from-violations` for the shell commands recorded under a cluster policy. Other policies get
+ * no such advice, because for them the same option would allow the whole shell.
  */
 export function adviseOnRecordedShells(findings: readonly Finding[]): Paragraph[] {
   const recorded = withoutWorkloadsOf(findings, findings.filter(mayBeAttack)).filter(
@@ -78,7 +80,7 @@ export function adviseOnRecordedShells(findings: readonly Finding[]): Paragraph[
   return commands.length === 0 ? [] : [{ text, commands }];
 }
 
-/** Such as `shop/web`. */
+/** Returns the namespace and name of a violation's workload, such as `shop/web`. */
 export function nameWorkload({ policy, exec }: Finding): string {
   return workloadOfViolation(exec).replace(/^[^/]*/, () => policy.metadata.namespace);
 }

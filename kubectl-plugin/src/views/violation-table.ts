@@ -11,16 +11,19 @@ import { formatArguments } from '../output/shell-word.ts';
 import { type Column, formatTable } from '../output/table.ts';
 
 export interface ViolationRow extends PolicyViolation {
-  /** The records of the same exec in other policies. */
+  /** The violations that other policies have recorded for the same exec. */
   readonly others?: readonly PolicyViolation[];
   /** The reason given in the acknowledgement. */
   readonly reason?: string;
   readonly acknowledgedBy?: string | undefined;
-  /** A policy that is not listed, and denied what this one only reported. */
+  /** The name of another policy that denied the exec, if the listed policy only reported it. */
   readonly deniedBy?: string;
 }
 
-/** The executable and its arguments come last because they can be long. Users have a column only if one of the `rows` has any. */
+/**
+ * Returns the columns of a table of violations. The executable and its arguments come last, because they can be long. A
+ * column of user names appears only if one of the `rows` has such a name.
+ */
 export function violationColumns(
   now: Date,
   rows: readonly ViolationRow[],
@@ -85,7 +88,10 @@ export function formatViolations(
     : formatTable(rows, violationColumns(now, rows, { places: false }), { width });
 }
 
-/** The column of callers, if a row has one. Only `-o wide` shows it, unless a violation is about its caller. */
+/**
+ * Returns the column CALLER, if any row has a caller. Only `-o wide` shows the column, unless a rule on callers or
+ * arguments caused one of the violations.
+ */
 export function callerColumns<Row>(rows: readonly Row[], execOf: (row: Row) => RecordedExec): Column<Row>[] {
   const execs = rows.map(execOf);
   if (execs.every(({ caller }) => caller === undefined)) return [];
@@ -93,7 +99,7 @@ export function callerColumns<Row>(rows: readonly Row[], execOf: (row: Row) => R
   return [{ title: 'CALLER', wide, overflow: 'verbatim', cell: (row) => execOf(row).caller ?? '-' }];
 }
 
-/** The column of arguments, if a row has any. */
+/** Returns the column ARGUMENTS, if any row has recorded arguments. */
 export function argumentColumns<Row>(
   rows: readonly Row[],
   execOf: (row: Row) => RecordedExec,
@@ -102,7 +108,7 @@ export function argumentColumns<Row>(
   return [{ title: 'ARGUMENTS', overflow: 'verbatim', cell: (row) => formatArguments(execOf(row)) || '-' }];
 }
 
-/** The path, followed by how the file was loaded unless it is a program. */
+/** Returns the path of an executable. If it was not started as a program, a suffix such as "(library)" says how. */
 export function describeExecutable({ executablePath, loadedAs = 'Program' }: RecordedExec): string {
   return loadedAs === 'Program' ? executablePath : `${executablePath} (${loadedAs.toLowerCase()})`;
 }

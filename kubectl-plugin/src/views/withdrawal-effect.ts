@@ -1,4 +1,4 @@
-// What the withdrawal of an exception denies, in one sentence.
+// Describes in one sentence what will be denied when an exception is removed.
 import { toManagedPolicy, WITHOUT_EXCEPTIONS } from '@runtime-enforcer/api/policy/cluster-policy';
 import { resolveRules } from '@runtime-enforcer/api/policy/effective-rules';
 import { grantsOf } from '@runtime-enforcer/api/policy/exceptions/exception-edits';
@@ -16,10 +16,10 @@ import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-po
 import { formatSettings } from '@runtime-enforcer/api/policy/setting-texts';
 import { shortList } from '../output/named.ts';
 
-/** Stands for every container that the policy does not name. */
+/** A name that no container has. Looking it up gives the rules for the containers that the policy does not list. */
 const OTHER_CONTAINER = '';
 
-/** @param after the policy without the exception */
+/** Returns a sentence that says what removing the exception will deny. `after` is the policy without the exception. */
 export function describeWithdrawal(
   exception: PolicyException,
   after: WorkloadPolicy | ClusterWorkloadPolicy,

@@ -1,4 +1,5 @@
-// What the workloads of a namespace run and a policy does not allow, from their specs, the violations and learning.
+// Finds the files that the workloads of a namespace run and that a policy does not allow. The sources are the pod
+// specs, the recorded violations and the proposals.
 import { isIntendedDenial } from '@runtime-enforcer/api/advice/doubts';
 import { findLearnedStarts } from '@runtime-enforcer/api/learning/shell-starts';
 import { execsOfProposal } from '@runtime-enforcer/api/learning/simulation';
@@ -27,25 +28,25 @@ import { workloadKeyOf, workloadOfViolation } from './workload-rows.ts';
 
 type PlacedExec = RecordedExec & PlacedContainer & { readonly podName: string };
 
-/** An exec that violates the policy. */
+/** An exec that violates the policy, together with the source from which it is known. */
 export type Finding = { readonly exec: PlacedExec } & (
   | {
       readonly source: 'spec';
       readonly volume: string;
       readonly filling: InitFilling | undefined;
-      /** The path that the kernel sees instead if a directory of the exec's path is a link. */
+      /** The path that the kernel sees if a directory is a symbolic link, such as `/usr/bin/id` for `/bin/id`. */
       readonly twin: ExecutablePath | undefined;
     }
-  /** The spec enters the host, and does not show which file it starts there. */
+  /** The pod spec runs something on the host, for example with nsenter, so the exact file is not known. */
   | { readonly source: 'host' }
   | { readonly source: 'violation' }
   | { readonly source: 'learning'; readonly proposal: string }
 );
 
-/** One namespace. */
+/** The objects of one namespace in which to look for execs that `policy` does not allow. */
 export interface FindingSources extends NamespaceWorkloads {
   readonly policy: WorkloadPolicy;
-  /** All policies, with this one. */
+  /** All policies of the namespace, including `policy`. */
   readonly policies: readonly WorkloadPolicy[];
   readonly violations: readonly ViolationRecord[];
   readonly acknowledged: readonly ViolationRecord[];
@@ -59,8 +60,9 @@ interface Subject extends WorkloadPods {
 const ENDED: WorkloadPods = { pods: [], template: undefined, object: undefined };
 
 /**
- * Each file of a container once, from the first source that has it: the spec, a violation, learning. A file that somebody
- * has acknowledged, or that is denied on purpose, counts only if the spec starts it. Exceptions with an end do not count.
+ * Returns, for each workload, the files that it runs and the policy does not allow. Each file of a container appears
+ * once, from the first source that has it: the pod spec, a violation, or learning. A file that was acknowledged or is
+ * denied on purpose appears only if the pod spec starts it. Temporary exceptions are ignored.
  */
 export function findFindings(
   sources: FindingSources,
@@ -95,7 +97,10 @@ export function findFindings(
   return findings;
 }
 
-/** What the spec and learning show of one workload. The files violate the policy; the shells are not decided yet. */
+/**
+ * Returns what a workload's pod spec and proposal show that it runs: the files that violate the policy, and the shells
+ * that it was seen to start. The caller must still check whether the policy allows those shells.
+ */
 export function findUnreported(
   sources: Pick<FindingSources, 'policy' | 'policies'>,
   subject: Subject,
@@ -137,7 +142,7 @@ function decide({ spec }: WorkloadPolicy, exec: PlacedExec) {
   return decideRecorded(rulesForRecord(spec, exec, AFTER_ALL_ENDS), exec);
 }
 
-/** What exceptions look at. */
+/** Returns the container, workload and image of an exec, which decide the exceptions that apply to it. */
 function placeOf(subject: Subject, pod: Pod | undefined, containerName: string) {
   const { kind, name } = parseWorkloadKey(subject.key);
   return {
@@ -159,7 +164,8 @@ function findInSpec(
     if (fromVolumes.length === 0 && !usesHostFiles) continue;
     const { applied } = selectAmong({ container, labels: labelsOf(pod) }, policies);
     if (!applied.some((each) => each.policy === policy)) continue;
-    // Conditions never stop the first program, so this asks only whether the file may run at all.
+    // Treat each file as the container's first program. Rules on callers and arguments never deny that one, so only the
+    // file itself is checked.
     const start = { ...placeOf(subject, pod, container), caller: FIRST_PROGRAM };
     for (const { path, loadedAs, mount } of fromVolumes) {
       const filling = findInitFilling(pod.spec, mount);
@@ -181,7 +187,10 @@ function findInSpec(
   return findings;
 }
 
-/** Where no node has dated a file, its volume counts. */
+/**
+ * Marks an exec's file as left by an init container, if the pod spec suggests so. It is for files that no agent has
+ * classified.
+ */
 function withFilling(exec: PlacedExec, filling: InitFilling | undefined): PlacedExec {
   return filling?.kind === 'left' ? { ...exec, initFile: 'Left' } : exec;
 }
@@ -196,7 +205,10 @@ function findReported(policy: WorkloadPolicy, records: readonly ViolationRecord[
     }));
 }
 
-/** Only files count here. Which shells an application starts is a matter of the offer of `--restrict`. */
+/**
+ * Returns the files in a workload's proposal that the policy does not allow. Rules on callers and arguments are ignored
+ * here; shell-exceptions.ts deals with the shells that applications start.
+ */
 function findLearned(
   policy: WorkloadPolicy,
   subject: Subject,
@@ -208,7 +220,7 @@ function findLearned(
   for (const { calls: _calls, ...learned } of execsOfProposal(proposal)) {
     const { containerName, executablePath, fileState, initFile } = learned;
     let exec: PlacedExec = { ...learned, ...placeOf(subject, pod, containerName), caller: FIRST_PROGRAM };
-    // An earlier agent has not recorded who left the file.
+    // An older agent did not record whether an init container left the file, so infer that from the pod spec.
     const isUndated = fileState === 'Volume' && initFile === undefined;
     const mount = isUndated ? mountOf(pod.spec, containerName, executablePath) : undefined;
     if (mount !== undefined) exec = withFilling(exec, findInitFilling(pod.spec, mount));

@@ -1,4 +1,5 @@
-// Converts the objects that a workload has left into the times and pods that lib/api's `observeWorkload` reads.
+// Collects a workload's history from its object, pods, Jobs and violations: since when it exists, and when its pods
+// started. `observeWorkload` in lib/api uses that to compute how long the workload has been monitored.
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import type { WorkloadPolicyProposal } from '@runtime-enforcer/api/resources/workload-policy-proposal';
 import {
@@ -32,7 +33,7 @@ const UNREACHABLE_NODE: PodProblem = {
 
 interface HistorySources {
   readonly facts: WorkloadFacts;
-  /** The policy that reports under the rules. */
+  /** The stored policy that has been monitoring with the rules in question: the policy itself, or its trial. */
   readonly witness: WorkloadPolicy | undefined;
   readonly proposal: WorkloadPolicyProposal | undefined;
 }
@@ -41,7 +42,8 @@ export function toHistory(traces: WorkloadTraces, sources: HistorySources): Work
   const { key, workload, object, pods, records } = traces;
   const owned = sources.facts.workloads.filter(({ owner }) => owner === key);
   let times = [object?.creationTimestamp];
-  // The object of a custom kind is not read.
+  // Without the workload's object, as for a custom resource, estimate its age from its pods, Jobs, violations and
+  // proposal.
   if (object === undefined) {
     times = [
       ...pods.map(({ metadata }) => metadata.creationTimestamp),
@@ -62,19 +64,21 @@ export function toHistory(traces: WorkloadTraces, sources: HistorySources): Work
   };
 }
 
-/** Its containers as exceptions see them. */
+/**
+ * Returns each container of a workload with its image and workload, which is the form that exceptions are matched to.
+ */
 export function subjectsOf({ workload, containers }: WorkloadTraces) {
   return containers.map(([container, image]) => ({ container, image, workload }));
 }
 
-/** 0 without a valid time. */
+/** Converts a timestamp to milliseconds since 1970. Returns 0 if it is missing or invalid. */
 export function toMs(timestamp: string | undefined): number {
   return Date.parse(timestamp ?? '') || 0;
 }
 
 function toObservedPod({ metadata, status }: Pod, problem: PodProblem | undefined): ObservedPod {
   const createdMs = toMs(metadata.creationTimestamp);
-  // The condition last changed when the pod became ready, or when it ended.
+  // Use the last change of the condition Ready as the pod's start. For a pod that has succeeded, that is when it ended.
   const ready = status?.conditions?.find(({ type }) => type === 'Ready');
   const hasStarted = ready?.status === 'True' || status?.phase === 'Succeeded';
   const startedMs = hasStarted ? Math.max(createdMs, toMs(ready?.lastTransitionTime)) : undefined;

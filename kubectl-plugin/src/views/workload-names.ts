@@ -1,4 +1,4 @@
-// Reads `TYPE/NAME` for whatever `workloads` lists: Kubernetes' own kinds, pods, and the kinds of operators.
+// Resolves a `TYPE/NAME` from the command line to a workload. It accepts built-in kinds, pods and custom resources.
 import { readController } from '@runtime-enforcer/api/resources/pod-workload';
 import {
   isSameWorkload,
@@ -37,17 +37,16 @@ export interface WorkloadPod {
   readonly podWorkload: PodWorkload;
 }
 
-/** Where a type is looked up that is not one of Kubernetes. */
+/** The cluster and namespace in which the type of a custom resource is looked up. */
 interface WorkloadPlace {
   readonly client: ApiClient;
-  /** Undefined for all namespaces. */
+  /** The namespace to look in, or undefined for all namespaces. */
   readonly namespace: string | undefined;
 }
 
 /**
  * Parses `TYPE/NAME`, such as `deploy/web`, `pod/debug` or `rollout/checkout`. The workload need not exist.
- *
- * @param connect is called only for a type that is not one of Kubernetes
+ * @param connect connects to the cluster. It is called only for a type that is not built into Kubernetes.
  * @throws UsageError if no pod has an owner of that type, and the API server does not serve it
  */
 export async function resolveWorkload(
@@ -71,7 +70,7 @@ export async function resolveWorkload(
   throw new UsageError(`unknown workload type ${quote(type)}; expected one of ${types.join(', ')}`);
 }
 
-/** {@link resolveWorkload} in the namespace of a command, or with `--all-namespaces` in all. */
+/** Calls {@link resolveWorkload} for the command's namespace, or for all namespaces with `--all-namespaces`. */
 export async function resolveWorkloadOption(
   { connect }: Pick<CommandContext, 'connect'>,
   options: CommandOptions,
@@ -83,7 +82,7 @@ export async function resolveWorkloadOption(
   });
 }
 
-/** The unfinished pods that a name stands for: those of a workload, of a ReplicaSet or a Job, or one pod. */
+/** Returns the unfinished pods that belong to `named`, which can be a workload, a ReplicaSet, a Job or a single pod. */
 export function findNamedPods(listed: NamespaceWorkloads, named: WorkloadReference): readonly WorkloadPod[] {
   const owners = ownersIn(listed);
   const found: WorkloadPod[] = [];
@@ -97,7 +96,10 @@ export function findNamedPods(listed: NamespaceWorkloads, named: WorkloadReferen
   return found;
 }
 
-/** The newest scheduled pod of `TYPE/NAME`; else its pod template, or a pod that is not scheduled. Throws a PluginError. */
+/**
+ * Returns the newest scheduled pod of the workload `TYPE/NAME`. Without one, it returns the pod template or an
+ * unscheduled pod. Throws a PluginError if the workload is not found.
+ */
 export async function findWorkloadPod(connection: Connection, operand: string): Promise<WorkloadPod> {
   const { client, namespace } = connection;
   const named = await resolveWorkload(operand, () => Promise.resolve(connection));
@@ -138,7 +140,10 @@ async function findTemplate(
   return { pod: toWorkloadObject(object, resource).template, podWorkload: { kind, name } };
 }
 
-/** The owners of pods are known by their kind even if the user may not read their resource. */
+/**
+ * Lists the kinds of the existing workloads. Pods name their owners, so this also finds kinds that the user may not
+ * read.
+ */
 async function listKinds({ client, namespace }: WorkloadPlace): Promise<readonly string[]> {
   const listed = await listWorkloads(client, namespace);
   const kinds = new Set<string>();
@@ -148,7 +153,9 @@ async function listKinds({ client, namespace }: WorkloadPlace): Promise<readonly
   return [...kinds];
 }
 
-/** Accepts the singular and the plural in any case, with or without a group. */
+/**
+ * Returns whether a typed resource type means `kind`. It accepts singular and plural in any case, and ignores a group.
+ */
 function isTypeOf(type: string, kind: string): boolean {
   const singular = kind.toLowerCase();
   const names = [singular, `${singular}s`, `${singular}es`, singular.replace(/y$/, 'ies')];

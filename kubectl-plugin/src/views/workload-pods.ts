@@ -32,45 +32,45 @@ import {
 import { templateOf, type WorkloadResource, WORKLOADS } from '../cluster/workloads.ts';
 import { findWorkloadOf, readPodOwners, toOwnerKey, type PodOwners } from '../cluster/pod-owners.ts';
 
-/** `Kind/name` */
+/** Identifies a workload within its namespace as `Kind/name`, such as `Deployment/web`. */
 export type WorkloadKey = string;
 
 export interface WorkloadObject {
   readonly key: WorkloadKey;
   readonly owner: WorkloadKey | undefined;
   readonly creationTimestamp?: string | undefined;
-  /** Of a Job, or the last one of a CronJob. */
+  /** The times of a Job that has succeeded, or of a CronJob's last successful Job. */
   readonly succeededRun?: SucceededRun | undefined;
-  /** The pod template as a pod. Its name is the key, which no real pod can have. */
+  /** The pod template in the form of a pod. Its name is `key`, whose slash keeps it apart from every real pod. */
   readonly template: Pod;
   readonly labels: Readonly<Record<string, string>>;
-  /** Undefined for a kind without rollouts. */
+  /** The progress of the workload's rollout. Undefined for a kind without rollouts, such as a CronJob. */
   readonly progress: RolloutProgress | undefined;
-  /** Why a change of the template does not replace its pods. */
+  /** The reason why changing the pod template would not replace all pods, if there is one. */
   readonly blocker: string | undefined;
   readonly stopsAllPods: boolean;
   readonly waitsForReadyPods: boolean;
-  /** Its selector requires the policy label, so the label cannot be removed from the template. */
+  /** Whether the workload's selector requires the policy label, so the label cannot be removed from the template. */
   readonly selectsByPolicy: boolean;
-  /** See {@link findKeeper}. */
+  /** The operator or other owner that may undo a change of the pod template, if there is one. */
   readonly keeper: string | undefined;
-  /** The tool that applies it from a repository. */
+  /** The tool that deploys the workload from git, such as Argo CD, if there is one. */
   readonly tool: string | undefined;
 }
 
-/** The objects of one namespace. */
+/** The workloads and pods of one namespace. */
 export interface NamespaceWorkloads {
   readonly workloads: readonly WorkloadObject[];
-  /** Undefined if the user may not see pods. */
+  /** The pods of the namespace, or undefined if the user may not list them. */
   readonly pods: readonly Pod[] | undefined;
-  /** The owners of pods that are not among `workloads`. */
+  /** The further owners of pods that `workloads` leaves out, such as the ReplicaSets of Deployments. */
   readonly owners?: PodOwners | undefined;
 }
 
 export interface WorkloadPods {
-  /** Unfinished pods. */
+  /** The pods of the workload that have not finished. */
   readonly pods: readonly Pod[];
-  /** Undefined for a bare pod or a custom resource. */
+  /** The workload's pod template. Undefined for a bare pod or a custom resource. */
   readonly template: Pod | undefined;
   readonly object: WorkloadObject | undefined;
 }
@@ -100,7 +100,10 @@ export function toWorkloadObject(object: Workload, resource: WorkloadResource): 
   };
 }
 
-/** If a later Job of a CronJob is active or has failed, only the CronJob's creation limits when its last success began. */
+/**
+ * Returns when a successful Job, or a CronJob's last successful Job, began and ended. If the CronJob has scheduled
+ * another Job since then, the beginning is not known, and the CronJob's creation time is used instead.
+ */
 function findSucceededRun({ metadata, status }: Workload): SucceededRun | undefined {
   const { completionTime, lastScheduleTime, lastSuccessfulTime, active } = recordOf(status);
   const toMs = (time: unknown): number => (typeof time === 'string' ? Date.parse(time) : NaN);
@@ -111,19 +114,27 @@ function findSucceededRun({ metadata, status }: Workload): SucceededRun | undefi
   return { beganMs: toMs(isLastScheduled ? lastScheduleTime : metadata.creationTimestamp), endedMs };
 }
 
-/** Who restores the pod template after a change. An operator need not be the controller of what it owns. */
+/**
+ * Returns the owner that may undo a change of the workload's pod template, such as an operator, if there is one. An
+ * owner reference counts even without `controller: true`, because operators do not always set that.
+ */
 export function findKeeper(object: Stored): string | undefined {
   const { labels = {} } = object.metadata;
   if (labels['addonmanager.kubernetes.io/mode'] === 'Reconcile') return 'the add-on manager';
   return toWorkloadKey(controllerOf(object)) ?? (ownerOf(object) || labels['olm.owner']);
 }
 
-/** Leaves out the ReplicaSets of Deployments, which keep ten old ones each. */
+/**
+ * Returns the label selector for listing a kind of workload. It leaves out the ReplicaSets of Deployments, because each
+ * Deployment keeps up to ten old ones.
+ */
 export function workloadSelector({ kind }: WorkloadResource): string | undefined {
   return kind === 'ReplicaSet' ? `!${TEMPLATE_HASH_LABEL}` : undefined;
 }
 
-/** The objects of each of {@link WORKLOADS}; undefined for a resource that the user may not list. */
+/**
+ * Returns one list of objects for each kind in {@link WORKLOADS}, or undefined for a kind that the user may not list.
+ */
 export async function listWorkloadObjects(client: ApiClient, namespace: string | undefined) {
   return await Promise.all(
     WORKLOADS.map(async (resource) => {
@@ -135,7 +146,10 @@ export async function listWorkloadObjects(client: ApiClient, namespace: string |
   );
 }
 
-/** Lists one namespace, or all if it is undefined. `forbidden` names the resources that the user may not list. */
+/**
+ * Lists the workloads and pods of one namespace, or of all if `namespace` is undefined. In the result, `forbidden`
+ * names the resources that the user may not list.
+ */
 export async function listWorkloads(client: ApiClient, namespace: string | undefined) {
   const [pods, lists] = await Promise.all([
     listObjects(client, PODS, namespace).catch(ignoreForbidden),
@@ -160,7 +174,7 @@ export async function listWorkloads(client: ApiClient, namespace: string | undef
   };
 }
 
-/** The workloads that have pods or can get some, such as a CronJob between its runs. */
+/** Groups the unfinished pods by workload. It includes workloads that may get pods later, such as an idle CronJob. */
 export function groupByWorkload(listed: NamespaceWorkloads): ReadonlyMap<WorkloadKey, WorkloadPods> {
   const { pods = [], workloads } = listed;
   const objects = new Map(workloads.map((each) => [each.key, each]));
@@ -190,7 +204,7 @@ export function parseWorkloadKey(key: WorkloadKey): WorkloadReference {
   return { kind: key.slice(0, slash), name: key.slice(slash + 1) };
 }
 
-/** The owners that decide the workloads of a namespace's pods. */
+/** Returns the known owners of a namespace's pods with their own controllers, for finding the workload of each pod. */
 export function ownersIn({ workloads, owners = new Map() }: NamespaceWorkloads): PodOwners {
   const all = new Map<string, ReadOwner>(owners);
   for (const { key, owner, template } of workloads) {
@@ -201,13 +215,18 @@ export function ownersIn({ workloads, owners = new Map() }: NamespaceWorkloads):
   return all;
 }
 
-/** Whether the pod's workload depends on a ReplicaSet that {@link workloadSelector} leaves out. */
+/**
+ * Returns whether finding the pod's workload needs its ReplicaSet, which {@link workloadSelector} keeps out of lists.
+ */
 function hasUnlistedOwner({ metadata }: Pod): boolean {
   const pod = toOwnedPod(metadata);
   return pod.labels.has(TEMPLATE_HASH_LABEL) && findOwnerToRead(pod)?.resource.kind === 'ReplicaSet';
 }
 
-/** A Job without pods has finished. A ReplicaSet with an owner is only one of its revisions. */
+/**
+ * Returns whether a workload is listed even if it has no pods. A Job is not, because it has finished. Nor is a
+ * ReplicaSet with an owner, because it is only one version of that owner.
+ */
 function isListedWithoutPods({ key, owner }: WorkloadObject): boolean {
   return !key.startsWith('Job/') && !(key.startsWith('ReplicaSet/') && owner !== undefined);
 }

@@ -1,4 +1,5 @@
-// Gathers what a namespace shows of each workload, for the verdict of lib/api's `judgeReadiness`.
+// Checks which workloads of a namespace are ready for protect mode. This file collects the facts about each workload,
+// and `judgeReadiness` in lib/api makes the decision.
 import { isIntrusion } from '@runtime-enforcer/api/advice/intrusions';
 import { finishSteps } from '@runtime-enforcer/api/base/steps';
 import { compareText } from '@runtime-enforcer/api/base/text-order';
@@ -43,7 +44,7 @@ import { subjectsOf, toHistory, toMs } from './workload-history.ts';
 import type { WorkloadKey } from './workload-pods.ts';
 import { type WorkloadFacts, workloadKeyOf, workloadOfViolation } from './workload-rows.ts';
 
-/** Policy annotation: when `protect` last added rules. */
+/** The annotation of a policy that records when `protect` last added rules to it. */
 export const RULES_SINCE_ANNOTATION = `${EVIDENCE_ANNOTATION}-since`;
 const NOT_COPIED: EnforcementProblem = {
   kind: 'notConfirmed',
@@ -51,29 +52,34 @@ const NOT_COPIED: EnforcementProblem = {
 };
 
 export interface ReadinessQuestion {
-  /** The policy for all pods as it will be. */
+  /** The policy for all pods, as it will be after the switch to protect mode. */
   readonly policy: WorkloadPolicy;
-  /** The stored policy that reports under its rules: the policy itself, or its trial. */
+  /** The stored policy whose violations show what `policy` will deny: its present version, or its trial. */
   readonly witness: WorkloadPolicy | undefined;
-  /** The {@link rulesSinceOf} the cluster policy that manages the witness. */
+  /**
+   * If `witness` is the copy of a cluster policy, the time since which that cluster policy has had its rules, in ms.
+   */
   readonly rulesSinceMs?: number | undefined;
-  /** More than the mode changes, so the workloads that are protected already are judged too. */
+  /** Set if the rules change, and not only the mode. Workloads that are already protected are then checked too. */
   readonly changesRules?: boolean;
   readonly leastObservedMs?: number | undefined;
 }
 
 export interface JudgedWorkload extends WorkloadTraces, Readiness<Finding> {
   readonly namespace: string;
-  /** Such as `Deployment shop/web`. Not escaped. */
+  /** The name of the workload in messages, such as `Deployment shop/web`. The caller must escape it. */
   readonly title: string;
-  /** The stored exceptions by which it waits. */
+  /** The existing exceptions of `--ready-after` that keep the workload in monitor mode. */
   readonly waiting: readonly PolicyException[];
-  /** Whom exceptions must cover so that it waits. None if it was deleted. */
+  /** The scopes of the exceptions that would keep the workload in monitor mode. Empty if the workload was deleted. */
   readonly scopes: readonly ExceptionScope[];
   readonly rulesSinceMs: number;
 }
 
-/** When a policy was created, or `protect` last added rules, in milliseconds since 1970. The status shows other edits. */
+/**
+ * Returns when a policy was created or `protect` last added rules to it, whichever is later, in milliseconds since
+ * 1970. Other edits of the rules are not covered; the policy's status records those.
+ */
 export function rulesSinceOf({
   creationTimestamp,
   annotations,
@@ -81,12 +87,12 @@ export function rulesSinceOf({
   return Math.max(toMs(creationTimestamp), toMs(annotations.get(RULES_SINCE_ANNOTATION)));
 }
 
-/** The policy as if no workload waited. */
+/** Returns the policy without the exceptions with which `--ready-after` keeps workloads in monitor mode. */
 export function withoutWaiting(policy: WorkloadPolicy): WorkloadPolicy {
   return { ...policy, spec: { ...policy.spec, exceptions: endWaiting(policy.spec.exceptions ?? []) } };
 }
 
-/** The verdicts on the workloads in which the change begins to deny, sorted by title. */
+/** Returns the readiness of each workload in which the changed policy would begin to deny, sorted by title. */
 export function judgeWorkloads(facts: WorkloadFacts, question: ReadinessQuestion): JudgedWorkload[] {
   return new NamespaceEvidence(facts, question).judgeAll();
 }
@@ -103,16 +109,20 @@ class NamespaceEvidence {
   readonly #facts: WorkloadFacts;
   readonly #question: ReadinessQuestion;
   readonly #change: ProtectionChange;
-  /** The rules with only the stored exceptions by which workloads wait. */
+  /**
+   * The new spec, with no exceptions but the existing ones of `--ready-after`. It shows which of them cover a workload.
+   */
   readonly #waiting: WorkloadPolicySpec;
   readonly #traces: readonly WorkloadTraces[];
   readonly #proposals: ReadonlyMap<WorkloadKey, WorkloadPolicyProposal>;
-  /** What the other policies have let run. */
+  /** The violations that the namespace's other policies have reported in monitor mode, by workload. */
   readonly #otherRecords: ReadonlyMap<WorkloadKey, readonly ViolationRecord[]>;
   readonly #policiesAfter: readonly WorkloadPolicy[];
-  /** The witness still reports under wider rules. */
+  /** Whether the stored policy still allows more than the new rules, so its violations do not show all denials. */
   readonly #isWitnessBehind: boolean;
-  /** The workloads of which only a loss of evidence under their name is left. */
+  /**
+   * The workloads that no longer exist, but that the status still names in `lostEvidence`. Jobs and pods are left out.
+   */
   readonly #vanished: readonly WorkloadTraces[];
   readonly #histories = new Map<WorkloadTraces, WorkloadHistory>();
   #sidecars: readonly ContainerImage[] | undefined;
@@ -125,7 +135,7 @@ class NamespaceEvidence {
     this.#facts = facts;
     this.#question = question;
     this.#change = {
-      // A namespace default that is converted has not applied to all pods.
+      // A namespace's default policy that is being converted did not apply to all pods, so treat it as a new policy.
       before: stored?.spec.binding.allPods === true ? stored.spec : undefined,
       after: policy.spec,
       rulesSinceMs: witness === undefined ? Infinity : Math.max(rulesSinceMs, rulesSinceOf(witness.metadata)),
@@ -166,7 +176,7 @@ class NamespaceEvidence {
     return judged.sort((one, other) => compareText(one.title, other.title));
   }
 
-  /** Undefined if the change does not affect the workload. */
+  /** Returns the readiness of one workload, or undefined if the change does not make the policy deny more in it. */
   #judge(traces: WorkloadTraces): JudgedWorkload | undefined {
     const { key, workload, object, pods, records, containers } = traces;
     const { policy, changesRules = false } = this.#question;
@@ -209,20 +219,28 @@ class NamespaceEvidence {
     };
   }
 
-  /** Those of the namespace. The next pod of a workload that has none can get each of them. */
+  /**
+   * Returns all sidecars that were injected in this namespace. A workload without pods may get any of them next time.
+   */
   #listSidecars(): readonly ContainerImage[] {
     this.#sidecars ??= this.#traces.flatMap(listInjected);
     return this.#sidecars;
   }
 
-  /** A loss by name shows no image, so that of a vanished run or revision counts for all others of its kind. */
+  /**
+   * Returns the workloads whose history also counts for this one, such as earlier Jobs with the same image. A deleted
+   * workload in `lostEvidence` has no known image, so it counts for every workload of its kind whose name changes.
+   */
   #listRelatives(traces: WorkloadTraces): WorkloadTraces[] {
     if (traces.naming === 'lasting') return [];
     const vanished = this.#vanished.filter(({ workload }) => workload.kind === traces.workload.kind);
     return [...familyOf(traces, this.#traces).slice(1), ...vanished];
   }
 
-  /** Whether an existing workload bears the loss, so that no absent one needs a verdict for it. */
+  /**
+   * Returns whether these lost violations already count against an existing workload. If so, the deleted workload that
+   * they belonged to does not have to be listed on its own.
+   */
   #hasHeir(loss: LostScope): boolean {
     const absent = toAbsentTraces(loss);
     if (this.#vanished.some(({ key }) => key === absent.key))
@@ -253,7 +271,10 @@ class NamespaceEvidence {
   }
 }
 
-/** A workload without an object and without pods matters only for what it has left. */
+/**
+ * Returns whether a workload belongs in the result. One without an object or pods is kept only if something of it still
+ * matters, such as a denied exec, an exception for monitor mode, or lost violations.
+ */
 function isRelevant(judged: JudgedWorkload): boolean {
   const { naming, hasSpec, records, waiting, denied, observation, verdict } = judged;
   if (hasSpec || denied.length > 0) return true;
@@ -264,7 +285,10 @@ function isRelevant(judged: JudgedWorkload): boolean {
   );
 }
 
-/** The containers in which a probe, a hook or a neighbour's process has the same origin as a session. */
+/**
+ * Returns the containers in which an exec from outside need not be `kubectl exec`. These have an exec probe or hook, or
+ * share their process namespace, and such execs are recorded with the same origin.
+ */
 export function findEntered(pods: readonly Pod[]): ReadonlySet<string> {
   const entered = new Set<string>();
   for (const { spec } of pods) {

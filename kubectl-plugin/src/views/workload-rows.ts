@@ -1,4 +1,4 @@
-// The rows of `workloads` and of the page: each workload of a namespace with its state, its policies and its proposal.
+// Builds the rows that `workloads` and the browser page show: each workload with its state, policies and proposal.
 import { compareText } from '@runtime-enforcer/api/base/text-order';
 import { isImplicit } from '@runtime-enforcer/api/policy/applied-policies';
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
@@ -27,15 +27,15 @@ import {
 } from './workload-pods.ts';
 import { mayBindAnyPod } from '@runtime-enforcer/api/resources/policy-outline';
 
-/** Part of the note on a container that started unchecked. */
+/** The words by which the note on a container that started unchecked can be recognized. */
 export const UNCHECKED_NOTE = ' ran unchecked from ';
 
-/** The objects of one namespace. */
+/** Everything that was read about one namespace: its workloads, pods, policies, proposals and agents. */
 export interface WorkloadFacts extends NamespaceWorkloads, Omit<ProtectionFacts, 'pods' | 'policies'> {
   readonly name: string;
   readonly policies: readonly WorkloadPolicy[];
   readonly proposals: readonly WorkloadPolicyProposal[];
-  /** The user may not list proposals, so `proposals` is empty. */
+  /** Set if the user may not list proposals, in which case `proposals` is empty. */
   readonly areProposalsHidden?: boolean;
 }
 
@@ -64,31 +64,37 @@ export function workloadOfViolation({
   return workloadKind && workloadName ? `${workloadKind}/${workloadName}` : `Pod/${podName}`;
 }
 
-/** Evaluates pods of the namespace. */
+/** Returns the state of each of the given pods under the policies of their namespace. */
 export function judgeInNamespace(facts: WorkloadFacts, pods: readonly Pod[]): readonly JudgedPod[] {
   const policies = new Map(facts.policies.map((each) => [toPolicyKey(each.metadata), each]));
   return judgePods({ ...facts, pods, policies, owners: ownersIn(facts) });
 }
 
-/** A workload with the objects from which its next step follows. */
+/** A workload's row in the table, together with the objects that are needed to decide its next step. */
 export interface WorkloadDetails extends Pick<WorkloadPods, 'pods' | 'object'> {
   readonly row: WorkloadRow;
   readonly proposal: WorkloadPolicyProposal | undefined;
-  /** The policies of the row, and those of which it is unknown whether they apply. */
+  /** The policies that apply to the workload, and the unreadable policies that might apply to it. */
   readonly policies: readonly WorkloadPolicy[];
-  /** The policy that its pod template names, or else its pods; unless that applies without being named. */
+  /**
+   * The workload's own policy, which its pod template or else its pods name in their label. A namespace's default
+   * policy or a policy for all pods does not count.
+   */
   readonly own: WorkloadPolicy | undefined;
-  /** The policy that was made for it, whether it is bound or not. */
+  /** The policy that was made for this workload, whether or not the workload is bound to it. */
   readonly intended: WorkloadPolicy | undefined;
   /** The workloads whose templates or pods name `own`, including this one. */
   readonly ownUsers: readonly WorkloadKey[];
-  /** A policy that its pod template or a pod names, and that does not exist. */
+  /** The name of a policy that the workload's template or one of its pods names, but that does not exist. */
   readonly missingPolicy: string | undefined;
-  /** The policies of its namespace that apply without being named. */
+  /** The policies of the namespace that apply to pods without a label: default policies and policies for all pods. */
   readonly implicit: readonly WorkloadPolicy[];
 }
 
-/** Sorted by name. A workload has the state of its least protected pod, or else of its pod template. */
+/**
+ * Describes all workloads of a namespace, sorted by name. A workload has the state of its least protected pod, or that
+ * of its pod template if it has no pods.
+ */
 export function describeWorkloads(facts: WorkloadFacts): readonly WorkloadDetails[] {
   const index = new NamespaceIndex(facts);
   return index
@@ -107,7 +113,7 @@ class NamespaceIndex {
   readonly #unplacedPolicies: readonly WorkloadPolicy[];
   /** The name of the policy that was made for each workload. */
   readonly #intendedNames = new Map<WorkloadKey | undefined, string>();
-  /** The workloads that name each policy. */
+  /** For each policy name, the workloads whose template or pods name that policy. */
   readonly #users = new Map<string, WorkloadKey[]>();
   readonly #judgedByPodName: ReadonlyMap<string, JudgedPod>;
 
@@ -133,7 +139,10 @@ class NamespaceIndex {
     this.#judgedByPodName = new Map(judged.map((each) => [each.podName, each]));
   }
 
-  /** Includes the workloads of which only a proposal is left. A finished Job has a proposal too, but will not run again. */
+  /**
+   * Lists the workloads to show, including deleted ones that still have a proposal. A finished Job is left out although
+   * it has a proposal, because it will not run again.
+   */
   listKeys(): WorkloadKey[] {
     const existing = new Set(this.#facts.workloads.map(({ key }) => key));
     const deleted = this.#proposals.keys().filter((key) => !existing.has(key));
@@ -210,14 +219,14 @@ class NamespaceIndex {
     return this.#proposals.has(key) ? 'learning' : 'none';
   }
 
-  /** The policy of this name, unless it applies without being named. */
+  /** Returns the policy of this name, unless it is a namespace's default policy or a policy for all pods. */
   #findExplicit(name: string | undefined): WorkloadPolicy | undefined {
     const policy = this.#policiesByName.get(name ?? '');
     return policy && !isImplicit(policy) ? policy : undefined;
   }
 }
 
-/** The pod template stands in for a workload without pods. */
+/** Returns the pods whose states make up the workload's state. For a workload without pods, that is its template. */
 function podsToJudge({ pods, template }: WorkloadPods): readonly Pod[] {
   return pods.length > 0 || template === undefined ? pods : [template];
 }
@@ -226,13 +235,16 @@ function byTime(one: string, other: string): number {
   return Date.parse(one) - Date.parse(other);
 }
 
-/** The policy that the template names comes first. */
+/** Returns the policy names in the labels of a workload's template and pods, beginning with that of the template. */
 function namedPolicies({ template, pods }: WorkloadPods): readonly string[] {
   const labels = [template, ...pods].map((pod) => pod?.metadata.labels?.[POLICY_LABEL] ?? '');
   return [...new Set(labels)].filter(Boolean);
 }
 
-/** Includes a policy that pods name although it restricts none of their containers. */
+/**
+ * Returns the policies of these pods, each with its mode, or `mixed` if the mode differs among them. A policy that a
+ * pod names is included even if it restricts none of the pod's containers.
+ */
 function policiesOf(pods: readonly JudgedPod[]): readonly WorkloadPolicyUse[] {
   const uses = new Map<string, WorkloadPolicyUse>();
   for (const { policy: first, policies } of pods) {

@@ -1,4 +1,5 @@
-// The plan of `promote`. The plugin only labels the proposal; the controller creates the policy and deletes the proposal.
+// Plans the command `promote`. The plugin only puts a label on the proposal. The controller then creates the policy and
+// deletes the proposal.
 import { isDeepStrictEqual } from 'node:util';
 import { learningCoverage } from '@runtime-enforcer/api/learning/learning-coverage';
 import { reviewPatterns } from '@runtime-enforcer/api/learning/pattern-review';
@@ -57,27 +58,33 @@ import { type Plan, saying, toWarnings, type Wait } from '../plan.ts';
 import type { Note } from '../../base/terminal.ts';
 import { kubectlPrefix, pluginPrefix } from '../../base/programs.ts';
 
-/** How long the controller may take to replace the failure of a previous attempt. */
+/**
+ * When a promotion is repeated, the proposal still shows the error of the previous attempt. The command ignores that
+ * unchanged error for this long, to give the controller time to try again.
+ */
 const RETRY_MS = 2_000;
-/** Entrypoints commonly need the other classes, such as shells and interpreters. */
+/**
+ * The kinds of risky programs that `promote` points out in the new policy. Shells, interpreters and the other kinds are
+ * left out, because entrypoints commonly need them.
+ */
 const UNUSUAL_DANGERS: ReadonlySet<DangerClass> = new Set(['transfer', 'packageManager', 'compiler']);
 
 export interface Promotion {
   /** The name of the proposal. */
   readonly name: string;
-  /** The default is the mode that the proposal already asks for, or else monitor. */
+  /** The mode of the new policy. The default is the mode in the proposal's promote label, or else monitor. */
   readonly mode: PolicyMode | undefined;
   readonly restricts: boolean;
   readonly deniesDrift: boolean;
   readonly policyName?: string | undefined;
   readonly amend?: (proposal: KubeObject, podSpec: PodSpec | undefined) => Promise<Amendments>;
-  /** `amend` adds the paths of the workload's draft. */
+  /** Set if `amend` adds the paths that were found by analyzing the workload's images (`--add-draft`). */
   readonly addsDraft?: boolean;
-  /** Promotes to protect mode although the policy denies an observation. */
+  /** Allows a promotion to protect mode even if the policy would deny something that ran during learning. */
   readonly insists?: boolean;
 }
 
-/** Labels a proposal, and waits until the controller has created its policy. */
+/** Plans to label a proposal for promotion, and to wait until the controller has created its policy. */
 export async function planPromotion(connection: Connection, promotion: Promotion): Promise<Plan> {
   const { name } = promotion;
   const { title, namespace, find, update } = objectAt(connection, PROPOSALS, name);
@@ -95,7 +102,8 @@ export async function planPromotion(connection: Connection, promotion: Promotion
     current,
     { ...promotion, mode },
   );
-  // The rules and the label are one update, so the controller cannot promote the proposal without them.
+  // Write the stricter rules and the promote label in a single update. With two updates, the controller could promote
+  // the proposal before it has the rules.
   const write = async () =>
     await update((object) => {
       const wanted = strengthen(withRequest(object, prepared), prepared).object;
@@ -126,7 +134,10 @@ export async function planPromotion(connection: Connection, promotion: Promotion
   };
 }
 
-/** The policy that a promotion would create, with its findings. Writes nothing. Throws a PluginError if there is none. */
+/**
+ * Computes the policy that promoting a proposal would create, and the warnings about it, without writing anything.
+ * @throws PluginError if the proposal cannot be promoted as requested
+ */
 export async function preparePromotion(
   connection: Connection,
   current: KubeObject,
@@ -143,7 +154,8 @@ export async function preparePromotion(
   const policy = validValue(promoted, (problems) => new PluginError(`${title}: ${problems}`));
   const { notes, hasGaps } = reviewLearning(proposal, prepared);
   notes.push(...strengthened.notes, ...strengthened.warnings.map((warning) => ({ warning })));
-  // Otherwise the next step is `bind`, which has its own warning.
+  // The workload is a custom resource that is deployed from git, so the user adds the policy label there. In all other
+  // cases the user runs `bind`, which prints this warning itself.
   if (
     tool !== undefined &&
     proposal.metadata.ownerReferences.some((owner) => customKind(owner) !== undefined)
@@ -158,7 +170,7 @@ export async function preparePromotion(
   return { prepared, proposal, strengthened: strengthened.proposal, policy, notes, hasGaps, tool };
 }
 
-/** A promotion, with what was read from the cluster for it. */
+/** A request to promote a proposal, together with the data that was read from the cluster for it. */
 interface PreparedPromotion extends Promotion {
   readonly title: string;
   readonly mode: PolicyMode;
@@ -166,7 +178,7 @@ interface PreparedPromotion extends Promotion {
   readonly amendments: Amendments | undefined;
 }
 
-/** The proposal with its amendments, the label that requests the promotion, and the name of the policy. */
+/** Returns the proposal with the user's edits, the label that requests its promotion, and the policy name if given. */
 function withRequest(stored: KubeObject, { amendments, mode, policyName }: PreparedPromotion): KubeObject {
   const object = amendments?.apply(stored) ?? stored;
   const { labels, annotations } = object.metadata;
@@ -176,7 +188,10 @@ function withRequest(stored: KubeObject, { amendments, mode, policyName }: Prepa
   return { ...object, metadata };
 }
 
-/** Applies `--restrict` and `--deny-drift`. Throws a PluginError if that is impossible, or would deny what was learned. */
+/**
+ * Adds the rules of `--restrict` and `--deny-drift` to a proposal. Throws a PluginError if those rules cannot be
+ * derived, or if they would deny a learned exec in protect mode and the user has not accepted that.
+ */
 function strengthen(object: KubeObject, promotion: PreparedPromotion) {
   const { title, mode, podSpec, restricts, deniesDrift } = promotion;
   const result = strengthenProposal(proposalOf(object), podSpec, { restricts, deniesDrift });
@@ -196,7 +211,10 @@ function strengthen(object: KubeObject, promotion: PreparedPromotion) {
   return { ...result, object: restricts || deniesDrift ? withSpec(object, { rulesByContainer }) : object };
 }
 
-/** The findings of `proposal review` by which the policy may deny too much, or allows more than single paths. */
+/**
+ * Returns the warnings of `proposal review` that matter for a promotion: signs that learning missed programs, and rules
+ * that allow more than single paths. `hasGaps` is true if learning may have missed programs.
+ */
 function reviewLearning(
   proposal: WorkloadPolicyProposal,
   { podSpec, amendments, addsDraft }: PreparedPromotion,
@@ -214,7 +232,10 @@ function reviewLearning(
   return { notes, hasGaps: volumes.length > 0 || withGaps.length > 0 };
 }
 
-/** Only a dry run leaves a proposal to review. */
+/**
+ * Returns a line that points to `proposal review` if the review has warnings. Only a dry run prints it, because a real
+ * promotion deletes the proposal.
+ */
 function describeReview(proposal: WorkloadPolicyProposal): readonly string[] {
   const { name, namespace } = proposal.metadata;
   const { warnings, paths } = reviewProposal(proposal);
@@ -225,7 +246,10 @@ function describeReview(proposal: WorkloadPolicyProposal): readonly string[] {
   ];
 }
 
-/** The paths of the new policy that an attacker gains most from, and that few workloads need. */
+/**
+ * Points out the paths in the new policy that help an attacker and that few workloads need, such as a package manager.
+ * Returns one line for each such container, with the command that removes a path.
+ */
 function describeUnusualPaths(
   proposal: WorkloadPolicyProposal,
   { metadata }: WorkloadPolicy,
@@ -254,7 +278,10 @@ function describeUnusualPaths(
   return lines;
 }
 
-/** @param tool the tool that applies the workload from a repository */
+/**
+ * Returns the advice on how to bind the workload to its new policy.
+ * @param tool the tool that deploys the workload from git, such as Argo CD, if there is one
+ */
 function describeNextStep(
   proposal: WorkloadPolicyProposal,
   { metadata, spec }: WorkloadPolicy,
@@ -263,7 +290,7 @@ function describeNextStep(
   const workload = proposalWorkload(proposal);
   if (spec.binding.autoBind)
     return ['Next, restart the workload, because only its new pods are bound to the policy.'];
-  // Their pod templates cannot be changed.
+  // The pod template of a Job cannot be changed and a bare pod has none, so `bind` does not work for them.
   if (workload === undefined || workload.kind === 'Job' || workload.kind === 'Pod')
     return [`Next, create the workload again with the pod label ${POLICY_LABEL}=${metadata.name}.`];
   const operand = `${workload.kind.toLowerCase()}/${workload.name}`;
@@ -279,7 +306,10 @@ function describeNextStep(
   ];
 }
 
-/** @param before the failure that was reported before the label was set */
+/**
+ * Returns a step that waits until the controller has created the policy, or has reported why it cannot.
+ * @param before the error that the proposal already showed from an earlier attempt, if any
+ */
 function awaitPromotion(connection: Connection, promotion: Promotion, before: string | undefined): Wait {
   const { name, namespace, find } = objectAt(connection, PROPOSALS, promotion.name);
   return {
@@ -305,12 +335,14 @@ function awaitPromotion(connection: Connection, promotion: Promotion, before: st
   };
 }
 
-/** Why the controller cannot promote a proposal. */
+/** Returns the controller's message on why it cannot promote the proposal, if there is such a message. */
 function failureOf(proposal: KubeObject | undefined): string | undefined {
   return proposal && activeCondition(proposal, PROMOTION_FAILED_CONDITION)?.message;
 }
 
-/** Ignores an unrelated policy of the same name. */
+/**
+ * Finds the policy that was promoted from this proposal, by its label. A policy that only has the same name is ignored.
+ */
 async function findPromotedPolicy({ client, namespace }: Connection, proposal: string) {
   const name = shortName(proposal);
   let policy = await objectAt({ client, namespace }, POLICIES, name).find();
@@ -321,14 +353,17 @@ async function findPromotedPolicy({ client, namespace }: Connection, proposal: s
   return policy && policyOf(policy);
 }
 
-/** A container that leaves `drift` at its default, which allows overwritten programs. */
+/** Returns the first container of the policy that may run an overwritten program because it does not set `drift`. */
 function findOverwritable({ spec }: WorkloadPolicy): string | undefined {
   return [...spec.rulesByContainer].find(
     ([, { executables }]) => executables.drift === undefined && !isEnabled(executables, 'drift'),
   )?.[0];
 }
 
-/** @throws PluginError if the policy was promoted with less than is asked for now */
+/**
+ * Checks that an already promoted policy has the mode, `--restrict` and `--deny-drift` that the user asks for now.
+ * @throws PluginError if it does not
+ */
 function verify(policy: WorkloadPolicy, { mode, restricts, deniesDrift }: Promotion): void {
   const { metadata, spec } = policy;
   const title = named('WorkloadPolicy', metadata);

@@ -16,10 +16,12 @@ import { parseChange } from '../../rules/setting-text.ts';
 import { pluginPrefix } from '../../base/programs.ts';
 import { type Plan, reporting } from '../plan.ts';
 
-/** As in `PROGRAM -c -- TEXT`, the longest form that learning records. */
+/** The most arguments that `--command` accepts. The longest form that learning records is `sh -c -- COMMAND`. */
 const MAX_ARGUMENTS = 4;
 
-/** Reads the values of `--command`. Throws a UsageError. */
+/**
+ * Parses the values of `--command`. Throws a UsageError if they exceed a limit, or if not exactly one path is given.
+ */
 export function parseChosenCommands(
   container: string,
   { allowed = [] }: Settings,
@@ -46,7 +48,10 @@ export function parseChosenCommands(
   return { container, path, commands };
 }
 
-/** Replaces the texts that learning has recorded for a program, also those that it records later. */
+/**
+ * Plans to store in a proposal which commands the user wants to allow for one program. These commands take the place of
+ * all that learning has recorded for the program, or records later.
+ */
 export async function planChosenCommands(
   connection: Connection,
   name: string,

@@ -10,8 +10,8 @@ import type { CommandOptions } from '../../cluster/command-context.ts';
 import type { DraftAddition } from '../../views/proposal-findings.ts';
 
 /**
- * With `--compare-draft` or `--add-draft`, drafts the workload from its images and prints what only the draft has.
- * Returns what is to be added.
+ * Implements `--compare-draft` and `--add-draft`: analyzes the workload's images, and prints the programs that the
+ * analysis finds but the proposal lacks. With `--add-draft`, it also returns those programs for adding.
  */
 export async function compareWithDraft(
   terminal: Terminal,
@@ -26,7 +26,7 @@ export async function compareWithDraft(
     throw new PluginError(
       `the workload of proposal ${quote(metadata.name)} is missing, or you may not read it, so its images cannot be compared with the proposal`,
     );
-  // Loaded only here, because the other uses of these commands read no image.
+  // Import the code for reading images only now, because most runs of these commands do not need it.
   const [{ draftPod }, { parseImageOptions }, { withImageReader }] = await Promise.all([
     import('../../drafts/drafted-conditions.ts'),
     import('../../image/image-options.ts'),

@@ -21,14 +21,17 @@ export interface ProposalEdit {
   readonly entries: Settings;
 }
 
-/** Throws a UsageError. */
+/** Parses paths or patterns from the command line. Throws a UsageError if one is invalid. */
 export function parseEntries(texts: readonly string[], kind: 'paths' | 'patterns'): Settings {
   return kind === 'patterns'
     ? { allowedPatterns: texts.map(parsePatternArgument) }
     : { allowed: texts.map(parseExecutableArgument) };
 }
 
-/** Adds entries to a container of a proposal, or removes them. A pattern replaces the paths that it matches. */
+/**
+ * Plans to add paths or patterns to a container of a proposal, or to remove them. Adding a pattern also removes the
+ * listed paths that it matches.
+ */
 export async function planProposalEdit(
   connection: Connection,
   { verb, name, container, entries }: ProposalEdit,
@@ -53,7 +56,7 @@ export async function planProposalEdit(
   return { notes, steps: [{ write, ...reporting('Updated', 'update', `executables for ${title}`) }] };
 }
 
-/** Removes the paths that `proposal review --unused-for` marks. */
+/** Plans to remove the unused paths from a proposal, which are those that `proposal review --unused-for` marks. */
 export async function planPruning(connection: Connection, name: string, unusedFor: string): Promise<Plan> {
   const { title, get, update } = objectAt(connection, PROPOSALS, name);
   const proposal = withReadStatus(proposalOf(await get()));

@@ -34,10 +34,13 @@ import { awaitPods, listOwnPods } from '../rollout-wait.ts';
 import { isReadable } from '@runtime-enforcer/api/resources/policy-outline';
 import { clusterNowMs } from '../../base/cluster-clock.ts';
 
-/** During a rollout, the workload controller updates the status several times a second. */
+/**
+ * How often a patch of a workload is tried when it meets a conflict. Conflicts are common during a rollout, when
+ * Kubernetes updates the workload's status several times a second.
+ */
 const ATTEMPTS = 10;
 
-/** Sets the policy label of a pod template, or removes it if `policy` is undefined. */
+/** Plans to set the policy label in a workload's pod template, or to remove the label if `policy` is undefined. */
 export async function planBinding(
   connection: Connection,
   { resource, name }: WorkloadName,
@@ -113,7 +116,7 @@ export async function planBinding(
   };
 }
 
-/** Says how to change the policy of pods that an operator creates, without changing the label of a running pod. */
+/** Returns advice on how to bind or unbind pods that an operator creates, without relabelling a running pod. */
 function describeOperatorWays(namespace: string, policy: string | undefined): readonly string[] {
   const warning = `Do not change the label ${POLICY_LABEL} in the operator's resource while its pods run. ${OPERATOR_LABEL_DANGER}`;
   if (policy === undefined) {
@@ -129,7 +132,7 @@ function describeOperatorWays(namespace: string, policy: string | undefined): re
   ];
 }
 
-/** @throws PluginError if Kubernetes would refuse the pod template with this policy label */
+/** Throws a PluginError if the new policy label would not match the workload's `spec.selector`, which is immutable. */
 function checkSelector(
   title: string,
   resource: WorkloadResource,
@@ -145,10 +148,10 @@ function checkSelector(
   );
 }
 
-/** The words with which admission introduces a loss. */
+/** The start of a warning that a change weakens protection. The admission webhook uses the same words. */
 export const LOWERS = 'this change lowers protection:';
 
-/** What containers lose when their policy label changes from one value to another. */
+/** Describes the protection that containers lose when their pod's policy label changes from `before` to `after`. */
 export function describeRebinding(
   policies: readonly WorkloadPolicy[],
   containers: readonly string[],
@@ -185,10 +188,9 @@ function describeMismatches(
 }
 
 /**
- * Sets or removes the policy label of the pod template. Retries conflicts caused by status updates.
- *
- * @param shown the version of the workload that the user confirmed
- * @throws PluginError if its spec has changed since, or its selector does not allow the label
+ * Sets or removes the policy label in a workload's pod template. A conflict is retried if the spec is unchanged.
+ * @param shown the version of the workload for which the user confirmed the change
+ * @throws PluginError if the workload's spec has changed since then, or its selector does not allow the label
  */
 export async function changeTemplate(
   client: ApiClient,

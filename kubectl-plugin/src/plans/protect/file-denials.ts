@@ -1,4 +1,5 @@
-// The warning of `policy diff`: what monitor mode has reported in this cluster, and a file would begin to deny.
+// Builds the warnings of `policy diff` about execs that monitor mode has reported in this cluster, and that would be
+// denied once the user applies the given policy files.
 import { isDeepStrictEqual } from 'node:util';
 import { isTrial } from '@runtime-enforcer/api/policy/applied-policies';
 import { selectClusterPolicies, toManagedPolicy } from '@runtime-enforcer/api/policy/cluster-policy';
@@ -17,7 +18,10 @@ import { describeUnknownDenials, previewDenials } from './protection-preview.ts'
 
 type FileChange = readonly [stored: WorkloadPolicy, next: WorkloadPolicySpec];
 
-/** It knows only the stored violations, and is no verdict: a workload that has reported nothing may still not be ready. */
+/**
+ * Warns of the reported execs that the files would begin to deny by changing a mode. Only stored violations are
+ * considered, so a workload without a warning is not necessarily ready for protect mode.
+ */
 export function previewFileDenials(changes: readonly FileChange[]): Warning[] {
   const switched = changes.filter(([{ spec }, next]) => {
     const modes = listModes(next);
@@ -29,7 +33,10 @@ export function previewFileDenials(changes: readonly FileChange[]): Warning[] {
   }));
 }
 
-/** {@link previewFileDenials} for the managed policies. Reads them only if a mode, a selection or a trial changes. */
+/**
+ * Does the work of {@link previewFileDenials} for cluster policies, whose violations are in their namespace copies. The
+ * copies are read only if a file changes a mode or the choice of namespaces, or starts or ends a trial.
+ */
 export async function previewClusterFileDenials(
   client: ApiClient,
   stored: readonly ClusterWorkloadPolicy[],
@@ -55,14 +62,14 @@ export async function previewClusterFileDenials(
     const { name } = namespace.metadata;
     const [next] = selectClusterPolicies([...byName.values()], { name, labels: labelsOf(namespace) }, []);
     if (next === undefined) continue;
-    // A file that ends a trial may have adopted its rules.
+    // If the file has no trial any more, it may have adopted the trial's rules, so the trial's violations count too.
     const own = copiesIn.get(name)?.filter((copy) => !isTrial(copy) || next.spec.trial === undefined) ?? [];
     for (const copy of own) changes.push([copy, toManagedPolicy(next, name).spec]);
   }
   return previewFileDenials(changes);
 }
 
-/** What decides where a cluster policy denies. */
+/** Returns the fields of a cluster policy that decide where it denies, so that two versions can be compared. */
 function reachOf({ spec }: ClusterWorkloadPolicy): unknown[] {
   return [
     spec.mode,

@@ -1,4 +1,5 @@
-// Whether `protect` can write `initFiles: Allow`, and how an existing policy gets that setting.
+// Decides whether the cluster supports `initFiles: Allow`, which allows the files that init containers left on an
+// emptyDir. It also builds the advice on adding that setting to an existing policy.
 import { managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import { OTHER_CONTAINERS } from '@runtime-enforcer/api/policy/changes/rule-changes';
 import { API_VERSION } from '@runtime-enforcer/api/resources/api-names';
@@ -19,14 +20,17 @@ export const INIT_FILES = { initFiles: 'Allow' } as const;
 export const INIT_FILES_EFFECT =
   'The policy treats files that init containers left on an emptyDir like files of the image.';
 
-/** The chart of every release gives its pods this label. */
+/** The label that holds the version of an agent or controller pod. The chart of every release sets it. */
 const VERSION_LABEL = 'app.kubernetes.io/version';
 const EARLIER_VERSION = /^0\.[1-5]\./;
 
-/** Why the cluster would reject the setting, as a clause. Undefined if the user can see no such cause. */
+/** The reason why the cluster would reject `initFiles`, worded to follow "because". Undefined if none was found. */
 export type InitFilesObstacle = string | undefined;
 
-/** An earlier CRD rejects the setting, and so does an earlier controller or agent, which may outlast the CRD. */
+/**
+ * Checks whether the installed version is too old for `initFiles`, and returns the reason if so. Both the CRD and the
+ * pods are checked, because an old controller or agent can still run after the CRD was upgraded.
+ */
 export async function findInitFilesObstacle(client: ApiClient): Promise<InitFilesObstacle> {
   const [settings, components] = await Promise.all([
     readServedSettings(client),
@@ -42,7 +46,10 @@ export async function findInitFilesObstacle(client: ApiClient): Promise<InitFile
   return undefined;
 }
 
-/** Unlike the CRDs, every user may read the OpenAPI document. Undefined if a proxy withholds it, or it is not published yet. */
+/**
+ * Returns the names of the settings under `executables` that the installed CRD knows, or undefined if that is unknown.
+ * It reads the OpenAPI document, because every user may read that, unlike the CRD. A proxy may block the document.
+ */
 async function readServedSettings(client: ApiClient): Promise<readonly string[] | undefined> {
   let document: unknown;
   try {
@@ -62,26 +69,26 @@ function propertiesOf(schema: unknown) {
   return recordOf(recordOf(schema)['properties']);
 }
 
-/** The settings of a policy that `protect` creates. */
+/** Returns the settings of a policy that `protect` creates. They include `initFiles` if the cluster supports it. */
 export function toNewSettings(obstacle: InitFilesObstacle): Settings {
   return obstacle === undefined ? { ...IMAGE_SETTINGS, ...INIT_FILES } : IMAGE_SETTINGS;
 }
 
-/** What a new or converted policy allows, as a sentence. */
+/** Returns a sentence for the user on which files a policy created or converted by `protect` allows. */
 export function describeImageSettings(settings: Settings | undefined): string {
   return settings?.initFiles === 'Allow'
     ? 'In every pod, the policy allows the unchanged files of the images, the files on read-only volumes, and the files that init containers left on an emptyDir.'
     : 'In every pod, the policy allows the unchanged files of the images and the files on read-only volumes.';
 }
 
-/** The command that adds the setting to the default rules of a policy, or to its cluster policy. */
+/** Returns the command that adds `initFiles: Allow` to a policy's default rules, or to its cluster policy. */
 export function initFilesCommand(policy: WorkloadPolicy): string {
   const manager = managerOf(policy);
   if (manager === undefined) return remedyCommand(policy, OTHER_CONTAINERS, INIT_FILES);
   return `${pluginPrefix()} protect ${clusterScope(manager)} --init-files`;
 }
 
-/** For a new policy that cannot have the setting. */
+/** Returns the warning that a new policy is created without `initFiles: Allow` because the installation is too old. */
 export function describeObstacle(obstacle: string): Note {
   return {
     warning:
@@ -90,7 +97,7 @@ export function describeObstacle(obstacle: string): Note {
   };
 }
 
-/** Offers the setting for the policies that allow the images, and have neither of its values. */
+/** Suggests `initFiles: Allow` for the policies that allow the files of the image and do not set `initFiles` yet. */
 export function offerInitFiles(policies: readonly WorkloadPolicy[]): Note[] {
   const lacking = policies.filter(
     ({ spec: { defaultRules } }) =>

@@ -20,28 +20,34 @@ import type { NamespaceWorkloads } from '../../views/workload-pods.ts';
 
 /** The name of the policy that `protect-namespace` creates. */
 export const NAMESPACE_POLICY = 'namespace-default';
-/** The name of the policies that `protect` creates. */
+/** The name of the policies that `protect cluster` and `protect namespace` create. */
 export const IMAGE_POLICY = 'only-images';
-/** What `protect` writes for every release. */
+/** The settings that `protect` gives a new policy, whichever version is installed in the cluster. */
 export const IMAGE_SETTINGS = { imageFiles: 'All', drift: 'Deny', readOnlyVolumes: 'Allow' } as const;
 
-/** The operands of `protect` and `unprotect` for a cluster policy. */
+/** Returns the words that select this cluster policy after `protect` or `unprotect`, such as `cluster --name x`. */
 export function clusterScope(name: string): string {
   return name === IMAGE_POLICY ? 'cluster' : `cluster --name ${name}`;
 }
 
-/** The entries that `protect-namespace` has derived from volumes, one per line. It adds each only once. */
+/**
+ * The annotation that lists the paths and patterns that `protect-namespace` has added for volumes, one per line. The
+ * command never adds a listed one again, so a user can remove it for good.
+ */
 const DERIVED_ANNOTATION = `${GROUP}/derived-entries`;
 
-/** What the workloads of a namespace need besides their images. */
+/** The paths and patterns that allow the scripts which the workloads of a namespace mount from volumes. */
 export interface VolumePlan extends Required<Pick<RuleEntries, 'paths' | 'patterns'>> {
-  /** Why a pattern allows more than the scripts. Safe to print. */
+  /** For each pattern, warnings that it also matches files on a writable volume. They are escaped for printing. */
   readonly risks: ReadonlyMap<string, readonly string[]>;
-  /** Safe to print. */
+  /** Warnings about the volumes for which no pattern was made. They are escaped for printing. */
   readonly warnings: readonly string[];
 }
 
-/** Templates count too, because a CronJob or a workload without replicas has no pod now. */
+/**
+ * Derives the paths and patterns that allow the scripts on the volumes of a namespace. It reads pod templates as well
+ * as pods, because a CronJob or a workload with zero replicas may have no pod at the moment.
+ */
 export function planVolumes({ pods = [], workloads }: NamespaceWorkloads): VolumePlan {
   const mounts = [...pods, ...workloads.map(({ template }) => template)].flatMap(({ spec }) =>
     volumeMounts(spec),
@@ -78,7 +84,7 @@ export function planVolumes({ pods = [], workloads }: NamespaceWorkloads): Volum
   return { paths, patterns, risks, warnings };
 }
 
-/** A default policy that allows only the unchanged files of each container's image. */
+/** Builds a namespace's default policy, which allows only the unchanged files of each container's image. */
 export function createNamespacePolicy(namespace: string): KubeObject {
   const binding = { autoBind: false, namespaceDefault: true };
   const object = createPolicy({ namespace, name: NAMESPACE_POLICY }, binding, {
@@ -88,7 +94,7 @@ export function createNamespacePolicy(namespace: string): KubeObject {
   return withDerived(object, []);
 }
 
-/** The policy for all pods that `protect namespace` creates. */
+/** Builds the policy that `protect namespace` creates, which applies to all pods of the namespace. */
 export function createImagePolicy(namespace: string, settings: Settings): KubeObject {
   return createPolicy({ namespace, name: IMAGE_POLICY }, { autoBind: false, allPods: true }, settings);
 }
@@ -112,8 +118,8 @@ function createPolicy(
 }
 
 /**
- * Makes a policy the default and adds the entries of the plan that it never had, so one that the user removed stays
- * removed. It keeps all other rules, and its mode if none is given.
+ * Makes a policy the default of its namespace, and adds the paths and patterns for volumes that it never had. A path or
+ * pattern that the user has removed is not added again. The mode changes only if `mode` is given.
  */
 export function withVolumePlan(
   policy: KubeObject,
@@ -121,7 +127,8 @@ export function withVolumePlan(
   mode: PolicyMode | undefined,
 ): KubeObject {
   const { spec } = policyOf(policy);
-  // Earlier versions did not record what they derived. A risky pattern that is missing there counts as removed by the user.
+  // A policy from an earlier version lacks the annotation that lists what was added. For such a policy, treat each
+  // risky pattern as added before, because the user may have removed it on purpose.
   const known = new Set(derivedEntries(policy) ?? plan.risks.keys());
   const isNew = (entry: string) => !known.has(entry);
   const settings = { allowed: plan.paths.filter(isNew), allowedPatterns: plan.patterns.filter(isNew) };
@@ -134,7 +141,10 @@ export function withVolumePlan(
   return withDerived(withSpec(object, { mode: mode ?? spec.mode, binding }), derived);
 }
 
-/** Turns a namespace default into a policy for all pods. `readOnlyVolumes` replaces the entries for volumes. */
+/**
+ * Turns the default policy of a namespace into a policy for all its pods. The paths and patterns that
+ * `protect-namespace` added for volumes are replaced by `readOnlyVolumes: Allow`.
+ */
 export function toAllPods(policy: KubeObject, { paths, patterns }: VolumePlan): KubeObject {
   const { spec } = policyOf(policy);
   const derived = new Set(derivedEntries(policy) ?? [...paths, ...patterns]);

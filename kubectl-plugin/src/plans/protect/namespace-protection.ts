@@ -33,7 +33,7 @@ import { planDraft } from './protection-plan.ts';
 import { toRoundEdit } from './protection-round.ts';
 import { awaitPolicy } from '../waits.ts';
 
-/** Writes a policy for all pods of each namespace. */
+/** Plans `protect namespace`, which gives each named namespace a policy for all its pods. */
 export async function planNamespaceProtection(
   connection: Connection,
   names: readonly string[],
@@ -68,7 +68,10 @@ async function readDraft(
   return { scope, namespaces, shellTargets, initFilesObstacle, toWrites, describeNextSteps };
 }
 
-/** Creates the policy for all pods of a namespace, converts its default, or changes the mode of the existing policy. */
+/**
+ * Describes the write that `protect namespace` makes in one namespace. The write creates the policy for all pods,
+ * updates the existing one, or converts the namespace's default policy into one.
+ */
 export function toNamespaceWrite(
   connection: Connection,
   state: NamespaceState,
@@ -141,7 +144,7 @@ export function toNamespaceWrite(
   };
 }
 
-/** Adds the settings to the default rules, and to each container that does not extend them. */
+/** Adds settings to a policy's default rules, and to the rules of each container that does not inherit the default. */
 function withAdditions(object: KubeObject, additions: Settings | undefined): KubeObject {
   if (additions === undefined) return object;
   const changes: RuleChange[] = [];

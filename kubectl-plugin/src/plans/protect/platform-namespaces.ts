@@ -1,5 +1,5 @@
-// The part of the preview of `protect cluster` that names the namespaces on which nodes depend, with one command that
-// leaves them out.
+// Builds the warning of `protect cluster` about namespaces on which the nodes may depend: those of OpenShift, and those
+// with a privileged DaemonSet. The warning includes a command that leaves them out of the policy.
 import type { V1APIGroupList } from '@kubernetes/client-node';
 import { isProductPod } from '@runtime-enforcer/api/policy/applied-policies';
 import { NAMESPACE_NAME_LABEL, termsOf } from '@runtime-enforcer/api/policy/cluster-policy';
@@ -21,12 +21,15 @@ import { clusterScope } from './namespace-policy.ts';
 import { pluginPrefix } from '../../base/programs.ts';
 import type { NamespaceState } from './protection-writes.ts';
 
-/** The chart recognises OpenShift by the same group. */
+/** A cluster that serves this API group is taken to be OpenShift. The Helm chart uses the same test. */
 const OPENSHIFT_GROUP = 'security.openshift.io';
-/** OpenShift refuses these names to its users. On another cluster, anybody can choose them. */
+/** Matches the namespace names that OpenShift reserves for itself. On other clusters, anybody can use such a name. */
 const OPENSHIFT_NAME = /^openshift(?:-|$)/;
 
-/** @param covered the namespaces that the policy applies to */
+/**
+ * Warns if a cluster policy applies to namespaces of OpenShift, or to namespaces with a privileged DaemonSet.
+ * @param covered the namespaces that the policy applies to
+ */
 export async function previewPlatform(
   client: ApiClient,
   { metadata, spec }: ClusterWorkloadPolicy,
@@ -67,7 +70,10 @@ async function isOpenShift(client: ApiClient): Promise<boolean> {
   return listOf(groups).some(({ name }) => name === OPENSHIFT_GROUP);
 }
 
-/** A tenant can run such a DaemonSet too, so the line says what else would lose its protection. */
+/**
+ * Returns a line that names the privileged DaemonSets of a namespace, if it has any. A tenant can run such a DaemonSet
+ * too, so the line also counts the other workloads that would go unprotected if the namespace were left out.
+ */
 function describeNodeAgents(
   state: NamespaceState,
   productNamespaces: ReadonlySet<string> | undefined,
@@ -91,7 +97,10 @@ function isPrivileged(pod: Pod | undefined): boolean {
   return containers.some(({ securityContext }) => securityContext?.privileged === true);
 }
 
-/** The value of `--selector`. That option replaces the whole selector, so the value repeats its terms. */
+/**
+ * Returns a value for `--selector` that also excludes the given namespaces. The option replaces the policy's whole
+ * selector, so the value repeats the existing requirements.
+ */
 function withoutNamespaces(selector: NamespaceSelector, names: readonly string[]): string {
   const { excluding = [], others = [] } = Object.groupBy(termsOf(selector), ({ key, operator }) =>
     key === NAMESPACE_NAME_LABEL && operator === 'NotIn' ? 'excluding' : 'others',

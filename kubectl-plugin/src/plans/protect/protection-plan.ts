@@ -1,4 +1,5 @@
-// Turns the draft of `protect cluster` or `protect namespace` into a plan: two questions, the preview, the writes and their waits.
+// Builds the plan that `protect cluster` and `protect namespace` share: the questions to the user, the preview, the
+// writes of the policies, and the waits for the nodes.
 import { isDeepStrictEqual } from 'node:util';
 import { summarizePolicies } from '@runtime-enforcer/api/policy/applied-policies';
 import { toExported } from '@runtime-enforcer/api/resources/exported-policy';
@@ -29,7 +30,10 @@ import { createWithRules, planRefusalForHelm, writeRules } from '../rules/rule-a
 import { offerShellExceptions } from './shell-exceptions.ts';
 import { readRoundDraft } from './stale-statuses.ts';
 
-/** Offers the exceptions for shells, then the conversion of namespace defaults, and continues with the writes. */
+/**
+ * Builds the plan of `protect cluster` or `protect namespace`. Where they apply, two questions come before the writes:
+ * whether to add exceptions for applications that start shells, and whether to convert default policies.
+ */
 export async function planDraft(
   connection: Connection,
   readDraft: () => Promise<ProtectionDraft>,
@@ -105,7 +109,8 @@ async function planWrites(
   let refusal: Plan | undefined;
   for (const { handle, current, change } of writes)
     refusal ??= await planRefusalForHelm(handle, current, change(current));
-  // The dry run of a round is the way to its file, so it succeeds under Helm 3 too.
+  // Under Helm 3, the change may have to be refused. With `--ready-after`, build the preview anyway, because a dry run
+  // is how the user gets the policy file to put into the chart.
   if (refusal !== undefined && readyAfter === undefined) return refusal;
   const preview = { ...(await previewSurvey(client, survey, draft)), refusal };
   const report = waiting === undefined ? {} : reportRound(judged, waiting);
@@ -130,14 +135,20 @@ async function planWrites(
   return { ...preview, steps, next };
 }
 
-/** As `export` prints it: a status can hold recorded arguments. JSON drops the fields that a change has made undefined. */
+/**
+ * Returns the policy as `export` prints it. That leaves out the status, which can hold recorded arguments. The round
+ * trip through JSON drops the fields that an edit has set to undefined.
+ */
 function toFile(policy: KubeObject): KubeObject {
   const { kind } = policy.metadata.namespace === undefined ? CLUSTER_POLICIES : POLICIES;
   const stored = JSON.parse(JSON.stringify(withoutMarks(policy))) as KubeObject;
   return toExported({ ...stored, kind }) as KubeObject;
 }
 
-/** The verdicts of a round hold only for the spec that was previewed. */
+/**
+ * Makes a write fail if the policy's spec has changed since the preview. `--ready-after` needs this, because it checked
+ * the readiness of the workloads against the previewed spec.
+ */
 function withUnchangedSpec(write: PolicyWrite): PolicyWrite {
   function change(stored: KubeObject): KubeObject {
     if (isDeepStrictEqual(stored['spec'], write.current['spec'])) return write.change(stored);

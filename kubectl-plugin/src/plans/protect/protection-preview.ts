@@ -1,5 +1,5 @@
-// The preview of `protect`: what a new or stricter policy would deny, as far as pod specs and recorded violations show
-// it.
+// Builds the warnings in the preview of `protect` about what a new or stricter policy would deny. They are based on pod
+// specs, proposals and recorded violations.
 import { isProductPod, managerOf, selectAmong } from '@runtime-enforcer/api/policy/applied-policies';
 import type { WorkloadPolicy, WorkloadPolicySpec } from '@runtime-enforcer/api/resources/workload-policy';
 import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
@@ -24,19 +24,22 @@ import { warnOfDeniedCommands } from '../../views/denied-commands.ts';
 import { describeDisplaced } from '../../views/displaced-violations.ts';
 import { isChrootIntoHost } from '../../views/spec-starts.ts';
 
-/** The last part of a path or an image that is Node.js, or one of its launchers. */
+/** Matches a path or an image name that ends in Node.js or a launcher of it, such as `/usr/bin/npm` or `node:22`. */
 const NODE_NAME =
   /(?:^|\/)(?:node(?:js)?\d*(?:-debian\d+)?|npm|npx|yarn|pnpm|pm2(?:-runtime)?)(?:[:@][^/]*)?$/;
 
 /** A policy as it will be after a change, with the workloads of its namespace. */
 export interface PreviewTarget extends NamespaceWorkloads {
-  /** With the status from before the change, if it has one. */
+  /** The policy after the change. If it has a status, that status is from before the change. */
   readonly policy: WorkloadPolicy;
   /** The policies of the namespace before the change. */
   readonly policies: readonly WorkloadPolicy[];
 }
 
-/** Each workload with its pods, the template first, and the policies of its namespace after the change. */
+/**
+ * Lists the workloads of a namespace for the preview. `pods` starts with the pod template if there is one, and
+ * `policies` holds the policies of the namespace as they will be after the change.
+ */
 export function listPreviewed(target: PreviewTarget) {
   const { namespace, name } = target.policy.metadata;
   const policies = [...target.policies.filter(({ metadata }) => metadata.name !== name), target.policy];
@@ -52,7 +55,10 @@ export function listPreviewed(target: PreviewTarget) {
   });
 }
 
-/** What a policy for all pods means in these namespaces, apart from the tasks of `previewTasks`. */
+/**
+ * Yields the general warnings about applying a policy to all pods of these namespaces: about kube-system, about pods
+ * that chroot into the node, and about read-only volumes that another container can write.
+ */
 export function* previewReach(
   targets: readonly PreviewTarget[],
   productNamespaces: ReadonlySet<string> | undefined,
@@ -91,7 +97,10 @@ export function* previewReach(
     };
 }
 
-/** The volumes whose files `policy` trusts in one container, and that another container writes. */
+/**
+ * Returns the pod's volumes from which `policy` lets one container run programs, while another container can write
+ * them.
+ */
 function findSharedVolumes(
   pod: Pod,
   workload: PodWorkload,
@@ -112,10 +121,11 @@ function findSharedVolumes(
     .map(({ volume }) => volume);
 }
 
-/** `isComplete` is false if the user may not list some of them. */
+/** Reads the proposals in the namespaces of the preview. `isComplete` is false if the user may not list all of them. */
 export async function listProposals(client: ApiClient, targets: readonly PreviewTarget[]) {
   const isOfCluster = targets.length > 1 && targets.some(({ policy }) => managerOf(policy) !== undefined);
-  // The user of `protect namespace` may have rights only in the named namespaces.
+  // List each namespace separately unless a cluster policy is previewed, because a user of `protect namespace` may have
+  // rights only in the named namespaces.
   const scopes = isOfCluster ? [undefined] : targets.map(({ policy }) => policy.metadata.namespace);
   const lists = [];
   for (const scope of scopes) lists.push(await listObjects(client, PROPOSALS, scope).catch(ignoreForbidden));
@@ -131,7 +141,7 @@ export async function listProposals(client: ApiClient, targets: readonly Preview
   };
 }
 
-/** The workloads that run Node.js, as far as learning, their commands or the names of their images show it. */
+/** Returns the workloads that seem to run Node.js, judging by their images, their commands and what was learned. */
 export function findNodeWorkloads(
   target: PreviewTarget,
   proposals: readonly WorkloadPolicyProposal[],
@@ -152,7 +162,10 @@ export function findNodeWorkloads(
   return titles;
 }
 
-/** Node.js passes `EACCES` to the callback of `exec()`, and throws `EPERM`. */
+/**
+ * Warns that a denied shell can crash these Node.js workloads. Node.js throws an exception if an exec fails with the
+ * default error `EPERM`, whereas it passes `EACCES` to the callback of `exec()`.
+ */
 export function previewNodeErrors(titles: readonly string[]): Warning[] {
   if (titles.length === 0) return [];
   return [
@@ -166,9 +179,8 @@ export function previewNodeErrors(titles: readonly string[]): Warning[] {
 }
 
 /**
- * Names the recorded execs that a change to protect mode denies.
- *
- * @param changes each policy with the violations that count, and the spec that it will have
+ * Warns of the execs that monitor mode has reported and that will be denied after a switch to protect mode.
+ * @param changes each stored policy with its violations, paired with the spec that it will have
  */
 export function previewDenials(
   changes: readonly (readonly [policy: WorkloadPolicy, next: WorkloadPolicySpec])[],
@@ -198,12 +210,17 @@ export function previewDenials(
   return [...warnings, ...warnOfDeniedCommands(changes)];
 }
 
-/** @param cause why a policy or its status cannot be read */
+/**
+ * Returns the warning that the plugin cannot preview the denials. `cause` says why a policy or status is unreadable.
+ */
 export function describeUnknownDenials(cause: string): string {
   return `it is not known what protect mode denies, because ${cause}`;
 }
 
-/** For each workload, one line for each container and executable. */
+/**
+ * Yields, for each workload, the reported execs that the spec `next` denies, as one line per container and executable.
+ * `unknown` holds the shells for which that cannot be decided, because their command was not recorded.
+ */
 function* describeDenials(
   policy: WorkloadPolicy,
   next: WorkloadPolicySpec,

@@ -1,4 +1,6 @@
-// One round of `protect --ready-after`: who begins to wait in monitor mode, and whose waiting ends.
+// Decides what one run of `protect --ready-after` changes. A workload that is not ready gets an exception that keeps it
+// in monitor mode, and loses that exception once it is ready. Names in this file call such a run a "round", and such a
+// workload "waiting".
 import { describeScope, type ExceptionScope } from '@runtime-enforcer/api/policy/exceptions/exceptions';
 import { addWaiting, endWaiting, isWaiting, scopeKey } from '@runtime-enforcer/api/policy/exceptions/waiting';
 import { MAX_EXCEPTIONS, type PolicyException } from '@runtime-enforcer/api/resources/policy-exception';
@@ -20,14 +22,18 @@ export interface ReadyAfter {
 
 export interface Round {
   readonly added: readonly ExceptionScope[];
-  /** The {@link scopeKey} of each exception whose mode is withdrawn. */
+  /** The {@link scopeKey} of each exception that no longer needs to keep its containers in monitor mode. */
   readonly ended: ReadonlySet<string>;
 }
 
-/** The workloads that wait after a round, each with its exceptions. */
+/** The workloads that stay in monitor mode after `protect --ready-after`, with the exceptions that keep them there. */
 export type Waiting = ReadonlyMap<JudgedWorkload, readonly PolicyException[]>;
 
-/** @param switched the namespaces whose policy leaves monitor mode. Elsewhere, a violation must not earn an exception. */
+/**
+ * Decides which exceptions for monitor mode a run of `protect --ready-after` adds, and which it ends.
+ * @param switched the namespaces whose policy this run switches to protect mode. Only they get new exceptions, because
+ * a violation must not move an already protected workload back to monitor mode.
+ */
 export function planRound(judged: readonly JudgedWorkload[], switched: ReadonlySet<string>): Round {
   const added: ExceptionScope[] = [];
   const released = new Set<string>();
@@ -39,20 +45,22 @@ export function planRound(judged: readonly JudgedWorkload[], switched: ReadonlyS
       for (const exception of waiting) released.add(keyOf(exception));
       continue;
     }
-    // The image of a mesh's sidecar would cover every neighbour, so it waits only for a cause of its own.
+    // An exception for the image of an injected sidecar, such as a mesh proxy, would also cover that sidecar in ready
+    // workloads. So it is needed only if the sidecar itself would be denied, or violations may have been lost.
     const isNeeded = (scope: ExceptionScope): boolean =>
       !sidecars.has(keyOf(scope)) ||
       observation.gap !== undefined ||
       denied.some(({ exec }) => exec.containerName === scope.container);
     if (switched.has(namespace)) added.push(...scopes.filter(isNeeded));
-    // A workload with an exception of its own does not hold back the Jobs that share its image.
+    // If the workload has an exception for itself as a whole, it needs only that one. An exception for its image can
+    // then end, so that Jobs with the same image are not kept in monitor mode.
     const own = waiting.filter(({ image, container }) => image === undefined && container === undefined);
     for (const exception of own.length > 0 ? own : waiting.filter(isNeeded)) needed.add(keyOf(exception));
   }
   return { added, ended: released.difference(needed) };
 }
 
-/** The {@link scopeKey} of each container, with its image, that was injected into a ready workload. */
+/** Returns the {@link scopeKey} (namespace, image and name) of each sidecar that was injected into a ready workload. */
 function findReadySidecars(judged: readonly JudgedWorkload[]): ReadonlySet<string> {
   const keys = new Set<string>();
   for (const workload of judged.filter(({ verdict }) => verdict === 'ready')) {
@@ -62,7 +70,9 @@ function findReadySidecars(judged: readonly JudgedWorkload[]): ReadonlySet<strin
   return keys;
 }
 
-/** Whether these exceptions are for the images of others, and leave the workload's first container denying. */
+/**
+ * Returns whether all these exceptions name an image and a sidecar, so the workload's first container stays protected.
+ */
 function coverOnlySidecars(
   { object, pods }: JudgedWorkload,
   exceptions: readonly PolicyException[],
@@ -72,7 +82,11 @@ function coverOnlySidecars(
   return exceptions.every(({ image, container = main }) => image !== undefined && container !== main);
 }
 
-/** @param namespace that of the policy; undefined for a cluster policy */
+/**
+ * Returns the edit that adds and ends the monitor mode exceptions of one run of `protect --ready-after`. The edit
+ * throws a PluginError if the policy would get too many exceptions.
+ * @param namespace the namespace of the policy, or undefined for a cluster policy
+ */
 export function toRoundEdit({ added, ended }: Round, namespace?: string): ExceptionEdit {
   const own = added.filter((each) => namespace === undefined || each.namespace === namespace);
   return (exceptions) => {
@@ -89,7 +103,10 @@ export function toRoundEdit({ added, ended }: Round, namespace?: string): Except
   };
 }
 
-/** @param policies as the round leaves them, one for each namespace */
+/**
+ * Finds the workloads that stay in monitor mode after `protect --ready-after`, with the exceptions that cause it.
+ * @param policies the policy of each namespace, as it will be after the command
+ */
 export function findWaiting(judged: readonly JudgedWorkload[], policies: readonly WorkloadPolicy[]): Waiting {
   const specs = new Map(policies.map(({ metadata, spec }) => [metadata.namespace, spec]));
   const waiting = new Map<JudgedWorkload, readonly PolicyException[]>();
@@ -101,7 +118,9 @@ export function findWaiting(judged: readonly JudgedWorkload[], policies: readonl
   return waiting;
 }
 
-/** Names each exception for an image, and the ready workloads that it covers too. */
+/**
+ * Warns of the exceptions that keep a whole image in monitor mode, and names the ready workloads that they also cover.
+ */
 export function describeImageExceptions(waiting: Waiting): Note[] {
   const readyByScope = new Map<string, string[]>();
   for (const [{ namespace, title, verdict }, exceptions] of waiting) {

@@ -1,4 +1,5 @@
-// Judges the workloads that the writes of `protect cluster` or `protect namespace` affect, and makes their preview.
+// Checks whether the workloads that `protect cluster` or `protect namespace` affects are ready for protect mode, and
+// builds the command's preview from the result.
 import { managerOf, summarizePolicies } from '@runtime-enforcer/api/policy/applied-policies';
 import { isWaiting } from '@runtime-enforcer/api/policy/exceptions/waiting';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
@@ -36,20 +37,23 @@ import { previewTasks } from './workload-tasks.ts';
 type SurveyFacts = Awaited<ReturnType<typeof readFacts>>;
 
 export interface Survey {
-  /** With the exceptions of `--ready-after`. */
+  /** The policies to write, including the exceptions that `--ready-after` adds or ends. */
   readonly writes: readonly PolicyWrite[];
   readonly facts: SurveyFacts;
-  /** The namespaces that begin to deny after a time in monitor mode, and their workloads. */
+  /** The namespaces that begin to deny after a time in monitor mode. `judged` has the readiness of their workloads. */
   readonly monitored: ReadonlySet<string>;
   readonly judged: readonly PreviewedWorkload[];
-  /** The workloads that begin to deny without such a time. Undefined if no namespace does. */
+  /** The workloads that go to protect mode without having been monitored. Undefined if no namespace does that. */
   readonly untried: readonly PreviewedWorkload[] | undefined;
-  /** Undefined without `--ready-after`. */
+  /** The workloads that stay in monitor mode because they are not ready. Undefined without `--ready-after`. */
   readonly waiting: Waiting | undefined;
   readonly readyAfter: ReadyAfter | undefined;
 }
 
-/** @throws PluginError if `--ready-after` cannot judge the workloads, or its exceptions exceed a limit */
+/**
+ * Reads what is known about the affected workloads, and checks the readiness of those that will begin to be denied.
+ * @throws PluginError if `--ready-after` cannot check the workloads, or would need too many exceptions
+ */
 export async function surveyDraft(
   client: ApiClient,
   draft: ProtectionDraft,
@@ -122,12 +126,15 @@ async function readFacts(client: ApiClient, writes: readonly PolicyWrite[]) {
     agents,
     proposals: proposals.byNamespace,
     events: events && Map.groupBy(events, ({ podNamespace }) => podNamespace),
-    /** What could not be read, as clauses. */
+    /** One warning for each kind of data that could not be read. */
     gaps: [...gaps, ...errors.map(({ message }) => describeUnknownDenials(message))],
   };
 }
 
-/** A list that cannot be read looks empty, and its workloads would be protected without a verdict. */
+/**
+ * Throws a PluginError if `--ready-after` cannot check readiness: the rules have not been monitored yet, or some data
+ * is unreadable. An unreadable list looks empty, so its workloads would otherwise be protected without any check.
+ */
 function refuseRound(writes: readonly PolicyWrite[], { gaps }: SurveyFacts): void {
   for (const { verb, handle, current, restartsEvidence } of writes) {
     const { unreadable } = anyPolicyOf(current);
@@ -145,7 +152,10 @@ function refuseRound(writes: readonly PolicyWrite[], { gaps }: SurveyFacts): voi
     );
 }
 
-/** The stored policy that has reported what the target will deny. */
+/**
+ * Returns the stored policy whose violations show what the new policy will deny: either the policy of the same name, or
+ * the namespace's copy of the trial. Returns undefined if the rules have never been monitored.
+ */
 function findWitness({ policy, policies }: PreviewTarget, evidence: Evidence): WorkloadPolicy | undefined {
   if (evidence === 'none') return undefined;
   if (evidence === 'trial') return summarizePolicies(policies).clusterTrial;

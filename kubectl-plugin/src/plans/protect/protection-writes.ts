@@ -1,4 +1,4 @@
-// What `protect cluster` and `protect namespace` share: the request, the state of a namespace, and the writes of a draft.
+// The types and helpers that `protect cluster` and `protect namespace` share.
 import type { PolicyMode } from '@runtime-enforcer/api/resources/container-rules';
 import type { PolicyException } from '@runtime-enforcer/api/resources/policy-exception';
 import { hasNoSettings, type Settings } from '@runtime-enforcer/api/resources/rule-settings';
@@ -26,13 +26,13 @@ const PAST_TENSES = { create: 'created', update: 'updated', convert: 'converted'
 export const NOTHING_DENIED = 'Monitor mode denies nothing yet: it only reports violations.';
 
 export interface Protection extends ClusterRequest {
-  /** Writes the exceptions of the applications that were seen to start a shell, without asking. */
+  /** Set by `--allow-learned`: adds exceptions for the applications that were seen to start a shell, without asking. */
   readonly allowsLearned?: boolean;
-  /** Turns namespace defaults into policies for all pods without asking. */
+  /** Set by `--convert`: turns the default policies of namespaces into policies for all pods, without asking. */
   readonly converts: boolean;
-  /** Protects only the workloads that are ready after this time of observation. */
+  /** Set by `--ready-after`: protects only the workloads that are ready and have been monitored for this long. */
   readonly readyAfter?: ReadyAfter | undefined;
-  /** Prints the policies in place of all reports. Nothing is awaited then. */
+  /** If set, the command prints the policies with this function instead of its usual report, and does not wait. */
   readonly show?: ((objects: readonly KubeObject[]) => void) | undefined;
 }
 
@@ -45,47 +45,52 @@ export interface NamespaceState extends NamespaceWorkloads {
   readonly forbidden: readonly string[];
 }
 
-/** Whose violations show what a write begins to deny: those of the policy, those of its trial, or none. */
+/**
+ * Says whose violations show what a change will begin to deny: those of the policy itself, or those of its trial.
+ * `none` means that the new rules have never run in monitor mode.
+ */
 export type Evidence = 'policy' | 'trial' | 'none';
 
-/** One policy that `protect` writes. */
+/** Describes how `protect` creates or changes one policy, with everything that the preview needs to know about it. */
 export interface PolicyWrite {
   readonly verb: keyof typeof PAST_TENSES;
   readonly handle: ObjectHandle;
-  /** The stored policy, or the one that a new policy begins as. */
+  /** The policy as it is stored. For a new policy, this is the initial object to which `change` is applied. */
   readonly current: KubeObject;
   readonly change: (current: KubeObject) => KubeObject;
   readonly mode: PolicyMode;
-  /** The policy of each namespace that it affects. */
+  /** Each affected namespace, with the policy that it will have after the write. */
   readonly targets: readonly (NamespaceState & PreviewTarget)[];
-  /** Set if the write denies more: it switches containers to protect mode, or adds rules in that mode. */
+  /**
+   * Says whose violations predict the new denials. Set only if the write switches to protect mode or adds rules in it.
+   */
   readonly evidence: Evidence | undefined;
-  /** Since when the policy has the rules that it had before the write, in milliseconds since 1970. */
+  /** The time since which the policy has had its present rules, in milliseconds since 1970. */
   readonly rulesSinceMs: number;
-  /** It adds rules under which no pod has started. */
+  /** Whether the time in monitor mode starts again, for example because no pod has started under the new rules. */
   readonly restartsEvidence: boolean;
-  /** The effect of the write on the rules, as sentences. */
+  /** Sentences for the final report that say what the written rules allow or deny. */
   readonly effects: readonly string[];
-  /** Lines of the preview. */
+  /** Further lines for the preview. */
   readonly notes: readonly string[];
-  /** What it takes away, or may take away. */
+  /** Warnings that need the user's confirmation, for example that the policy stops applying to a namespace. */
   readonly losses: readonly string[];
   readonly wait: Wait;
 }
 
-/** What the user has accepted. */
+/** The user's answers to the questions of `protect`, such as which suggested exceptions to write. */
 export interface Answers {
   readonly exceptions: readonly PolicyException[];
-  /** The namespaces whose default becomes their policy for all pods. */
+  /** The namespaces whose default policy is to be converted into a policy for all pods. */
   readonly converted: readonly NamespaceState[];
   readonly round?: Round | undefined;
 }
 
-/** A change whose writes depend on the answers. */
+/** What `protect` intends to change, before the user has answered its questions. `toWrites` gives the actual writes. */
 export interface ProtectionDraft {
-  /** The operands of `protect` that name it. */
+  /** The words after `protect` that select the policies, such as `cluster` or `namespace shop`. */
   readonly scope: string;
-  /** Lines of the preview that no answer changes. */
+  /** The lines of the preview that do not depend on the user's answers. */
   readonly notes?: readonly Note[];
   readonly namespaces: readonly NamespaceState[];
   /** The policies that will deny shells. Undefined if the change does not concern shells. */
@@ -95,7 +100,10 @@ export interface ProtectionDraft {
   readonly describeNextSteps: (writes: readonly PolicyWrite[]) => readonly string[];
 }
 
-/** The way back from break glass for a policy that cannot be read. It changes only the mode, and has no preview. */
+/**
+ * Returns a write that only switches a policy to protect mode, without a preview of the denials. It is for a policy
+ * that the plugin cannot parse, so that a user who switched it to monitor mode in an emergency can switch it back.
+ */
 export function toBlindProtection(
   handle: ObjectHandle,
   current: KubeObject,
@@ -120,7 +128,7 @@ export function toBlindProtection(
   };
 }
 
-/** Whether a request needs nothing of a policy but its mode. */
+/** Returns whether the user asks only for protect mode, and for no new rules. */
 export function isOnlyProtectMode({ mode, additions = {} }: ClusterRequest): boolean {
   return mode === 'protect' && hasNoSettings(additions);
 }
@@ -129,7 +137,10 @@ export function reportPolicy(verb: PolicyWrite['verb'], title: string, mode: Pol
   return reporting(`Successfully ${PAST_TENSES[verb]}`, verb, `${title} in "${mode}" mode`);
 }
 
-/** The steps after `protect SCOPE` has reached a mode. `where` selects its violations. */
+/**
+ * Returns the commands to suggest after `protect` has put a policy into `mode`.
+ * @param where the option that selects the policy's violations, such as `-A` or `-n shop`
+ */
 export function describeNext(mode: PolicyMode, scope: string, where: string): readonly string[] {
   return [
     `To watch for violations: ${pluginPrefix()} violations -w ${where}`,
@@ -139,7 +150,7 @@ export function describeNext(mode: PolicyMode, scope: string, where: string): re
   ];
 }
 
-/** What new rules do, if their names do not say it. */
+/** Returns a sentence that explains the rule on shells, if the added settings contain that rule. */
 export function describeAdditions(additions: Settings | undefined): string | undefined {
   return (
     additions?.shells &&
@@ -147,7 +158,10 @@ export function describeAdditions(additions: Settings | undefined): string | und
   );
 }
 
-/** Reads one namespace, or all if it is undefined. */
+/**
+ * Reads the policies and workloads of one namespace, or of all if `namespace` is undefined. Returns a function that
+ * looks them up by namespace.
+ */
 export async function readNamespaces({ client }: Pick<Connection, 'client'>, namespace: string | undefined) {
   const [all, { of, forbidden }] = await Promise.all([
     listObjects(client, POLICIES, namespace),

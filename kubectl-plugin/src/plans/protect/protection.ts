@@ -1,4 +1,5 @@
-// The plan of `protect cluster`. `classifyRequest` decides the kind of change, and each kind has one function here.
+// Plans `protect cluster`. `classifyRequest` decides which kind of change the user asks for, such as adding rules or
+// starting a trial, and this file has one function for each kind.
 import { summarizePolicies } from '@runtime-enforcer/api/policy/applied-policies';
 import {
   type LabelledNamespace,
@@ -77,12 +78,12 @@ import { awaitClusterPolicy } from '../waits.ts';
 import type { Note } from '../../base/terminal.ts';
 import { kubectlPrefix, pluginPrefix } from '../../base/programs.ts';
 
-/** What one kind of change does to the rules, and what the user reads about that. */
+/** Describes how `protect cluster` changes the rules of the cluster policy, and what it prints about that. */
 interface RuleEdit {
   readonly apply: (object: KubeObject) => KubeObject;
-  /** Where new exceptions go. */
+  /** Whether new exceptions are added to the enforced rules or to the trial. */
   readonly part: 'enforced' | 'trial';
-  /** Set if it adds enforced rules. */
+  /** Set if the edit adds enforced rules. It says whether a trial has tested them (`trial`) or not (`none`). */
   readonly evidence?: Evidence;
   readonly restartsEvidence: boolean;
   readonly deniesShells: boolean;
@@ -94,11 +95,11 @@ interface RuleEdit {
 interface ClusterOptions {
   readonly name: string;
   readonly namespaceSelector?: NamespaceSelector | undefined;
-  /** The setting only permits, so it needs no trial. */
+  /** Set by `--init-files`. The setting only allows more, so it goes into the enforced rules without a trial. */
   readonly addsInitFiles?: boolean;
 }
 
-/** Writes a ClusterWorkloadPolicy. An existing one keeps what is not given. */
+/** Plans to create or update a ClusterWorkloadPolicy. An existing policy keeps whatever the options do not mention. */
 export async function planClusterProtection(
   connection: Connection,
   options: ClusterOptions,
@@ -130,7 +131,7 @@ async function readDraft(
   const handle = objectAt(connection, CLUSTER_POLICIES, name);
   const scope = clusterScope(name);
   const cause = existing && clusterPolicyOrOutlineOf(existing).unreadable?.cause;
-  // Protect mode adopts a trial, which takes its rules.
+  // `--mode protect` adopts a running trial. That needs the parsed rules, and cannot be combined with `--ready-after`.
   const hasTrial = recordOf(existing?.['spec'])['trial'] !== undefined;
   if (hasTrial && protection.readyAfter !== undefined)
     throw toRoundRefusal(
@@ -172,7 +173,8 @@ async function readDraft(
     (each) => previous?.spec.mode === 'protect' && before.get(each) === previous,
   );
   const evidence = edit.evidence ?? (wasDenying ? undefined : 'policy');
-  // An adoption deletes the violations of the trial, which a later round would need.
+  // Adopting the trial deletes its violations. A later `--ready-after` would need them to check the workloads that are
+  // still in monitor mode, so their time in monitor mode has to start again.
   const losesEvidence = evidence === 'trial' && policy.spec.exceptions.some(isWaiting);
   let allowed = addsInitFiles ? INIT_FILES_EFFECT : undefined;
   if (existing === undefined) allowed = describeImageSettings(policy.spec.executables);
@@ -205,7 +207,8 @@ async function readDraft(
   const describeNextSteps = () =>
     edit.part === 'trial' ? describeTrialSteps(scope) : describeNext(policy.spec.mode, scope, '-A');
   const mistakes = toWarnings(findSelectorMistakes(policy.spec.namespaceSelector, labelled));
-  // An adoption deletes the policies of the trial, and another selector those of the namespaces that it leaves.
+  // Find the violations that this change deletes together with a copy of the policy. Adopting a trial deletes the
+  // trial's copies, and a new selector deletes the copies in the namespaces that it no longer selects.
   const lost = Array.from(before).flatMap(([namespace, winner]) =>
     winner && winner !== after.get(namespace)
       ? findLostCopies(stateOf(namespace).policies, winner.metadata.name, () => after.get(namespace))
@@ -242,7 +245,9 @@ function toRuleEdit(
   }
 }
 
-/** A new policy begins with the additions, and an existing one has them already. */
+/**
+ * Returns the edit for a request that makes no existing policy stricter: the policy is new, or has the rules already.
+ */
 function keepRules({ additions }: ClusterRequest): RuleEdit {
   return {
     apply: (object) => withEnforcedRules(object, additions),
@@ -262,14 +267,18 @@ function startTrial(additions: Settings, running: Trial | undefined): RuleEdit {
   return {
     apply: (object) => withRulesOnTrial(object, additions),
     part: 'trial',
-    // A new trial gets new managed policies, whose age already shows since when its rules report.
+    // Only a running trial that gets further rules must record when they changed. A new trial gets new copies in the
+    // namespaces, and their creation time already shows since when its rules have been monitored.
     restartsEvidence: running !== undefined && !hasSettings(running.executables, additions),
     deniesShells: additions.shells === 'Deny',
     effect: `The trial tests these rules: ${rules}. They deny nothing, and report violations under the name ${TRIAL_POLICY_NAME}. The other rules of the policy stay enforced.`,
   };
 }
 
-/** With `learning.commands`, the administrator has consented to the recording of texts. */
+/**
+ * Returns the edit that starts a trial which also records the arguments of its violations, unless a running trial has
+ * turned that off. By setting the chart value `learning.commands`, the administrator has agreed to such recording.
+ */
 function startRecordingTrial(additions: Settings, running: Trial | undefined): RuleEdit {
   const violationArguments = running?.executables.violationArguments ?? 'Record';
   const edit = startTrial({ ...additions, violationArguments }, running);
@@ -307,7 +316,7 @@ function adoptTrial(trial: Trial, untried: Settings | undefined, { additions }: 
   };
 }
 
-/** @throws PluginError */
+/** Throws a PluginError if an exception of the trial sets a mode. A trial cannot test a mode, so it is not adopted. */
 function refuseUntriedModes(name: string, trial: Trial): void {
   const scopes = findUntriedModes(trial).map(describeScope);
   if (scopes.length === 0) return;
@@ -327,7 +336,10 @@ function describeTrialSteps(scope: string): readonly string[] {
   ];
 }
 
-/** A managed policy is updated in place, and keeps its name and its violations. */
+/**
+ * Returns each namespace with the copy of the cluster policy that it will have. An existing copy keeps its name and its
+ * violations, because the controller updates it in place.
+ */
 function toTargets(
   policy: ClusterWorkloadPolicy,
   namespaces: readonly NamespaceState[],
@@ -339,7 +351,10 @@ function toTargets(
   });
 }
 
-/** The exceptions of a trial are written through its own managed policy. */
+/**
+ * Returns each namespace with the policy for which exceptions for shells are suggested. For a trial, that policy gets
+ * the name of the trial's copy, because commands add an exception to a trial through that name.
+ */
 function toShellTargets(
   policy: ClusterWorkloadPolicy,
   namespaces: readonly NamespaceState[],
@@ -371,7 +386,7 @@ function findWinners(
   return new Map(namespaces.map((each) => [each.name, selectClusterPolicies(policies, each, exempt)[0]]));
 }
 
-/** Names the namespaces that leave the policy, and those in which it replaces another one. */
+/** Returns warnings about the namespaces to which the policy stops applying, or in which it replaces another policy. */
 function describeLosses(before: Winners, after: Winners, name: string): readonly string[] {
   const changes = Map.groupBy(before.keys(), (namespace) => {
     const [from, to] = [before, after].map((each) => each.get(namespace)?.metadata.name);
@@ -387,7 +402,7 @@ function describeLosses(before: Winners, after: Winners, name: string): readonly
   );
 }
 
-/** The terms of a selector that match no label, so that they select or exclude nothing. */
+/** Yields a warning for each requirement of a selector that names a label no namespace has, which suggests a typo. */
 function* findSelectorMistakes(
   { matchLabels = {}, matchExpressions = [] }: NamespaceSelector,
   namespaces: readonly LabelledNamespace[],

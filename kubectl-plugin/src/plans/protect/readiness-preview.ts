@@ -1,5 +1,6 @@
-// The verdicts in the preview of a switch to protect mode: three counts, and then every workload that is not ready,
-// grouped by cause. A workload that waits has its own step, and the advice for the others ends their group.
+// Formats the readiness of workloads for the preview of a switch to protect mode. The preview counts the workloads, and
+// then lists those that are not ready, grouped by cause. A workload that `--ready-after` leaves in monitor mode gets
+// its own next step, and the advice for the others follows at the end of their group.
 import { RECORDING_COST } from '@runtime-enforcer/api/advice/adviser';
 import { managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import { isEnabled } from '@runtime-enforcer/api/resources/rule-settings';
@@ -26,7 +27,7 @@ import { adviseOnBulkGrant, WaitingGrants } from './waiting-grants.ts';
 import { describeStep, type StepContext } from './waiting-steps.ts';
 import { findFirstCommand, findGrantCommand, type TaskContext } from './workload-tasks.ts';
 
-/** Each is followed by the number of its workloads. */
+/** The heading for each reason why workloads are not ready. A count such as "3 workloads" completes the sentence. */
 const HEADINGS: Readonly<Record<ReadinessCause, string>> = {
   intrusion:
     'a file that the container may have written, or a usual shell command with something added to it, was started. This may be an attack in',
@@ -39,7 +40,7 @@ const HEADINGS: Readonly<Record<ReadinessCause, string>> = {
   tooShort: '--ready-after asks for a longer time in monitor mode than has passed for',
 };
 
-/** A workload with the policy that its namespace will have. */
+/** A workload and its readiness, together with the policy that its namespace will have after the change. */
 export interface PreviewedWorkload extends JudgedWorkload {
   readonly target: PreviewTarget;
 }
@@ -63,7 +64,10 @@ export function describeCounts(judged: readonly JudgedWorkload[]): string {
   );
 }
 
-/** @param round undefined without `--ready-after` */
+/**
+ * Returns the part of the preview that lists the workloads that are not ready, grouped by cause and with advice.
+ * @param round the workloads that `--ready-after` leaves in monitor mode, or undefined without that option
+ */
 export function previewReadiness(
   judged: readonly PreviewedWorkload[],
   round: PreviewedRound | undefined,
@@ -81,7 +85,8 @@ export function previewReadiness(
     const group = byCause.get(cause);
     if (group === undefined) continue;
     const lines = describeGroup(group, steps, context, printed);
-    // The advice on these two causes shows evidence, which no step does.
+    // A workload with its own next step usually needs no advice from its group. For a suspected attack or a denied file
+    // it gets both, because only the group's advice says how to see what was recorded.
     const advised =
       cause === 'intrusion' || cause === 'file' ? group : group.filter((each) => !steps.has(each));
     const advice = joinEqualParagraphs(
@@ -102,7 +107,7 @@ export function previewReadiness(
   return [...notes, ...describeObservation(ready), ...describePastGaps(ready), ...describeSessions(judged)];
 }
 
-/** For the workloads that wait. */
+/** Returns the next step for each workload that `--ready-after` leaves in monitor mode. Empty without that option. */
 function listSteps(
   unready: readonly PreviewedWorkload[],
   round: PreviewedRound | undefined,
@@ -128,7 +133,10 @@ function createGrants(target: PreviewTarget, context: TaskContext): Pick<StepCon
   return { policy, grants: new WaitingGrants(facts, policy, context) };
 }
 
-/** Lists the workloads of one cause. Workloads whose steps read the same are listed together, above that step. */
+/**
+ * Formats the workloads that are not ready for the same reason. Workloads with the same advice are listed above it
+ * together.
+ */
 function describeGroup(
   group: readonly PreviewedWorkload[],
   steps: ReadonlyMap<PreviewedWorkload, ListedStep>,
@@ -185,7 +193,10 @@ function adviseOnCredential({ obstacle, denied }: PreviewedWorkload, context: Ta
   return text === undefined ? [] : [{ text }];
 }
 
-/** Only for a workload that the advice of its group does not serve, because advice takes time to compute. */
+/**
+ * Returns the command that allows, or else explains, the first exec that would be denied in a workload. Computing it is
+ * slow, so it is skipped where the common advice on shell commands already covers the workload.
+ */
 function adviseOnRemedy(workload: PreviewedWorkload, context: TaskContext): Paragraph[] {
   const { obstacle, denied, target, records, scopes } = workload;
   let [finding] = denied;
@@ -203,7 +214,10 @@ function adviseOnRemedy(workload: PreviewedWorkload, context: TaskContext): Para
   return commands.length === 0 ? [] : [{ text: 'To see the details, and how to respond:', commands }];
 }
 
-/** `violations` and `policy allow --from-violations` offer entries only for the active violations. */
+/**
+ * Returns whether a denied shell command of the workload is in an unacknowledged violation. Only for those do
+ * `violations` and `policy allow --from-violations` suggest rules.
+ */
 function hasActiveCommand({ target, denied }: PreviewedWorkload): boolean {
   const active: readonly object[] = target.policies.flatMap(({ status }) => status?.violations ?? []);
   return denied.some(({ exec }) => exec.arguments !== undefined && active.includes(exec));
@@ -256,7 +270,10 @@ function adviseOnCause(cause: Exclude<ReadinessCause, 'shell'>, workload: Previe
   }
 }
 
-/** The bulk grant is printed once for the group, and only if it writes something. It names what it leaves out. */
+/**
+ * Returns the advice for workloads whose shell commands would be denied. It suggests
+ * `policy allow --from-violations -A` only if that command would allow something for at least one of them.
+ */
 function adviseOnShells(group: readonly PreviewedWorkload[], context: TaskContext): Paragraph[] {
   if (context.offersShells) return [];
   const byTarget = Map.groupBy(group.filter(hasActiveCommand), ({ target }) => target);

@@ -1,4 +1,5 @@
-// The recording of arguments for a whole cluster, and the warning about a recording that outlasts monitor mode.
+// Turns the recording of violations' arguments on or off for a whole cluster policy. It also builds the warning that
+// arguments are still being recorded when a policy switches to protect mode.
 import { RECORDING_COST } from '@runtime-enforcer/api/advice/adviser';
 import { toManagedPolicy } from '@runtime-enforcer/api/policy/cluster-policy';
 import { describeScope, hasEnded } from '@runtime-enforcer/api/policy/exceptions/exceptions';
@@ -26,7 +27,10 @@ import { clusterRecordingCommand, remedyCommand } from '../../views/violation-re
 import { type Plan, reporting } from '../plan.ts';
 import { awaitClusterPolicy } from '../waits.ts';
 
-/** No exception can cover a whole cluster, so this changes the rules of the cluster policy, and has no end. */
+/**
+ * Plans to set `violationArguments` in the rules of a cluster policy. The change has no end time, because only an
+ * exception can expire, and no exception can cover a whole cluster.
+ */
 export async function planClusterRecording(
   connection: Connection,
   name: string,
@@ -48,7 +52,10 @@ export async function planClusterRecording(
   };
 }
 
-/** For a switch to protect mode: each recording that still runs, with the command that ends it. */
+/**
+ * Warns of each rule or exception that still records the arguments of violations, with the command that stops it. The
+ * warning is shown before a switch to protect mode.
+ */
 export function warnOfRecordings(policies: readonly (WorkloadPolicy | ClusterWorkloadPolicy)[]): Warning[] {
   const ends = policies.flatMap((each) => (isNamespaced(each) ? listEnds(each) : listEndsInCluster(each)));
   const warning = `the arguments of violations are still being recorded (${RECORDING_COST}):`;
@@ -59,7 +66,7 @@ function listEndsInCluster(policy: ClusterWorkloadPolicy): Paragraph[] {
   const { name } = policy.metadata;
   const ends = policy.spec.exceptions.filter(isRecording).map((exception) => {
     const { metadata, spec } = toManagedPolicy(policy, exception.namespace ?? '');
-    // A namespace can have a policy of the same name.
+    // Prefix the name with `cwp/` in the printed command, because the namespace may have a policy of the same name.
     return toWithdrawal({ metadata: { ...metadata, name: `cwp/${name}` }, spec }, exception);
   });
   const text = 'To end the recording in the whole cluster:';

@@ -1,4 +1,4 @@
-// The pods that protect mode will not start, because no agent can check them.
+// Warns of pods that will not start in protect mode because no agent can check them, such as pods under gVisor.
 import { isProductPod, isStaticPod, selectAmong } from '@runtime-enforcer/api/policy/applied-policies';
 import { CONTAINER_EVENT } from '@runtime-enforcer/api/resources/container-event';
 import type { PodWorkload } from '@runtime-enforcer/api/resources/workload';
@@ -20,10 +20,16 @@ import { pluginPrefix } from '../../base/programs.ts';
 import { listPreviewed, type PreviewTarget } from './protection-preview.ts';
 
 const RUNTIME_CLASSES = { group: 'node.k8s.io', version: 'v1', plural: 'runtimeclasses' };
-/** The usual names of handlers with a kernel of their own. Under other names, only an agent's Event shows it. */
+/**
+ * Matches the usual names of RuntimeClass handlers that run pods on a kernel of their own, where the agent sees no
+ * exec. A handler with another name is recognized only once an agent has reported it in an Event.
+ */
 const SANDBOX_NAME = /gvisor|runsc|kata/i;
 
-/** Names each workload whose next pods the policies of the targets refuse, with the commands that exempt it. */
+/**
+ * Warns of each workload whose new pods would be refused in protect mode, because no agent can check them. Each warning
+ * has the commands that keep the workload in monitor mode.
+ */
 export async function previewRefusals(
   client: ApiClient,
   allTargets: readonly PreviewTarget[],
@@ -64,7 +70,7 @@ export async function previewRefusals(
   return warnings;
 }
 
-/** {@link previewRefusals} for one policy as it will be. */
+/** Runs {@link previewRefusals} for a single policy, given as it will be after the change. */
 export async function previewRefusalsOf(client: ApiClient, policy: WorkloadPolicy): Promise<Warning[]> {
   const { namespace } = policy.metadata;
   const [policies = [], workloads, { productNamespaces }] = await Promise.all([
@@ -97,7 +103,10 @@ async function readCauses(client: ApiClient, targets: readonly PreviewTarget[]) 
   };
 }
 
-/** For each container that the policy refuses if it cannot be checked: the option that exempts it and its successors. */
+/**
+ * Yields a `--workload` or `--image` option for each container of the pod that the policy would refuse as uncheckable.
+ * With that option, `policy monitor` lets the container start, in this pod and in those that replace it.
+ */
 function* listRefusedScopes(
   pod: Pod,
   workload: PodWorkload,

@@ -1,4 +1,4 @@
-// The part of `protect --restrict` that offers an exception to each application that starts shells itself.
+// The part of `protect --restrict` that suggests an exception for each application that was seen to start a shell.
 import { readLearnedCalls } from '@runtime-enforcer/api/learning/learned-calls';
 import { proposalWorkload } from '@runtime-enforcer/api/learning/promotion';
 import {
@@ -47,19 +47,19 @@ import { rulesFor } from '../../views/violation-remedies.ts';
 const PLACE = 'preview of --restrict';
 
 export interface OfferRequest {
-  /** Each with the policy that will deny shells in its namespace, under the name by which commands reach it. */
+  /** Each namespace with the policy that will deny shells there, under the name that printed commands must use. */
   readonly targets: readonly PreviewTarget[];
-  /** The user has accepted the exceptions in advance. */
+  /** Whether the user has accepted the exceptions in advance, with `--allow-learned`. */
   readonly isAccepted: boolean;
 }
 
-/** One shell start, from learning or from a violation. */
+/** A start of a shell that learning or a violation has recorded. */
 type Evidence = ShellStart & AdvisedExec;
 
 interface PlacedOffer extends ShellOffer {
-  /** What `exception` gives up, if no printed command has that cost. */
+  /** The risks of `exception`, if it allows the application a shell for any command. */
   readonly costs: readonly string[];
-  /** What a single yes writes. */
+  /** The exception that is written if the user accepts. Undefined if the user can only add it by a printed command. */
   readonly exception: PolicyException | undefined;
 }
 
@@ -68,7 +68,10 @@ interface UnseenWorkload {
   readonly isPromoted: boolean;
 }
 
-/** Names the workloads that were seen to start a shell themselves, and continues with their exceptions or without. */
+/**
+ * Returns a plan that lists the applications that were seen to start a shell, and asks whether to write exceptions for
+ * them. The plan then continues with `makePlan`, which receives the accepted exceptions.
+ */
 export async function offerShellExceptions(
   { client }: Connection,
   { targets, isAccepted }: OfferRequest,
@@ -91,7 +94,8 @@ export async function offerShellExceptions(
     const isNew = (offer: PlacedOffer) =>
       !current.some((each) => describeCovered(each) === describeCovered(offer));
     offers.push(...current);
-    // Neither a yes nor `--allow-learned` writes these: a policy's record may be much older than the workload's image.
+    // Shells that are known only from an already promoted policy are listed, but never get an exception automatically.
+    // What that policy recorded may be much older than the workload's present image.
     for (const offer of toOffers(target, findLearned(target, promoted)).filter(isNew))
       ofPolicies.push({ ...offer, exception: undefined, costs: [] });
     unseen.push(...findUnseen(target, own, promoted, productNamespaces));
@@ -115,7 +119,8 @@ export async function offerShellExceptions(
   );
   if (!deniesWithEacces) notes.push(...previewNodeErrors(ofNode));
   const exceptions = offers.flatMap(({ exception }) => exception ?? []);
-  // Monitor mode can still record the commands, so no question there proposes to open a shell for all of them.
+  // In monitor mode, do not ask about exceptions that allow a shell for any command. There is still time to record the
+  // application's shell commands and to allow only those.
   const asked = offers.flatMap(({ exception, costs }) =>
     isMonitoring && costs.length > 0 ? [] : (exception ?? []),
   );
@@ -156,7 +161,7 @@ function findLearned(target: PreviewTarget, proposals: readonly WorkloadPolicyPr
   return evidence;
 }
 
-/** The violations of a trial, or else of the policy itself. */
+/** Returns the execs that monitor mode has reported in the namespace's trial, or in the policy if there is no trial. */
 function findReported(target: PreviewTarget): Evidence[] {
   const { policy, policies } = target;
   const witness =
@@ -169,7 +174,10 @@ function findReported(target: PreviewTarget): Evidence[] {
   );
 }
 
-/** Workloads with the same sidecar need one exception. It must outlast the temporary ones. */
+/**
+ * Turns the recorded shell starts of a namespace into suggested exceptions. Workloads with the same sidecar share one.
+ * Temporary exceptions are treated as expired, because the workloads still need their shells afterwards.
+ */
 function toOffers({ policy, policies }: PreviewTarget, evidence: readonly Evidence[]): PlacedOffer[] {
   const future = { metadata: policy.metadata, spec: policy.spec };
   const steps = advise({ policy: future, policies, nowMs: AFTER_ALL_ENDS }, withoutDoubles(evidence));
@@ -192,7 +200,10 @@ function toOffers({ policy, policies }: PreviewTarget, evidence: readonly Eviden
   });
 }
 
-/** The reason of an exception. Tenants choose the paths, so several callers are only counted. */
+/**
+ * Returns the `reason` for an exception, which says who started the shell. Tenants choose the paths of the callers, so
+ * several callers are counted instead of listed.
+ */
 function describeCallers(steps: readonly Advice[]): string {
   const callers = [...new Set(steps.map(({ exec }) => exec.caller ?? 'a program'))];
   const subject = callers.length === 1 ? `${callers.join('')} was` : `${callers.length} programs were`;
@@ -203,7 +214,10 @@ function mayFitListedTexts({ kind, lastResort }: ShellOffer['entries'][number]):
   return kind === 'recordedSince' || (kind === 'unrecorded' && lastResort === undefined);
 }
 
-/** Learning and a trial see the same execs. Of a text, the source with the higher count is used. */
+/**
+ * Removes the shell starts that both learning and a violation have recorded, so that none is counted twice. Learning is
+ * preferred, unless the shell command is known and the violations have counted it more often.
+ */
 function withoutDoubles(evidence: readonly Evidence[]): Evidence[] {
   const keyOf = (each: Evidence) =>
     JSON.stringify([
@@ -254,7 +268,7 @@ function adviseOnOffer(
   return advice;
 }
 
-/** The workloads of which learning has seen no caller. */
+/** Returns the workloads for which learning has recorded no callers, so it is unknown whether they start shells. */
 function findUnseen(
   target: PreviewTarget,
   proposals: readonly WorkloadPolicyProposal[],
@@ -294,7 +308,10 @@ function describeUnseen(
   );
 }
 
-/** Promotion has deleted the proposals of these policies. Each is rebuilt from the calls that its policy has kept, if any. */
+/**
+ * Rebuilds the proposals from which these policies were promoted, because promotion deleted the originals. A rebuilt
+ * proposal has observations only if its policy has kept the learned calls.
+ */
 function listPromoted(policies: readonly WorkloadPolicy[]): WorkloadPolicyProposal[] {
   return policies.flatMap((policy) => {
     const { metadata, spec } = policy;

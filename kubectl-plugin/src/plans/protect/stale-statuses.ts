@@ -1,5 +1,6 @@
-// Only the first round lets a workload wait. A run that has ended and has just lost its grant is known only by the loss in
-// the status, so that round needs a status as new as the last edit.
+// Makes `protect --ready-after` wait until the status of each policy reflects the policy's last edit. Only the run that
+// switches a policy to protect mode can keep a workload in monitor mode, so that run must not miss one. If an edit has
+// just removed a permission of a Job that has finished, only an up-to-date status shows that Job.
 import { managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import { poll } from '../../base/poll.ts';
 import { pluginPrefix } from '../../base/programs.ts';
@@ -16,7 +17,10 @@ interface RoundDraft extends Pick<Plan, 'refusal'> {
   readonly draft: ProtectionDraft;
 }
 
-/** Reads the draft of a round again until the controller has followed the last edit. Otherwise the round is refused. */
+/**
+ * Repeats `readDraft` until the status of each policy reflects its last edit, as `--ready-after` requires. If a status
+ * is still outdated at the timeout, the result has a warning and a `refusal` that fails the command.
+ */
 export async function readRoundDraft(readDraft: () => Promise<ProtectionDraft>): Promise<RoundDraft> {
   const current = await poll(STATUS_TIMEOUT_MS, async () => {
     const read = await readDraft();

@@ -1,5 +1,5 @@
-// Monitor mode reports only what runs. What a workload does at its start, and at its first start on an empty volume, is
-// known only if that start took place under the rules that are about to deny.
+// Warns of workloads whose start-up has not been monitored. Monitor mode reports only what runs. So the programs that a
+// workload needs at start-up, or to initialize an empty volume, are known only if that happened under the rules.
 import type { V1PersistentVolumeClaim } from '@kubernetes/client-node';
 import { persistentMounts } from '@runtime-enforcer/api/learning/learning-coverage';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
@@ -18,24 +18,26 @@ const CLAIMS: TypedResource<Stored<V1PersistentVolumeClaim>> = {
 };
 
 export interface CheckedWorkload {
-  /** Such as `Deployment shop/web`. */
+  /** The name of the workload in messages, such as `Deployment shop/web`. */
   readonly title: string;
   readonly namespace: string;
-  /** Includes the pods that have finished. */
+  /** The pods of the workload, including those that have finished. */
   readonly pods: readonly Pod[];
   readonly template: Pod | undefined;
-  /** Since when its rules report, in milliseconds since 1970. Infinity if they never have. */
+  /**
+   * The time since which the present rules have monitored the workload, in ms since 1970. Infinity if they never have.
+   */
   readonly rulesSinceMs: number;
 }
 
 export function withRulesSince(object: KubeObject, now: Date): KubeObject {
-  // The times of pods have whole seconds.
+  // Cut off the milliseconds, because this time is compared with the timestamps of pods, which have whole seconds.
   const since = `${now.toISOString().slice(0, 19)}Z`;
   const annotations = { ...object.metadata.annotations, [RULES_SINCE_ANNOTATION]: since };
   return { ...object, metadata: { ...object.metadata, annotations } };
 }
 
-/** Warns of the workloads without a pod that is younger than its rules. */
+/** Warns of the workloads in which no pod has been created since the present rules took effect. */
 export function previewRestarts(workloads: readonly CheckedWorkload[]): readonly Warning[] {
   const titles = workloads
     .filter(({ pods, rulesSinceMs }) => !pods.some((pod) => isCreatedSince(pod, rulesSinceMs)))
@@ -47,7 +49,10 @@ export function previewRestarts(workloads: readonly CheckedWorkload[]): readonly
   ]);
 }
 
-/** Warns of the workloads that write to a persistent volume, unless one of their claims is younger than the rules. */
+/**
+ * Warns of the workloads that write to a persistent volume, and have not been seen to initialize an empty one. A
+ * workload counts as seen if all claims of one of its pods were created after the rules took effect.
+ */
 export async function previewFirstStarts(
   client: ApiClient,
   workloads: readonly CheckedWorkload[],
@@ -61,7 +66,7 @@ export async function previewFirstStarts(
   const hasNewVolumes = ({ metadata, spec }: Pod, sinceMs: number): boolean => {
     const names = (spec?.volumes ?? []).flatMap((volume) => volume.persistentVolumeClaim?.claimName ?? []);
     const own = names.map((name) => claims.get(`${metadata.namespace ?? ''}/${name}`));
-    // A claim with a data source does not begin empty.
+    // A claim with a data source, such as a snapshot, did not begin empty, so it does not count as a new volume.
     const isNew = (claim: (typeof own)[number]) =>
       claim !== undefined && claim.spec?.dataSource === undefined && isCreatedSince(claim, sinceMs);
     return own.length > 0 && own.every(isNew);

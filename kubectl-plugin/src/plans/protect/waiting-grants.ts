@@ -1,5 +1,6 @@
-// The commands that allow what a workload in monitor mode runs, or that begin to record it. A team may paste them all,
-// and scripts run the first one, so none of them allows anything wide or suspicious.
+// Suggests commands for a workload that is not ready for protect mode. The commands allow what the workload runs, or
+// start recording its arguments. Users may paste them all and scripts run the first one, so no command here allows
+// anything broad or suspicious.
 import type { Advice, AdvisedExec } from '@runtime-enforcer/api/advice/adviser';
 import type { BulkGrant, LeftCause, LeftEntry } from '@runtime-enforcer/api/advice/bulk-grants';
 import { managerOf } from '@runtime-enforcer/api/policy/applied-policies';
@@ -19,25 +20,34 @@ import { findGrantCommand, SHOWN_FILES, type TaskContext } from './workload-task
 type ShellsByRecord = ReadonlyMap<object | undefined, { grant: BulkGrant; step: Advice }>;
 export type GrantFacts = Parameters<typeof listBulkGrants>[0];
 
-/** These causes are no suspected attack on the workload, so its next step is the review and not `policy protect`. */
+/**
+ * Reasons for leaving a shell command out of `policy allow --from-violations` that do not make the workload count as
+ * attacked. Such a workload is advised to review the command, and not to run `policy protect`.
+ */
 const HELD_BACK: ReadonlySet<LeftCause | undefined> = new Set(['afterLoss', 'addition', 'droppedCaller']);
 
-/** For one policy of one namespace. */
+/** Suggests the commands that make workloads ready for protect mode, for one policy in one namespace. */
 export class WaitingGrants {
   readonly #facts: GrantFacts;
   readonly #policy: WorkloadPolicy;
   readonly #context: Pick<TaskContext, 'offersInitFiles'>;
-  /** What the bulk grant does with each active violation. Computed on demand, because it takes as long as that command. */
+  /**
+   * What `policy allow --from-violations -A` would do with each active violation. It is computed at first use, because
+   * that takes as long as the command itself.
+   */
   #shells: ShellsByRecord | undefined;
 
-  /** @param policy as it is stored */
+  /** @param policy the policy as it is stored in the cluster, with its violations */
   constructor(facts: GrantFacts, policy: WorkloadPolicy, context: Pick<TaskContext, 'offersInitFiles'>) {
     this.#facts = facts;
     this.#policy = policy;
     this.#context = context;
   }
 
-  /** Empty if no narrow rule helps. */
+  /**
+   * Returns the commands that allow what the workload runs, or else record its arguments. Empty if no narrow rule
+   * helps.
+   */
   of(workload: JudgedWorkload): Paragraph[] {
     const { denied, observation, scopes } = workload;
     if (scopes.length === 0) return [];
@@ -46,7 +56,7 @@ export class WaitingGrants {
 
     const shells = this.#listShells();
     const active = denied.flatMap(({ exec }) => (isUnrecorded(exec) ? [] : (shells.get(exec) ?? [])));
-    // Learning has often seen the same commands as the violations.
+    // Learning has often seen the same shell commands as the violations. Skip those findings, to advise only once.
     const paths = new Set(active.map(({ step }) => step.exec.executablePath));
     const others = denied.filter(({ exec }) => !isUnrecorded(exec) && !paths.has(exec.executablePath));
     const target = { ...this.#facts, policy: this.#policy };
@@ -63,7 +73,10 @@ export class WaitingGrants {
       : this.#adviseOnRecording(denied.map(({ exec }) => exec).filter(isUnrecorded));
   }
 
-  /** Says in prose how to allow the shell commands that may be an attack. Empty if no narrow rule allows any of them. */
+  /**
+   * Returns advice, without a command to paste, on reviewing the workload's shell commands that may be an attack. The
+   * result is empty if no narrow rule could allow any of them.
+   */
   adviseOnReview({ denied }: JudgedWorkload): Paragraph[] {
     const own = denied.flatMap(({ exec }) => this.#listShells().get(exec) ?? []);
     const left = own.flatMap(({ grant, step }) => findLeft(grant, step) ?? []);
@@ -78,13 +91,16 @@ export class WaitingGrants {
     ];
   }
 
-  /** Whether the bulk grant writes an entry for the workload. */
+  /** Returns whether `policy allow --from-violations -A` would allow at least one shell command of the workload. */
   isServedInBulk({ denied }: JudgedWorkload): boolean {
     const own = denied.flatMap(({ exec }) => this.#listShells().get(exec) ?? []);
     return own.some(({ grant, step }) => isWritten(grant, step));
   }
 
-  /** The workload is still monitored, so the recording must last long enough for its weekly tasks. */
+  /**
+   * Suggests recording the arguments of these execs. The policy is treated as being in monitor mode, as the workload
+   * still is, so that the suggested recording lasts long enough to see weekly tasks.
+   */
   #adviseOnRecording(execs: readonly AdvisedExec[]): Paragraph[] {
     const monitoring: WorkloadPolicy = { ...this.#policy, spec: { ...this.#policy.spec, mode: 'monitor' } };
     const origins = new WorkloadOrigins(this.#facts);
@@ -130,7 +146,7 @@ function adviseOnShell(grant: BulkGrant, step: Advice): Paragraph[] {
     const commands = [grantCommand(policy, container, settings, scope)];
     return [{ text: 'To allow these shell commands, if intended:', commands }];
   }
-  // Scripts run the first command of a step, so a shell command that may be an attack gets no command here.
+  // Print no command for a shell command that may be an attack, because scripts run the first suggested command.
   const left = findLeft(grant, step);
   const advice = left?.cause === 'token' ? adviseOnToken(grant, left) : undefined;
   return advice === undefined ? [] : [advice];

@@ -1,5 +1,5 @@
-// Describes the next step for each workload that stays in monitor mode until it is ready. lib/api's `chooseStep` decides
-// the step. The preview of `protect --ready-after`, `workloads` and the browser page all print this text.
+// Describes the next step for each workload that stays in monitor mode until it is ready. `chooseStep` in lib/api
+// decides the step. The preview of `protect --ready-after`, `workloads` and the browser page all show this advice.
 import { managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import type { PolicyException } from '@runtime-enforcer/api/resources/policy-exception';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
@@ -19,7 +19,9 @@ import type { JudgedWorkload } from '../../views/workload-readiness.ts';
 import type { ReadyAfter, Waiting } from './protection-round.ts';
 import { type GrantFacts, WaitingGrants } from './waiting-grants.ts';
 
-/** The time of the manual. No object stores the one that the last round used. */
+/**
+ * The value of `--ready-after` that the manual uses. Advice assumes it, because the user's last value is not stored.
+ */
 const USUAL_READY_AFTER: ReadyAfter = { text: '7d', ms: 7 * 86_400_000 };
 const MINUTE_MS = 60_000;
 const PROTECT_CAUSES: Readonly<Record<ProtectCause, string>> = {
@@ -49,7 +51,10 @@ export interface StepContext {
   readonly waiting: Waiting;
 }
 
-/** @param exceptions those by which the workload waits */
+/**
+ * Returns the next step, with its commands, for a workload that stays in monitor mode until it is ready.
+ * @param exceptions the exceptions that keep the workload in monitor mode
+ */
 export function describeStep(
   judged: JudgedWorkload,
   exceptions: readonly PolicyException[],
@@ -114,7 +119,7 @@ export function describeStep(
     case 'protect': {
       const review =
         step.cause === 'intruder' || step.cause === 'noGrant' ? grants.adviseOnReview(judged) : [];
-      // If the review leads to a narrow rule, it would be false to say that none exists.
+      // If a review can lead to a narrow rule, omit the sentence which says that no narrow rule exists.
       const cause = step.cause === 'noGrant' && review.length > 0 ? [] : [PROTECT_CAUSES[step.cause]];
       const cost = describeCost(listDenied(judged, exceptions, context.waiting));
       const sentences = [
@@ -130,7 +135,10 @@ export function describeStep(
   }
 }
 
-/** Gives each waiting workload its step. A ready one that shares an exception has the step of the workload that needs it. */
+/**
+ * Adds the next step to the readiness of each workload that `--ready-after` has left in monitor mode. A ready workload
+ * that shares an exception for an image with another workload gets the step of that other workload.
+ */
 export function withSteps(facts: GrantFacts, verdicts: readonly NamedReadiness[]): NamedReadiness[] {
   const steps = new Map<NamedReadiness, ListedStep>();
   const waiting = verdicts.filter(({ readiness }) => readiness.isWaiting && readiness.cause !== 'unreadable');
@@ -150,7 +158,8 @@ export function withSteps(facts: GrantFacts, verdicts: readonly NamedReadiness[]
   return verdicts.map((each) => {
     let step = steps.get(each);
     if (step !== undefined && each.judged.verdict === 'ready') {
-      // Its own date would not hold while another workload needs more than time.
+      // This workload is ready, but a shared exception for an image cannot end before the other workload is ready. If
+      // the other workload needs more than time, a date for this workload would be wrong too.
       const isDue = step.kind === 'round';
       const held = holders.find(
         ([{ judged }]) =>
@@ -185,7 +194,10 @@ function isAcknowledged({ records, denied, sessions }: JudgedWorkload, { status 
   return own.some((each) => !active.includes(each)) && !denied.some(({ exec }) => active.includes(exec));
 }
 
-/** The end of an exception for an image also protects the other workloads that wait only by that exception. */
+/**
+ * Returns the execs that would be denied if the exceptions `ended` were removed. An exception for an image can be
+ * shared, so the result includes the execs of other workloads that no further exception keeps in monitor mode.
+ */
 function listDenied(
   judged: JudgedWorkload,
   ended: readonly PolicyException[],
@@ -219,10 +231,13 @@ function describeCost(denied: JudgedWorkload['denied']): string {
   return `denies ${shortList([...new Set(names)], 'violations')}`;
 }
 
-/** Empty if only a relative of the workload has a pod. That one has the command. */
+/**
+ * Returns the kubectl command that replaces the workload's pods. The list is empty if there is no such command, for
+ * example because only a related workload has a pod.
+ */
 function listRestarts({ workload, namespace, object, pods }: JudgedWorkload): string[] {
   const running = pods.filter((pod) => !isFinished(pod));
-  // The controller of an object takes a change of its pod template back.
+  // If another object owns the workload, its controller would undo a `rollout restart`, so do not suggest that.
   const words = findReplacement(
     { ...workload, namespace },
     object?.owner === undefined ? object : undefined,

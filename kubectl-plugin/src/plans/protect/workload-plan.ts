@@ -1,5 +1,5 @@
-// The plan of `protect workloads` and `unprotect workloads`. workload-steps.ts decides the step of each workload; this
-// module shows all steps in one table, and runs them in batches.
+// Plans `protect workloads` and `unprotect workloads`. workload-steps.ts decides what to do with each workload. This
+// file shows those steps in one table, and runs them in batches.
 import { restrictPolicy } from '@runtime-enforcer/api/learning/policy-restriction';
 import { describePolicyLosses } from '@runtime-enforcer/api/policy/changes/losses';
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
@@ -50,18 +50,20 @@ import { clusterNowMs } from '../../base/cluster-clock.ts';
 
 export const DEFAULT_PARALLEL = 5;
 export const RESULTS = { monitor: 'monitored', protect: 'in protect mode' } as const;
-/** A change of mode replaces no pod, so only the load on the API server limits it. */
+/**
+ * How many policies change their mode at the same time. No pod is replaced, so only the API server's load limits it.
+ */
 const PARALLEL_MODE_CHANGES = 10;
 const NEVER_RAN = 'no pod has run under the policy yet';
 
-/** A workload, with what its namespace adds to the decision. */
+/** A workload that the command may change, with further facts from its namespace. */
 export interface Candidate extends WorkloadDetails {
   readonly isTerminating: boolean;
-  /** It has pods, or a Job that ran under its policy. */
+  /** Whether the workload has pods now, or owns a Job that ran under the workload's policy. */
   readonly hasRun: boolean;
 }
 
-/** One line of the plan. */
+/** A workload and the step that was chosen for it. It is one line in the table of the preview. */
 interface Entry<Kind = AutomaticStep> {
   readonly workload: Candidate;
   readonly step: Kind;
@@ -69,12 +71,12 @@ interface Entry<Kind = AutomaticStep> {
 
 export interface Rollout {
   readonly decide: (workload: WorkloadDetails) => WorkloadStep;
-  /** The state after the steps, as in "3 workloads are monitored". */
+  /** The words that end the final report, such as "monitored" in "3 workloads are monitored". */
   readonly result: string;
-  /** How many workloads replace their pods at the same time. Undefined: all, and nothing is awaited. */
+  /** How many workloads replace their pods at the same time. If undefined, all do, and the command does not wait. */
   readonly parallel: number | undefined;
   readonly restricts?: boolean;
-  /** A dry run also sends the bindings to policies that do not exist yet, of which admission warns. */
+  /** Makes a dry run also send the bindings to policies that do not exist yet. The admission webhook warns of those. */
   readonly previewsBindings?: boolean;
 }
 
@@ -83,7 +85,7 @@ export interface WorkloadPlan extends Plan {
   readonly leftOut: readonly Entry<ManualStep>[];
 }
 
-/** Reads one namespace, or all if it is undefined. `note` receives what cannot be read. */
+/** Lists the workloads of one namespace, or of all if `namespace` is undefined. `note` receives any read problems. */
 export async function listCandidates(
   { client }: Connection,
   namespace: string | undefined,
@@ -97,7 +99,8 @@ export async function listCandidates(
     fetchWorkloadFacts(client, namespace, note),
     readNamespaces().catch(ignoreForbidden),
   ]);
-  // A policy may be shared with a workload of any kind.
+  // Workloads of any kind can share a policy. With an incomplete list, the command could change a policy that an unseen
+  // workload uses too.
   if (forbidden.length > 0)
     throw new PluginError(
       `you may not list ${forbidden.join(', ')}, so the plugin cannot check which workloads share a policy`,
@@ -115,7 +118,7 @@ export async function listCandidates(
   });
 }
 
-/** Moves each workload one step towards its own allow-list in protect mode, or back. */
+/** Plans the next step for each workload: towards its own policy in protect mode, or back, as `rollout` decides. */
 export function planWorkloads(
   connection: Connection,
   workloads: readonly Candidate[],
@@ -206,7 +209,7 @@ function* describeEffects(planned: readonly Entry[], { parallel, restricts }: Ro
     yield `This replaces ${counted(pods, 'pod')}${restarted.length > 1 ? `, ${pace}` : ''}.`;
 }
 
-/** One line for each risk, with the workloads that share it. */
+/** Returns one warning for each distinct risk of the plan, with the workloads that it concerns. */
 function describeRisks(planned: readonly Entry[]): readonly string[] {
   const risks = planned.flatMap((entry) => risksOf(entry).map((text) => ({ text, title: titleOf(entry) })));
   return Array.from(
@@ -248,7 +251,9 @@ function toBatches(connection: Connection, planned: readonly Entry[], rollout: R
     steps: async () => await stepsOf({ ...connection, namespace: entry.workload.row.namespace }, entry),
     remedy: describeRemedy(entry),
   });
-  /** The last task of a workload prints the progress. */
+  /**
+   * Creates the final task of each workload, which prints a progress line such as "[2/5] shop deployment/web: bind".
+   */
   const toLastTasks = (entries: readonly Entry[], stepsOf: StepsOf): Task[] =>
     entries.map((entry) => ({
       ...toTask(entry, stepsOf),
@@ -259,10 +264,11 @@ function toBatches(connection: Connection, planned: readonly Entry[], rollout: R
   const changing = having('restrict', 'protect', 'monitor');
   const onlyChanging = changing.filter((entry) => !has(entry, 'bind', 'unbind', 'wait'));
   return [
-    // Denials stop everywhere before the first rollout is awaited.
+    // Change all policies first, so that `unprotect` stops the denials everywhere before it waits for any rollout.
     { parallel: PARALLEL_MODE_CHANGES, tasks: changing.map((entry) => toTask(entry, changePolicy)) },
     { parallel: PARALLEL_MODE_CHANGES, tasks: toLastTasks(onlyChanging, awaitNodes) },
-    // The rollouts of a previous run come first: they count against the limit, and may have failed.
+    // Wait for the rollouts of an earlier run before starting new ones. They count against `--parallel`, and if one has
+    // failed, the command should stop.
     { parallel: rolling, tasks: toLastTasks(having('wait'), awaitRollout) },
     { parallel: rolling, tasks: toLastTasks(having('bind', 'unbind'), rollOut) },
   ];
@@ -286,9 +292,11 @@ async function roll(connection: Connection, entry: Entry, rollout: Rollout): Pro
     await changeTemplate(connection.client, resource, current, wanted);
   }
   const result: PlanStep[] = steps.map((step) => ({ ...step, isRequired: true }));
-  // A node refuses the containers of a policy that it cannot load, so the binding waits until the nodes have loaded it.
+  // Wait until the nodes have loaded the policy before binding. A node refuses to start the containers of a policy that
+  // it cannot load.
   if (has(entry, 'bind')) result.push(...awaitNodes(connection, entry));
-  // For a workload that is deployed from git, a dry run sends the binding anyway, so that the change is printed.
+  // A dry run normally skips a binding to a policy that does not exist yet. For a workload that is deployed from git,
+  // it sends the binding anyway, so that the change to make in git is printed.
   const isDependent = has(entry, 'promote') && object?.tool === undefined && !previewsBindings;
   return [...result, { write, isDependent }, ...awaitRollout(connection, entry)];
 }
@@ -309,13 +317,16 @@ function changePolicy(connection: Connection, entry: Entry): readonly PlanStep[]
   return [{ write: async () => await policy.update(changeMode) }];
 }
 
-/** A step that only adds conditions keeps the mode. */
+/** Returns the change of mode that a workload's step makes to its policy. A step that only restricts keeps the mode. */
 function toModeOf(entry: Entry): Change {
   if (has(entry, 'protect')) return toMode('protect');
   return has(entry, 'monitor', 'bind') ? toMode('monitor') : () => undefined;
 }
 
-/** A policy that has its conditions stays as it is. Throws a PluginError if they cannot be derived any more. */
+/**
+ * Adds the rules on callers and arguments of `--restrict` to a policy, unless the policy has them already.
+ * @throws PluginError if those rules can no longer be derived
+ */
 function withConditions(object: KubeObject, workload: Candidate): KubeObject {
   const restriction = restrictPolicy(policyOf(object), podSpecOf(workload));
   if (restriction.kind === 'impossible') throw new PluginError(restriction.reason);
@@ -351,7 +362,7 @@ function describeRemedy(entry: Entry): string {
   return `${remedy}. To unbind the workload instead: ${pluginPrefix()} unprotect ${operandOf(workload)} -n ${workload.namespace}`;
 }
 
-/** The policy that the pod template names after the step. */
+/** Returns the value that the policy label of the pod template should have after the step, or undefined for none. */
 function wantedLabel(entry: Entry): string | undefined {
   if (has(entry, 'bind')) return entry.step.policy;
   if (has(entry, 'unbind')) return undefined;

@@ -1,5 +1,5 @@
-// The steps that give a workload its own allow-list, or take it away. Every step follows from the objects in the
-// cluster, so an interrupted command resumes by deciding again.
+// Decides the next step that gives a workload its own allow-list, or takes it away. The decision depends only on the
+// objects in the cluster, so an interrupted command continues where it stopped when it is run again.
 import { promote, strengthenProposal } from '@runtime-enforcer/api/learning/promotion';
 import { restrictPolicy } from '@runtime-enforcer/api/learning/policy-restriction';
 import { describePodLosses } from '@runtime-enforcer/api/policy/changes/losses';
@@ -22,26 +22,29 @@ import { containerNames } from '../../cluster/workloads.ts';
 import { isReadable } from '@runtime-enforcer/api/resources/policy-outline';
 import { clusterNowMs } from '../../base/cluster-clock.ts';
 
-/** `restrict` adds conditions to a policy. `wait`: for a rollout that has begun. `protect` and `monitor` set the mode of the policy. */
+/**
+ * One action for a workload. `restrict` adds rules on callers and arguments to its policy, and `wait` waits for a
+ * rollout that has already begun. `protect` and `monitor` set the mode of the policy.
+ */
 export type StepAction = 'promote' | 'restrict' | 'bind' | 'wait' | 'protect' | 'monitor' | 'unbind';
 
 export interface AutomaticStep {
   readonly kind: 'automatic';
-  /** In order. */
+  /** The actions, in the order in which they are taken. */
   readonly actions: readonly StepAction[];
   readonly policy: string;
-  /** What the user should know before it is taken. */
+  /** Short phrases that the user should read before confirming. They fill the table's column LOOK AT. */
   readonly remarks: readonly string[];
-  /** Like `remarks`, but as whole sentences below the table. */
+  /** Longer warnings about the step, which are printed as whole sentences below the table. */
   readonly warnings: readonly string[];
 }
 
 export interface ManualStep {
   readonly kind: 'manual';
   readonly reason: string;
-  /** The arguments of the plugin's command that helps; empty if there is none. */
+  /** The arguments of a plugin command that the user can run instead. Empty if no command helps. */
   readonly command: readonly string[];
-  /** `--ignore-gaps` makes the step automatic. */
+  /** Set if the only obstacle found is incomplete learning, which `--ignore-gaps` overrides. */
   readonly hasGaps?: true;
 }
 
@@ -50,22 +53,27 @@ const SELECTED_BY_POLICY =
   'the policy label is also in its spec.selector, which Kubernetes does not let you change. ' +
   'To unbind the workload, remove the label from its manifest, delete the workload with --cascade=orphan, and apply the manifest again';
 
-/** Undefined: nothing is left to do. */
+/**
+ * The next step for a workload: one that the plugin takes, one that the user must take, or undefined if none is left.
+ */
 export type WorkloadStep = AutomaticStep | ManualStep | undefined;
 
 interface StepOptions {
-  /** Promote a proposal although learning has gaps. */
+  /** Set by `--ignore-gaps`: promotes a proposal even if learning is incomplete. */
   readonly ignoresGaps?: boolean;
-  /** Promote it with conditions, or add them to its policy. */
+  /** Set by `--restrict`: adds rules on callers and arguments to the new or existing policy. */
   readonly restricts?: boolean;
 }
 
-/** Whether the labels of the workload itself match. */
+/** Returns whether the selector matches the labels of the workload object itself, and not those of its pods. */
 export function isSelected({ object }: WorkloadDetails, selector: LabelSelector | undefined): boolean {
   return selector === undefined || (object !== undefined && matchesLabels(selector, object.labels));
 }
 
-/** What `protect --mode MODE` does. Protect mode is only for workloads that are already monitored. */
+/**
+ * Returns what `protect --mode MODE` does next with a workload. Only a workload that its own policy already monitors is
+ * switched to protect mode.
+ */
 export function findStep(
   workload: WorkloadDetails,
   mode: PolicyMode,
@@ -100,7 +108,10 @@ function findModeStep(workload: WorkloadDetails, mode: PolicyMode, options: Step
   );
 }
 
-/** Replaces `protect` for a workload that a tool applies from a repository, if the step would add a label to it. */
+/**
+ * Returns the command to suggest instead of `protect` if the step would bind a workload that is deployed from git. The
+ * label must then be added in git. Returns undefined for any other workload or step.
+ */
 export function findGitCommand(
   workload: WorkloadDetails,
   { actions }: AutomaticStep,
@@ -112,19 +123,25 @@ export function findGitCommand(
   return toExportCommand(row.proposal ?? '', row.namespace, promotionFlags);
 }
 
-/** Undefined unless a policy was made for the workload. */
+/** Returns how to bind the workload to the policy that was made for it, or undefined if there is no such policy. */
 export function findBinding({ row, object, intended }: WorkloadDetails): BindingStep | undefined {
   return intended && findBindingStep({ operand: operandOf(row), tool: object?.tool }, intended.metadata);
 }
 
-/** The command that shows why a workload is not enforced. `status --pods` has no line for a pod template. */
+/**
+ * Returns the command that shows why a workload's policy is not enforced. That is `status --pods`, unless the workload
+ * has no pod for it to show and names a missing policy.
+ */
 export function findCauseCommand({ row, missingPolicy }: WorkloadDetails): readonly string[] {
   return missingPolicy !== undefined && row.pods === 0
     ? ['doctor']
     : ['status', '--pods', '-n', row.namespace];
 }
 
-/** The pods that `autoBind` of the workload's policy has missed. Undefined if the workload is not bound in this way. */
+/**
+ * Returns the pods that lack the policy label although the workload's policy has `autoBind`, for example because they
+ * are older than the policy. Returns undefined if the workload is not bound through `autoBind`.
+ */
 export function findMissedPods({ object, pods, intended }: WorkloadDetails): readonly Pod[] | undefined {
   const hasLabel = (pod: Pod): boolean => pod.metadata.labels?.[POLICY_LABEL] !== undefined;
   if (intended?.spec.binding.autoBind !== true || (object !== undefined && hasLabel(object.template)))
@@ -132,12 +149,15 @@ export function findMissedPods({ object, pods, intended }: WorkloadDetails): rea
   return pods.filter((pod) => !hasLabel(pod) && pod.metadata.deletionTimestamp === undefined);
 }
 
-/** The pod spec in which the probes and hooks of a workload are found. */
+/** Returns the spec of the workload's pod template, or of its first pod if there is no template. */
 export function podSpecOf({ object, pods }: WorkloadDetails): Pod['spec'] {
   return (object?.template ?? pods[0])?.spec;
 }
 
-/** Puts the conditions before the other actions for a policy that exists. */
+/**
+ * Extends a step by the action `restrict`, which adds rules on callers and arguments to an existing policy. Returns a
+ * step for the user instead if those rules cannot be derived, or if other workloads share the policy.
+ */
 function withRestriction(
   workload: WorkloadDetails,
   policy: WorkloadPolicy,
@@ -146,7 +166,7 @@ function withRestriction(
   const { name, namespace } = policy.metadata;
   const restriction = restrictPolicy(policy, podSpecOf(workload));
   if (restriction.kind === 'present') return step;
-  // The alternative: `shells: Deny` needs no learned callers, and leaves the allow-list as it is.
+  // If the policy cannot be restricted, suggest `shells: Deny`. It needs no learned callers, and keeps the allow-list.
   const denyShells = ['policy', 'set', name, restriction.container, 'shells=Deny', '-n', namespace];
   if (restriction.kind === 'impossible') return manual(restriction.reason, denyShells);
   if (workload.ownUsers.length > 1) return manual(describeSharing(workload), denyShells);
@@ -159,7 +179,10 @@ function withRestriction(
   return { kind: 'automatic', actions, policy: name, remarks: step?.remarks ?? [], warnings };
 }
 
-/** What `unprotect` does: it returns to monitor mode, and then, unless `mode` is given, unbinds. */
+/**
+ * Returns what `unprotect` does with a workload: it switches the policy to monitor mode, and unbinds unless `mode` is
+ * set.
+ */
 export function findStepBack(workload: WorkloadDetails, mode: 'monitor' | undefined): WorkloadStep {
   const { row, object, own } = workload;
   if (row.state === 'exempt') return undefined;
@@ -171,7 +194,7 @@ export function findStepBack(workload: WorkloadDetails, mode: 'monitor' | undefi
   return mode === undefined && isLabelled ? manual(FOREIGN_POLICY, commandFor(row, 'unbind')) : undefined;
 }
 
-/** The command that stops the denials of a workload which cannot be unbound. Empty if its policy denies nothing. */
+/** Returns the command that stops the denials of a workload without unbinding it. Empty if its policy only monitors. */
 function findMonitorCommand({ row, own }: WorkloadDetails): readonly string[] {
   return own?.spec.mode === 'protect' ? commandFor(row, 'unprotect', '--mode', 'monitor') : [];
 }
@@ -190,7 +213,8 @@ function findUnbindStep(workload: WorkloadDetails, own: WorkloadPolicy): Workloa
       'the plugin cannot change the template from which these pods get the policy label',
       monitorCommand,
     );
-  // `protect` could not restore such a binding.
+  // The workload is bound to a policy that was not made for it. `protect` could not restore that binding later, so the
+  // user has to unbind explicitly.
   if (own !== intended) return manual(FOREIGN_POLICY, commandFor(row, 'unbind'));
   if (workload.ownUsers.length > 1) return manual(describeSharing(workload), commandFor(row, 'unbind'));
 
@@ -207,7 +231,10 @@ function findUnbindStep(workload: WorkloadDetails, own: WorkloadPolicy): Workloa
   );
 }
 
-/** The executables of active violations that protect mode would deny. Acknowledged violations are meant to be denied. */
+/**
+ * Returns the executables in a policy's unacknowledged violations that protect mode would deny. Acknowledged violations
+ * are left out, because the user has decided not to allow them.
+ */
 export function findActiveDenials({ metadata, spec, status }: WorkloadPolicy): readonly string[] {
   if (status === undefined) return [];
   const denied = deniedExecs({
@@ -228,7 +255,8 @@ function findMonitorStep(workload: WorkloadDetails, options: StepOptions): Workl
       : 'the pod template names a policy of the whole namespace';
     return manual(reason, isMissing ? findCauseCommand(workload) : []);
   }
-  // Without a label in the template, `own` is that of the pods: they are bound at admission, or about to be replaced.
+  // If the pod template has no policy label, `own` is the policy that the running pods name. Either `autoBind` gave
+  // them the label, or the workload was just unbound and they are about to be replaced.
   const isBeingUnbound = object !== undefined && label === undefined && own === intended;
   if (own !== undefined && (!isBeingUnbound || own.spec.binding.autoBind))
     return findRolloutStep(workload, own);
@@ -309,7 +337,8 @@ function findRolloutStep(
       ? manual('some pods were created before the workload was bound, so you must replace them', [])
       : undefined;
   if (progress === undefined || (spec.mode === 'protect' && !hasOldPods)) return undefined;
-  // One unavailable pod among running ones is no sign of a failed rollout.
+  // Wait only if some pods are outdated or none is available. A single unavailable pod among running ones does not mean
+  // that the rollout is unfinished.
   const isRolling = progress.updated < progress.total || (progress.total > 0 && progress.available === 0);
   return hasOldPods || (progress.isReported && isRolling) ? automatic(['wait'], metadata.name) : undefined;
 }
@@ -347,7 +376,7 @@ function findRelaxStep(workload: WorkloadDetails, policy: WorkloadPolicy): Workl
   return manual(remarks.join(), ['policy', ...command, '-n', namespace]);
 }
 
-/** The containers whose own mode overrides that of the policy. */
+/** Returns the containers whose rules set `mode` themselves, which overrides the mode of the policy. */
 function containersIn({ spec }: WorkloadPolicy, mode: PolicyMode): readonly string[] {
   return [...allRules(spec)].filter(([, rules]) => rules.mode === mode).map(([name]) => name);
 }
@@ -370,7 +399,7 @@ function describeSharing({ ownUsers }: WorkloadDetails): string {
   return `the policy is shared by ${shortList(ownUsers)}`;
 }
 
-/** `deployment/web` */
+/** Returns the name of a workload as commands take it, such as `deployment/web`. */
 export function operandOf({ kind, name }: Pick<WorkloadRow, 'kind' | 'name'>): string {
   return `${kind.toLowerCase()}/${name}`;
 }

@@ -1,5 +1,5 @@
-// The part of the preview that a team works through: for each workload, what the policy does not allow, why, and the
-// command that resolves it.
+// Builds the part of the preview of `protect` that lists, for each workload, the programs that the policy does not
+// allow. Each program comes with the reason and with a command that resolves it.
 import { withSettings } from '@runtime-enforcer/api/policy/effective-rules';
 import { decideRecorded } from '@runtime-enforcer/api/policy/recorded-exec';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
@@ -22,24 +22,27 @@ import { INIT_FILES, initFilesCommand } from './init-files.ts';
 import { pluginPrefix } from '../../base/programs.ts';
 import type { PreviewTarget } from './protection-preview.ts';
 
-/** For each workload. The next preview shows the further ones. */
+/** The most files that the preview lists for one workload. Further files appear once these are resolved. */
 export const SHOWN_FILES = 10;
 const HOST_FILES = { foreignRoot: 'Allow' } as const;
 
 export interface TaskContext {
   readonly productNamespaces: ReadonlySet<string> | undefined;
-  /** By namespace. Undefined: only specs count, because the policy does not apply to all pods. */
+  /**
+   * The proposals of each namespace. Undefined if the policy does not apply to all pods; only pod specs are checked
+   * then.
+   */
   readonly proposals: ReadonlyMap<string, readonly WorkloadPolicyProposal[]> | undefined;
-  /** The cluster accepts `initFiles`. */
+  /** Whether the cluster supports the setting `initFiles`, so that the preview may suggest it. */
   readonly offersInitFiles: boolean;
-  /** The same preview has an offer for the shells of applications. */
+  /** Whether another part of the preview already suggests exceptions for shells, so that they are left out here. */
   readonly offersShells: boolean;
 }
 
 type TaskAdvice = Paragraph & { readonly showsEvidence?: true };
 type ClusterSupport = Pick<TaskContext, 'offersInitFiles'>;
 
-/** One warning for each workload that needs something. */
+/** Returns one warning for each workload that runs files which the policy does not allow, with advice for each file. */
 export function previewTasks(targets: readonly PreviewTarget[], context: TaskContext): Warning[] {
   const warnings: Warning[] = [];
   for (const target of targets) {
@@ -77,12 +80,12 @@ export function previewTasks(targets: readonly PreviewTarget[], context: TaskCon
   return warnings;
 }
 
-/** The command that allows the file, or else one that shows more of it. None if no command helps. */
+/** Returns the command that allows the file, or else one that shows details about it. Empty if no command helps. */
 export function findFirstCommand(finding: Finding, target: PreviewTarget, context: ClusterSupport): string[] {
   return findFirstAdvice(finding, target, context)?.commands?.slice(0, 1) ?? [];
 }
 
-/** Undefined unless the preview may print a command that allows the exec, or that records its arguments. */
+/** Returns the advice whose command allows the exec or records its arguments, or undefined if the preview has none. */
 export function findGrantCommand(
   finding: Finding,
   target: PreviewTarget,
@@ -107,13 +110,13 @@ function findFirstAdvice(
   return advice.find(({ commands = [] }) => commands.length > 0);
 }
 
-/** A task remains while an exception with an end covers it. */
+/** Returns the policy without its temporary exceptions, so the preview still lists what is allowed only for a time. */
 function withLastingExceptions(policy: WorkloadPolicy): WorkloadPolicy {
   const exceptions = (policy.spec.exceptions ?? []).filter(({ until }) => until === undefined);
   return { ...policy, spec: { ...policy.spec, exceptions } };
 }
 
-/** The files that need the same are listed together. */
+/** Formats the files of one workload with their advice. Files with the same advice are listed together above it. */
 function formatTasks(tasks: readonly { finding: Finding; advice: readonly Paragraph[] }[]): Line[] {
   const groups = Map.groupBy(tasks, ({ advice }) => JSON.stringify(advice));
   return [...groups.values()].flatMap((equal) => [
@@ -169,7 +172,7 @@ function adviseOn(
     return adviseNow(policy, neighbours, [asked]).flatMap((step) => describeAdvice(finding, step));
   }
 
-  // The setting is refused or unknown here, so the remedy has to do without it.
+  // `initFiles` cannot be suggested here, so ask for advice as if no init container had written the file.
   const { initFile: _assumed, ...plain } = exec;
   const steps = adviseNow(policy, neighbours, [{ ...plain, isInSpec: true }]);
   const cause =
@@ -182,7 +185,7 @@ function adviseOn(
   ];
 }
 
-/** Why a file on a writable volume does not count as one that an init container left. */
+/** Explains why the policy does not allow a file on a writable volume, and why `initFiles: Allow` would not help. */
 function describeFilling(filling: InitFilling | undefined): string {
   switch (filling?.kind) {
     case 'inMemory':
@@ -197,7 +200,10 @@ function describeFilling(filling: InitFilling | undefined): string {
   }
 }
 
-/** Where the table of places leaves the preview no option, it points to the evidence. */
+/**
+ * Returns the advice for a file that a violation or learning has recorded. If the preview may not suggest a rule for
+ * the file, the advice has a command that shows what was recorded instead.
+ */
 function describeAdvice(finding: Finding, step: Advice): TaskAdvice[] {
   const { suspicion, policy } = step;
   const { namespace } = policy.metadata;
@@ -206,7 +212,7 @@ function describeAdvice(finding: Finding, step: Advice): TaskAdvice[] {
   if (listPrinted(step.options, 'preview').length > 0)
     return [...signs, ...adviseOnNeed([step], 'preview', listAllowCommands([step], 'preview'))];
   if (finding.source === 'learning') {
-    // `explain` knows a file only from its violations.
+    // The command `explain` knows a file only from its violations, so point to `proposal review` for a learned file.
     const text =
       'Monitor mode reports the next start of this program, and the preview can then suggest a rule. To see what was learned:';
     return [

@@ -37,7 +37,10 @@ export function selectViolations(
   return { policy, place, records };
 }
 
-/** Sets the annotations that make the controller acknowledge violations. Throws a UsageError for a bad reason. */
+/**
+ * Plans to acknowledge violations, by setting annotations on their policies that the controller then acts on.
+ * @throws UsageError if the reason is empty, too long or contains control characters
+ */
 export function planAcknowledgements(
   connection: Connection,
   targets: readonly Acknowledgement[],

@@ -1,4 +1,5 @@
-// `policy protect` in a namespace that was deleted. It has no managed policy, so the cluster policy is edited directly.
+// Plans `policy protect` for a namespace that was deleted. The cluster policy has no copy there any more, so the
+// command edits the exceptions of the cluster policy directly.
 import { grantsOf, setExemption } from '@runtime-enforcer/api/policy/exceptions/exception-edits';
 import { describeScope, type ExceptionScope } from '@runtime-enforcer/api/policy/exceptions/exceptions';
 import { endWaiting } from '@runtime-enforcer/api/policy/exceptions/waiting';
@@ -26,8 +27,9 @@ const PERMITTING_LISTS: ReadonlySet<string> = new Set([
 ]);
 
 /**
- * Ends the waiting or the exemption of `scope`. Without a scope, it removes all that waits, is exempt or was granted there.
- * Undefined if nothing would change, or if the namespace is not known to be missing.
+ * Plans to remove the exception that keeps `scope` of a deleted namespace in monitor mode. If `scope` is empty, it
+ * removes all exceptions of that namespace that only weaken the policy. Returns undefined if nothing would change, or
+ * if the namespace exists or cannot be looked up.
  */
 export async function planDeletedNamespace(
   connection: Connection,
@@ -64,7 +66,10 @@ export async function planDeletedNamespace(
   };
 }
 
-/** Such an exception stays, so that a new namespace of the same name never gets weaker rules. */
+/**
+ * Returns whether an exception may make the policy stricter. Such an exception is kept, so that a new namespace of the
+ * same name never gets weaker rules.
+ */
 function mayRestrict(exception: PolicyException): boolean {
   return (
     exception.mode === 'protect' ||

@@ -1,5 +1,5 @@
-// The notes of a command about the exceptions that it grants or withdraws: whom they cover, and what stays allowed
-// without them.
+// Builds the notes that a command prints about the exceptions that it adds or removes: which containers they cover, and
+// what stays allowed without them.
 import { resolveRules } from '@runtime-enforcer/api/policy/effective-rules';
 import { containsScope, grantsOf } from '@runtime-enforcer/api/policy/exceptions/exception-edits';
 import { describeScope, hasEnded } from '@runtime-enforcer/api/policy/exceptions/exceptions';
@@ -26,7 +26,10 @@ import { pluginPrefix } from '../../base/programs.ts';
 import type { Note } from '../../base/terminal.ts';
 import { clusterNowMs } from '../../base/cluster-clock.ts';
 
-/** Describes whom each exception covers now. The exceptions all have the same namespace, or none. */
+/**
+ * Describes which containers each new exception covers at present, and warns if it matches none. All exceptions must
+ * name the same namespace, or all must name no namespace.
+ */
 export async function describeCoverage(
   client: ApiClient,
   holder: ExceptionHolder,
@@ -69,7 +72,9 @@ async function readOrigin(
   return (await readOrigins(client, namespace, [workload])).of(workload);
 }
 
-/** Whether the exception names a workload that exists, such as a CronJob between its runs. */
+/**
+ * Returns whether the exception names an existing workload and container, even one without pods, like an idle CronJob.
+ */
 async function fitsTemplate(
   client: ApiClient,
   { namespace, workload, image, container }: PolicyException,
@@ -81,7 +86,9 @@ async function fitsTemplate(
   );
 }
 
-/** Suggests an exception for the image, if this one names a workload that will not last. */
+/**
+ * Suggests `--image` instead of `--workload` where that fits better, for example if the workload's name will change.
+ */
 async function offerImage(
   client: ApiClient,
   { namespace, workload, image, container }: PolicyException,
@@ -97,15 +104,18 @@ async function offerImage(
   ];
 }
 
-/** A policy after a change. */
+/** A policy and its exceptions as they will be after a change. */
 export interface ChangedPolicy {
-  /** As nodes will load it. */
+  /** The WorkloadPolicy as the nodes will load it. For a cluster policy, this is its copy in one namespace. */
   readonly policy: WorkloadPolicy;
-  /** The exceptions that the same command can withdraw. Each has its namespace, unless it applies in all. */
+  /** The exceptions that the same command could remove. One without a namespace applies in all namespaces. */
   readonly exceptions: readonly PolicyException[];
 }
 
-/** The settings of an exception that its containers have at a time, by the rules or by any exception. */
+/**
+ * Returns those settings of an exception that are in force for its containers at the time `atMs`. It does not matter
+ * whether they come from the policy's rules, from this exception or from another one.
+ */
 export function settingsInForce(
   { policy }: ChangedPolicy,
   exception: PolicyException,
@@ -116,14 +126,14 @@ export function settingsInForce(
   return splitSettings(grantsOf(exception), resolveRules(policy.spec, subject, atMs).executables).common;
 }
 
-/** Another exception that has some of the settings of one. */
+/** Describes a further exception that contains some of the settings that the user wants to end or remove. */
 export interface OtherGrant {
   readonly text: string;
-  /** Withdraws those settings. */
+  /** The command that removes those settings from the further exception. */
   readonly command: string;
 }
 
-/** The exceptions that give settings of `wanted` to some or all of its containers at a time. */
+/** Finds the exceptions that, at the time `atMs`, give some settings of `wanted` to at least one of its containers. */
 export function findOtherGrants(changed: ChangedPolicy, wanted: PolicyException, atMs: number): OtherGrant[] {
   const grants: OtherGrant[] = [];
   for (const other of changed.exceptions) {
@@ -138,7 +148,7 @@ export function findOtherGrants(changed: ChangedPolicy, wanted: PolicyException,
   return grants;
 }
 
-/** An image and a workload can select the same container. */
+/** Returns whether two exceptions can cover the same container, as one for an image and one for a workload can. */
 function mayOverlap(one: PolicyException, other: PolicyException): boolean {
   return containsScope(one, { ...one, ...other }) && containsScope(other, { ...other, ...one });
 }

@@ -1,5 +1,5 @@
-// The violations that a change deletes. A status loses a violation when the rules allow it, and all of them with its
-// policy. They can be the only evidence of an attack, so a plan lists them before it writes.
+// Finds the violations that a change will delete. A violation is deleted when the rules begin to allow it, and when its
+// policy is deleted. It can be the only evidence of an attack, so commands list it before they write.
 import { isTrial, managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import { toManagedPolicy, toTrialPolicy } from '@runtime-enforcer/api/policy/cluster-policy';
 import { recordsOf } from '@runtime-enforcer/api/policy/links';
@@ -18,7 +18,10 @@ export interface LostViolation {
   readonly record: ViolationRecord;
 }
 
-/** @param next the spec after the change; undefined if the policy is deleted */
+/**
+ * Returns the violations of a policy that a change will delete.
+ * @param next the policy's spec after the change, or undefined if the policy itself is deleted
+ */
 export function findLost(policy: WorkloadPolicy, next: WorkloadPolicySpec | undefined): LostViolation[] {
   const { metadata, status } = policy;
   const isAllowed = (record: ViolationRecord) => next && isAllowedNow(record, next, clusterNowMs());
@@ -27,8 +30,8 @@ export function findLost(policy: WorkloadPolicy, next: WorkloadPolicySpec | unde
 }
 
 /**
- * {@link findLost} for the managed policies of a cluster policy.
- * @param next the cluster policy that a namespace has after the change, if any
+ * Returns the violations that a change will delete from the namespace copies of the cluster policy `name`.
+ * @param next returns the cluster policy that applies in a namespace after the change, if any
  */
 export function findLostCopies(
   policies: readonly WorkloadPolicy[],
@@ -45,20 +48,25 @@ export function findLostCopies(
     });
 }
 
-/** The deleted records that can be evidence, without the texts that the change lists. */
+/**
+ * Returns those deleted violations that may be evidence of an attack. A shell command that the spec `next` allows
+ * explicitly is left out.
+ */
 export function findEvidence(lost: readonly LostViolation[], next: WorkloadPolicySpec): LostViolation[] {
   const isListedText = ({ record: { arguments: text, ...withoutText } }: LostViolation) =>
     text !== undefined && !isAllowedNow(withoutText, next, clusterNowMs());
   return lost.filter((each) => isSuspect(each) && !isListedText(each));
 }
 
-/** Whether the record shows a dropped program, or a shell that the application started. */
+/**
+ * Returns whether the violation is about a program that the container wrote, or a shell that the application started.
+ */
 function isSuspect({ record }: LostViolation): boolean {
   const cause = causeOf(record);
   return cause === 'droppedProgram' || cause === 'applicationShell';
 }
 
-/** One warning, or none. Dropped programs and shells of an application come first. */
+/** Returns a warning that lists the violations to be deleted, if there are any. Possible attacks are listed first. */
 export function describeLost(lost: readonly LostViolation[]): Note[] {
   if (lost.length === 0) return [];
   const suspects = lost.filter(isSuspect);

@@ -1,4 +1,5 @@
-// The requests of `policy allow`, `deny` and `set`: which changes each wants, and whether they can help.
+// Works out which changes of the rules `policy allow`, `policy deny` and `policy set` ask for, and checks whether those
+// changes would have the effect that the user wants.
 import { generatedPattern } from '@runtime-enforcer/api/paths/generated-name';
 import { findPattern } from '@runtime-enforcer/api/paths/path-pattern';
 import { followLink } from '@runtime-enforcer/api/policy/links';
@@ -59,7 +60,10 @@ import {
 
 const NO_RULE = 'no rule can allow it';
 
-/** Which violations to resolve. An empty list selects all. Only `ids` can select an acknowledged one. */
+/**
+ * Selects the violations that `policy allow` should resolve. An empty `paths` or `ids` does not limit the selection. An
+ * acknowledged violation is selected only if `ids` names it.
+ */
 export interface ViolationChoice {
   readonly container: string | undefined;
   readonly paths: readonly string[];
@@ -67,22 +71,22 @@ export interface ViolationChoice {
   readonly place: Place;
   readonly image?: string | undefined;
   readonly workload?: WorkloadReference | undefined;
-  /** Replaces the narrowest scope of each exception. */
+  /** The workload or image that the new exceptions cover. By default, each gets the narrowest scope that fits. */
   readonly scope?: NarrowScope | undefined;
-  /** Whether the user has given an option such as `allow-drift`. */
+  /** Returns whether the user has given an option that permits a riskier rule, such as `--allow-drift`. */
   readonly consents: (option: string) => boolean;
 }
 
-/** The narrowest changes that resolve violations. */
+/** Returns a request for the narrowest changes of the rules that allow the selected violations. */
 export function requestRemedies(choice: ViolationChoice): RuleUpdate['request'] {
   return async (context) => {
     const { ids, image } = choice;
     const isChosen = createChoiceFilter(choice, context.policy);
-    // Each policy has its own IDs.
+    // The ID of a violation is unique only within its policy, so IDs are looked up in the named policy alone.
     const reached = ids.length > 0 ? [context.object] : await listReachedPolicies(context);
     const active = reached.map((object) => {
       const { violations, acknowledgedViolations } = policyStatusOf(object);
-      // An acknowledged violation keeps its ID.
+      // A violation keeps its ID when it is acknowledged, so the user can still select it with `--id`.
       const named = ids.length > 0 ? acknowledgedViolations.map(({ violation }) => violation) : [];
       return { object, records: [...violations, ...named].filter(isChosen) };
     });
@@ -113,7 +117,10 @@ export function requestRemedies(choice: ViolationChoice): RuleUpdate['request'] 
   };
 }
 
-/** Ignores `image`. A path that is a link stands for its target. */
+/**
+ * Returns a predicate for the violations that the user selected. A path that is known to be a symbolic link selects the
+ * violations of its target. The caller must filter by `image` itself.
+ */
 function createChoiceFilter(
   { container, paths, ids, workload }: ViolationChoice,
   policy: WorkloadPolicy,
@@ -127,14 +134,14 @@ function createChoiceFilter(
     (paths.length === 0 || targets.includes(record.executablePath));
 }
 
-/** What resolves the chosen violations of one policy. */
+/** The changes that allow the selected violations of one policy, and the messages about them. */
 interface Resolution {
   readonly changes: readonly RuleChange[];
-  /** The violations that stay, each with the reason. */
+  /** One message for each violation that the changes do not allow, which gives the reason. */
   readonly unresolved: readonly (string | Sentence)[];
   readonly hints: readonly string[];
   readonly notes: readonly Note[];
-  /** Warnings about the resolved violations that have a suspicion. */
+  /** Warnings about the violations that the changes allow although they may be an attack. */
   readonly suspicious: readonly string[];
 }
 
@@ -169,7 +176,7 @@ async function resolveViolations(
   };
 }
 
-/** What the command does about one violation. */
+/** What the command does about one violation: either the change that it applies, or the reason why it applies none. */
 type Outcome = { readonly step: StoredAdvice } & (
   | { readonly applied: Option; readonly obstacle?: never }
   | { readonly applied?: never; readonly obstacle: Sentence }
@@ -182,7 +189,9 @@ function toOutcome(step: StoredAdvice, choice: ViolationChoice): Outcome {
   return obstacle === undefined ? { step, applied } : { step, obstacle };
 }
 
-/** Each sentence once. */
+/**
+ * Returns a sentence for each violation that is not resolved, naming its file and the reason. Duplicates are removed.
+ */
 function listObstacles(outcomes: readonly Outcome[]): Sentence[] {
   const sentences = outcomes.flatMap(({ step, obstacle }) =>
     obstacle === undefined ? [] : { ...obstacle, text: nameFile(step) + obstacle.text },
@@ -200,7 +209,7 @@ function nameFile({ exec }: StoredAdvice): string {
   return `${exec.containerName}: ${exec.executablePath || 'further violations'}`;
 }
 
-/** The options that the command has not applied. */
+/** Returns advice on the further changes that could help with these violations, but that the command did not make. */
 function adviseOnRest(outcomes: readonly Outcome[], { ids, place }: ViolationChoice): Note[] {
   const remaining = outcomes.flatMap(({ step, applied }) => {
     if (applied === undefined) return step;
@@ -222,7 +231,10 @@ function adviseOnRest(outcomes: readonly Outcome[], { ids, place }: ViolationCho
   return [...formatParagraphs(advice), ...leftOut];
 }
 
-/** The text continues the name of the violation's file. */
+/**
+ * Explains why the command has no change that it may apply for a violation. The caller puts the container and the path
+ * in front of the text.
+ */
 function describeMissingOption(step: StoredAdvice, place: Place): Sentence {
   const { exec, suspicion, cause = NO_RULE, entry } = step;
   if (entry !== undefined)
@@ -237,7 +249,10 @@ function describeMissingOption(step: StoredAdvice, place: Place): Sentence {
   return { text: `: ${cause}${command === undefined ? '' : '. To allow it:'}`, command };
 }
 
-/** Why the command does not apply an option. The text continues the name of the violation's file. */
+/**
+ * Returns why a change that would allow the violation is not applied, for example because `--allow-drift` is missing.
+ * The caller puts the container and the path in front of the text.
+ */
 function findObstacle(
   { policy, exec, cause = NO_RULE }: StoredAdvice,
   option: Option,
@@ -275,7 +290,10 @@ function isOfWorkload(
   return isSameWorkload(workload, workloadOfRecord(record) ?? { kind: 'Pod', name: record.podName });
 }
 
-/** The policy, and for an exception in all namespaces its copies there. */
+/**
+ * Returns the policies whose violations the command considers: the named policy, or with `-A` all copies of its cluster
+ * policy.
+ */
 async function listReachedPolicies({
   connection,
   policy,
@@ -289,7 +307,7 @@ async function listReachedPolicies({
   return copies.filter((each) => isOnTrial(each) === isTrial(policy));
 }
 
-/** Explains why an exception names the image of a container that has a workload. */
+/** Returns a note for each exception that names a container's image instead of its workload, which says why. */
 function describeImageScopes(
   execs: readonly (ViolationRecord & PlacedContainer)[],
   changes: readonly RuleChange[],
@@ -305,7 +323,9 @@ function describeImageScopes(
   });
 }
 
-/** Adds the entries that the user has named. */
+/**
+ * Returns a request that adds the paths or settings that the user named, and checks that they really allow something.
+ */
 export function requestAddition(change: RuleChange): RuleUpdate['request'] {
   return async (context) => {
     const { workload, image } = change.scope ?? {};
@@ -317,12 +337,12 @@ export function requestAddition(change: RuleChange): RuleUpdate['request'] {
   };
 }
 
-/** Removing a path does not deny it if it was not listed, or if another rule allows it. That takes `denied`. */
+/**
+ * Returns a request that makes exactly the given changes. Removing a path does not deny it if the path was not listed,
+ * or if another rule allows it, so in those cases the request suggests the list `denied`.
+ */
 export function requestChanges(changes: readonly RuleChange[]): RuleUpdate['request'] {
-  /**
-   * Advice for the removed paths that `policy` still lets run if `runs` is true, and otherwise for those that it does
-   * not.
-   */
+  /** Suggests `denied` for the removed paths that `policy` allows (if `runs` is true) or does not allow (if false). */
   const advise = (policy: WorkloadPolicy, runs: boolean) =>
     changes.flatMap(({ verb, container, scope, settings: { allowed = [] } }) => {
       const paths = allowed.filter(
@@ -344,7 +364,8 @@ export function requestChanges(changes: readonly RuleChange[]): RuleUpdate['requ
 }
 
 /**
- * Warns of each entry that does not allow its file, or will not after a restart. Throws a PluginError if none can help.
+ * Warns of each added path or pattern that does not allow its file, or may stop allowing it after a restart.
+ * @throws PluginError if none of the added paths and patterns would allow its file
  */
 function reviewAllowed(
   { policy: before, isEverywhere }: RequestContext,
@@ -387,13 +408,14 @@ function reviewAllowed(
   return warnings;
 }
 
-/** Whether a violation is about a file of a container that a change of `container` reaches. */
+/** Returns whether a violation is about a file in a container to which a change of the rules of `container` applies. */
 function isOfOwnFile(
   { containerName, reason }: ViolationRecord,
   { spec }: WorkloadPolicy,
   container: string,
 ): boolean {
-  // The container can have a file of its own at the path of another mount namespace's file.
+  // These violations are about a file of another mount namespace. They say nothing about a file that the container
+  // itself has at the same path.
   if (reason === 'ForeignMount' || reason === 'OtherMountNamespace') return false;
   if (containerName === container) return true;
   const entry = spec.rulesByContainer.get(containerName);
@@ -422,20 +444,20 @@ function describeGeneratedName(path: ExecutablePath): string[] {
   ];
 }
 
-/** Why an entry cannot help. */
+/** Explains why adding a path to the allow-list would not allow an exec, and what to do instead. */
 interface Futility {
   readonly why: string;
   readonly exec: RecordedExec;
   readonly remedy?: string;
 }
 
-/** The rules that a policy has now for the containers that a change reaches. */
+/** Returns the rules that now apply to `container` in the given workload or image, including the exceptions. */
 function rulesInScope({ spec }: WorkloadPolicy, container: string, scope: NarrowScope = {}): EffectiveRules {
   const workload = scope.workload && fromExceptedWorkload(scope.workload);
   return resolveRules(spec, { container, workload, image: scope.image }, clusterNowMs());
 }
 
-/** For a path that only some programs may start. */
+/** Explains why adding `path` to the allow-list does not help when the policy lets only certain callers start it. */
 function whyRestricted(
   policy: WorkloadPolicy,
   { container, scope }: RuleChange,
@@ -460,7 +482,9 @@ function whyRestricted(
   };
 }
 
-/** Undefined unless there are execs, and all of them stay violations. */
+/**
+ * Explains why these execs are still violations after the change. Undefined if one is allowed, or the list is empty.
+ */
 function whyFutile(after: WorkloadPolicy, execs: readonly RecordedExec[]): Futility | undefined {
   const steps = adviseNow(after, [after], execs);
   if (steps[0] === undefined || steps.some(({ isAllowed }) => isAllowed)) return undefined;

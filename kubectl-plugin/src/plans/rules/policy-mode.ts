@@ -31,7 +31,7 @@ import { readRuleSource, toChangedPolicy } from './rule-source.ts';
 import { awaitPolicy } from '../waits.ts';
 import type { Note } from '../../base/terminal.ts';
 
-/** Sets the mode of a policy, or of one of its containers. */
+/** Plans to set the mode of a policy, or of one of its containers. */
 export async function planMode(
   connection: Connection,
   name: string,
@@ -69,7 +69,10 @@ async function previewProtection({ client }: Connection, before: WorkloadPolicy,
   return [...(await previewRefusalsOf(client, after)), ...previewDenials([[before, after.spec]])];
 }
 
-/** `monitor` writes an exception without an end that exempts a workload or an image. `protect` withdraws it. */
+/**
+ * Plans `policy monitor` or `policy protect` for one workload or image. `monitor` adds a permanent exception that keeps
+ * the workload or image in monitor mode, and `protect` removes that exception.
+ */
 export async function planScopeMode(
   connection: Connection,
   name: string,
@@ -104,7 +107,10 @@ export async function planScopeMode(
   return { notes, steps: [{ write, ...reporting('Withdrew', 'withdraw', subject) }, wait] };
 }
 
-/** Opens the window in which pods with the mode label are only monitored, or closes it if `end` is undefined. */
+/**
+ * Plans to set the time until which the policy only monitors the pods whose mode label asks for monitor mode. If `end`
+ * is undefined, the policy ignores that label again.
+ */
 export async function planCanary(
   connection: Connection,
   name: string,
@@ -134,7 +140,10 @@ export function reportMode(title: string, mode: PolicyMode): Write {
   return reporting('Successfully set', 'set', `${title} to "${mode}" mode`);
 }
 
-/** A container that gets the mode of its policy follows the policy from then on. */
+/**
+ * Returns the policy with the mode of one container changed, or undefined if nothing changes. If `mode` equals the
+ * policy's mode, the container's own mode is removed, so the container follows the policy from then on.
+ */
 function withContainerMode(policy: KubeObject, container: string, mode: PolicyMode): KubeObject | undefined {
   const { spec } = uncheckedPolicy(policy);
   const all = spec?.rulesByContainer ?? {};
@@ -147,7 +156,10 @@ function withContainerMode(policy: KubeObject, container: string, mode: PolicyMo
     : withSpec(policy, { rulesByContainer: { ...all, [container]: { ...rules, mode: own } } });
 }
 
-/** Admission refuses the change too, but cannot name the command. */
+/**
+ * Throws a PluginError if the policy is the copy of a cluster policy, whose mode cannot be set for one namespace. The
+ * admission webhook would refuse the change too, but this error can name the right command.
+ */
 function refuseManaged(policy: KubeObject, mode: PolicyMode): void {
   const manager = storedManagerOf(policy);
   if (manager === undefined) return;

@@ -1,4 +1,5 @@
-// Who is denied after a rollback has been prepared, and the commands that give them what the earlier release can express.
+// Warns of the containers that will have programs denied once the policies are prepared for a rollback to an earlier
+// release. Each warning suggests replacement rules that the earlier release supports.
 import { isOpening } from '@runtime-enforcer/api/policy/exceptions/exception-edits';
 import { type EffectiveRules, resolveRules } from '@runtime-enforcer/api/policy/effective-rules';
 import { shellAccessOf } from '@runtime-enforcer/api/policy/shell-access';
@@ -28,14 +29,14 @@ import { isRefusedEntry } from '../../doctor/rollback-entries.ts';
 import { exemptionCommand, policyCommand, scopeOfContainer } from '../../doctor/rollback-files.ts';
 import type { CheckedContainer } from '../../views/exception-coverage.ts';
 
-/** How `system()`, `popen()` and Node.js start a shell. */
+/** The arguments with which `system()`, `popen()` and Node.js start a shell, up to the shell command itself. */
 const SHELL_CALLS = [
   ['sh', '-c'],
   ['sh', '-c', '--'],
   ['/bin/sh', '-c'],
 ];
 
-/** One container, with its rules now and as the earlier release will have them. */
+/** One container, with the rules that it has now and those that it will have after the rollback to `version`. */
 interface Outlook {
   readonly checked: CheckedContainer;
   readonly version: string;
@@ -44,9 +45,9 @@ interface Outlook {
 }
 
 /**
- * One warning for each container of a workload that loses a right in protect mode. It includes the shell commands of
- * the rules, which the user has to remove.
- * @param prunedOf a policy after its exceptions were removed
+ * Returns a warning for each container in protect mode that may start less after the rollback. That includes shell
+ * commands in the policy's own rules that the earlier release refuses, which the user has to remove.
+ * @param prunedOf returns a policy as it will be after its unsupported exceptions are removed
  */
 export function describeDenials(
   containers: Iterable<CheckedContainer>,
@@ -81,7 +82,7 @@ function withoutRefusedEntries(rules: EffectiveRules, version: string): Effectiv
   return { ...rules, executables: { ...executables, allowedShellCommands } };
 }
 
-/** The settings that let something run, and have no substitute yet. */
+/** Returns the settings that allow something now, and that are missing after the rollback without a replacement. */
 function findLostRights({ before, after }: Outlook): Settings {
   const { allowedShellCommands: entries = [], ...missing } = findMissing(
     after.executables,
@@ -148,7 +149,7 @@ function offerSubstitutes(outlook: Outlook, lost: Settings): Line[] {
   return lines;
 }
 
-/** The narrowest settings of the release under which the texts run. Empty if it has none. */
+/** Returns the narrowest settings with which the earlier release allows these shell commands. Empty if it has none. */
 function findShellSubstitute(
   { version, after }: Outlook,
   entries: readonly string[],
@@ -164,7 +165,7 @@ function findShellSubstitute(
   return { settings: shellAccessOf([{ ...after, executables }]) === 'allowed' ? { shells: 'Allow' } : {} };
 }
 
-/** Whether a release has a setting, or a field of the exceptions of a cluster policy. */
+/** Returns whether a release knows `name`, either as a setting under `executables` or as a field of an exception. */
 function hasField(version: string, name: string): boolean {
   const isNamed = (path: string) =>
     path.endsWith(`.executables.${name}`) || path === `spec.exceptions[].${name}`;

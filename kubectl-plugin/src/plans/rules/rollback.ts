@@ -40,10 +40,10 @@ import { describeDenials } from './rollback-denials.ts';
 import { pluginPrefix } from '../../base/programs.ts';
 
 /**
- * Removes each exception that an earlier release would not read as it is. The definitions of that release drop unknown
- * fields, and an exception without its workload, image or end covers more. So an exception with such a field is only
- * removed whole. `initFiles`, and a shell command that the release lacks or refuses, are removed alone. The preview
- * names the running containers that will be denied.
+ * Plans to remove the exceptions that an earlier release would misread, and names the containers that this affects. The
+ * CRDs of that release drop unknown fields, and an exception that loses its workload, image or end time would cover
+ * more than intended. So such an exception is removed entirely. Only `initFiles`, and shell commands that the release
+ * does not accept, are removed singly from an exception that otherwise stays.
  */
 export async function planRollback(
   connection: Connection,
@@ -117,7 +117,10 @@ export async function planRollback(
   };
 }
 
-/** @param pruned the policies and cluster policies that change, as they will be */
+/**
+ * Warns of the running containers that will have programs denied after the rollback.
+ * @param pruned the policies and cluster policies that the command changes, as they will be afterwards
+ */
 async function previewDenials(
   { client }: Connection,
   version: string,
@@ -153,12 +156,13 @@ function findRemoved(object: KubeObject, version: string, fields: readonly NewFi
   const unreadable = all.filter((each, index) =>
     isTemporary(each) ? lacksTemporaryExceptions(version) : places.has(index),
   );
-  // A removed exception may have limited another one. That one would then reach more containers, so it is removed too.
+  // A removed exception may have taken back part of what another exception allows. Without it, the other exception
+  // would allow more than before, so remove that one too.
   const limits = unreadable.filter((each) => !isTemporary(each));
   return all.filter((each) => unreadable.includes(each) || limits.some((limit) => narrows(limit, each)));
 }
 
-/** The remaining exceptions with settings that the release lacks or refuses, each reduced to those settings. */
+/** Returns the remaining exceptions that have settings which the earlier release rejects, with only those settings. */
 function findRefused(
   object: KubeObject,
   version: string,
@@ -200,7 +204,7 @@ function strictValue(name: (typeof SWITCH_NAMES)[number]): string {
   return effect === 'restricts' ? on : off;
 }
 
-/** Whether `limit` takes back a part of what `grant` gives to some container. */
+/** Returns whether the exception `limit` may take back part of what the exception `grant` allows to some container. */
 function narrows(limit: PolicyException, grant: PolicyException): boolean {
   const differs = (field: 'namespace' | 'container') =>
     limit[field] !== undefined && grant[field] !== undefined && limit[field] !== grant[field];

@@ -1,4 +1,5 @@
-// The writes that add rules to a policy. `cluster/applied-fields.ts` explains what they record for the next sync.
+// Writes new rules into a policy in such a way that the next `kubectl apply` or GitOps sync cannot keep the rules while
+// it removes their exceptions. `cluster/applied-fields.ts` explains how that works.
 import { isDeepStrictEqual } from 'node:util';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { recordOf, type Stored } from '../../base/kube-types.ts';
@@ -17,8 +18,9 @@ import { withRulesSince } from '../protect/unseen-starts.ts';
 import { clusterNow } from '../../base/cluster-clock.ts';
 
 /**
- * Writes the change so that a sync removes its rules whenever it removes their exceptions.
- * @param restartsEvidence the pods that run now have not started under the resulting rules
+ * Updates a policy, and records the changed rules as last applied. A later sync from git that removes the new
+ * exceptions then removes the new rules too.
+ * @param restartsEvidence whether to record that the rules changed now, so the time in monitor mode starts again
  */
 export async function writeRules(
   handle: ObjectHandle,
@@ -32,7 +34,10 @@ export async function writeRules(
   });
 }
 
-/** Creates a policy. `base` is what it would be without the rules that the options add. */
+/**
+ * Creates a policy, and records its optional rules as last applied, as {@link writeRules} does.
+ * @param base the same policy without the rules that options such as `--restrict` add
+ */
 export async function createWithRules(
   handle: ObjectHandle,
   base: KubeObject,
@@ -41,7 +46,10 @@ export async function createWithRules(
   return await handle.create(withLastApplied(object, findChangedRules(base, object)));
 }
 
-/** For a policy that is applied on the client, and that no known tool marks. `withGitWarnings` covers the others. */
+/**
+ * Warns that the next `kubectl apply` of the policy's file will remove the new rules. If a known tool such as Argo CD
+ * manages the policy, `withGitWarnings` prints the warning instead.
+ */
 export function describeNextApply(
   { title, name, namespace }: ObjectHandle,
   before: Stored,
@@ -56,7 +64,10 @@ export function describeNextApply(
   ];
 }
 
-/** A plan that writes nothing and prints the file, if no record can tie new rules, or protect mode, to the new exceptions. */
+/**
+ * Returns a plan that prints the changed policy and fails, if a `helm upgrade` could later keep the new rules or
+ * protect mode while it removes the new exceptions. Returns undefined if the change is safe to write.
+ */
 export async function planRefusalForHelm(
   { title }: ObjectHandle,
   before: Stored,

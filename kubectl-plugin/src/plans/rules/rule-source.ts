@@ -1,4 +1,5 @@
-// Where a change of a policy's rules is written. A managed policy changes through the exceptions of its cluster policy.
+// Finds the object to which a change of a policy's rules must be written. The copy of a cluster policy in a namespace
+// cannot be edited, so a change for it becomes an exception of the cluster policy.
 import { isTrial, managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import {
   toManagedPolicy,
@@ -23,12 +24,12 @@ import type { ExceptionHolder } from '../../views/exception-coverage.ts';
 import type { ChangedPolicy } from './exception-notes.ts';
 
 export interface RuleSource {
-  /** The WorkloadPolicy. */
+  /** The WorkloadPolicy whose rules the user wants to change. */
   readonly target: ObjectHandle;
   readonly policy: WorkloadPolicy;
-  /** The object to change: `target`, or its cluster policy. */
+  /** The object to write to: `target` itself, or the cluster policy of which `target` is a copy. */
   readonly handle: ObjectHandle;
-  /** Its current state. For a user who may not read the cluster policy, the managed policy stands in. */
+  /** The current content of `handle`. If the user may not read the cluster policy, this is its copy instead. */
   readonly object: KubeObject;
   readonly part: 'enforced' | 'trial';
   readonly holder: ExceptionHolder;
@@ -55,8 +56,9 @@ export async function readRuleSource({ client }: Connection, stored: KubeObject)
 }
 
 /**
- * What nodes will load once the source is `edited`.
- * @param reach `all`: in a namespace that has no exceptions of its own
+ * Returns the policy that the nodes will load once `edited`, a policy or a cluster policy, has been written.
+ * @param reach `namespace` gives the copy in this policy's namespace, and `all` the copy in a namespace that has no
+ * exceptions of its own
  */
 export function toChangedPolicy(
   { policy, part }: RuleSource,

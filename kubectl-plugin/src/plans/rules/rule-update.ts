@@ -1,5 +1,6 @@
-// The plan that `policy allow`, `deny` and `set` share. A change goes into the policy's own rules if it is for good and for
-// every pod. It becomes an exception if it has an end or a scope, or if a cluster policy manages the policy.
+// Builds the plan that `policy allow`, `policy deny` and `policy set` share. A permanent change for every pod goes into
+// the policy's own rules. A change becomes an exception if it has an end time, if it is limited to a workload or an
+// image, or if the policy is the copy of a cluster policy.
 import { findListedTokens, TOKEN_CAVEAT } from '@runtime-enforcer/api/credentials/token-shape';
 import { managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import {
@@ -60,13 +61,18 @@ const DIFFERENCE_VERBS = new Map<RuleChange['verb'], string>([
 export interface RuleRequest {
   readonly changes: readonly RuleChange[];
   readonly notes?: readonly Note[];
-  /** See {@link Plan.closingNotes}. */
+  /** Notes on what the command has left undone, which are printed last. */
   readonly closingNotes?: readonly Note[];
-  /** Printed in place of "No changes required". */
+  /** The reason to print if nothing changes, instead of the default "No changes required". */
   readonly unchanged?: string | undefined;
-  /** Throws a PluginError if the result is of no use, or returns further warnings. */
+  /**
+   * Checks the policy as it will be after the change, and returns warnings. Throws a PluginError if the change is
+   * useless.
+   */
   readonly review?: (after: WorkloadPolicy) => readonly (string | Sentence)[];
-  /** The user did not name the entries, so the report does. */
+  /**
+   * Makes the report list what was added. It is set when the plugin chose the paths, and the user did not name them.
+   */
   readonly listsEntries?: boolean;
 }
 
@@ -78,22 +84,27 @@ export interface RequestContext {
 }
 
 export interface RuleUpdate {
-  /** The operand that names the policy or its cluster policy. */
+  /** The name of the policy or of its cluster policy, as the user typed it. */
   readonly name: string;
-  /** As in "Would allow executables". */
+  /** The verb for the report of a dry run, such as "allow" in "Would allow executables". */
   readonly verb: string;
   readonly addsContainer?: boolean;
   /** The fields of the exceptions that the update writes. With `until`, every change becomes an exception. */
   readonly exception?: Pick<PolicyException, 'reason' | 'since' | 'until'>;
-  /** `--for 0`: takes back the exceptions that the request would write. */
+  /** Set by `--for 0`: removes the requested settings from the exceptions instead of adding them. */
   readonly withdraws?: boolean;
-  /** The exceptions of a cluster policy apply in all namespaces. */
+  /** Set by `-A`: the exceptions that are added to a cluster policy apply in all namespaces. */
   readonly isEverywhere?: boolean;
-  /** Runs once, so that a retry after a conflict never allows a path that is not printed. */
+  /**
+   * Computes the changes to make. It runs only once, and not again when a write is retried after a conflict, so the
+   * command never allows a path that it has not printed.
+   */
   readonly request: (context: RequestContext) => RuleRequest | Promise<RuleRequest>;
 }
 
-/** The changes of a request, by how they are written. */
+/**
+ * The requested changes, sorted by whether they edit the policy's own rules, add exceptions or remove from exceptions.
+ */
 interface RuleEdit {
   /** The changes of the policy's own rules. */
   readonly plain: readonly RuleChange[];
@@ -101,22 +112,22 @@ interface RuleEdit {
   readonly excepted: readonly RuleChange[];
   readonly granted: readonly PolicyException[];
   readonly withdrawals: readonly Withdrawal[];
-  /** All but those that only take something out of exceptions. */
+  /** All changes except those that only remove something from exceptions. */
   readonly written: readonly RuleChange[];
 }
 
-/** What an update would do. */
+/** The computed result of an update, before anything is written. */
 interface RuleEffect {
   readonly edit: RuleEdit;
   readonly change: Change;
-  /** The object to write, which can be a cluster policy. Undefined if nothing changes. */
+  /** The policy or cluster policy as it will be written. Undefined if nothing changes. */
   readonly edited: KubeObject | undefined;
   readonly reach: 'namespace' | 'all';
-  /** See {@link withChanges}. */
+  /** The policy as if all changes were made in its own rules instead of in exceptions. It is never written. */
   readonly flattened: WorkloadPolicy;
 }
 
-/** Changes the rules or the exceptions of a policy, and warns of what the change opens. */
+/** Plans to change the rules or the exceptions of a policy, with warnings about the risks of the change. */
 export async function planRuleUpdate(
   connection: Connection,
   update: RuleUpdate,
@@ -186,7 +197,10 @@ function findEffect(
   };
 }
 
-/** Compares the policy before and after the update. Throws a PluginError if the update cannot do what the user wants. */
+/**
+ * Compares the policy before and after the update, and returns the warnings and what is removed from exceptions.
+ * @throws PluginError if the update cannot have the effect that the user wants
+ */
 function reviewEffect(
   source: RuleSource,
   { edit, edited, reach, flattened }: RuleEffect,
@@ -197,10 +211,10 @@ function reviewEffect(
   if (edited === undefined && edit.plain.length === 0)
     refuseFutileWithdrawal(source, after, edit.withdrawals);
   const warnings = [
-    // The flattened policy still has the exceptions that are withdrawn.
+    // `flattened` still contains the exceptions that are being removed, so a removal is checked against `after`.
     ...(review?.(edit.withdrawals.length > 0 ? after.policy : flattened) ?? []),
     ...findWarnings(source.policy, flattened, edit.written),
-    // Admission compares the same two policies, so its warnings are equal to these and are printed only once.
+    // The admission webhook compares the same two policies. Its warnings then equal these, and are printed only once.
     ...describePolicyLosses(before.policy.spec, after.policy.spec, clusterNowMs()),
     ...checkEnds(after, edit.granted),
     ...describeRemaining(after, edit),
@@ -210,14 +224,17 @@ function reviewEffect(
 
 function awaitEffect(source: RuleSource, stored: KubeObject, { edit, change }: RuleEffect): Wait {
   const { target, handle } = source;
-  // A user who may not read the cluster policy can only wait for the managed one.
+  // A user who may not read the cluster policy can only watch its copy in the namespace.
   const awaited = source.object === stored ? target : handle;
   const exceptions = [...edit.granted, ...edit.withdrawals.map(({ wanted }) => wanted)];
   const scopes = edit.plain.length === 0 && exceptions.length > 0 ? exceptions : undefined;
   return awaitEdit({ policy: target, source: awaited, change, scopes });
 }
 
-/** To allow a violation is the usual way to resolve it, so only those that can be evidence are listed. */
+/**
+ * Warns of the violations that the change deletes and that may be evidence of an attack. Other deleted violations are
+ * not listed, because allowing a violation is the usual way to resolve it.
+ */
 async function describeLostEvidence(
   { client }: Connection,
   source: RuleSource,
@@ -237,7 +254,10 @@ function isGrant({ verb }: RuleChange, { withdraws }: RuleUpdate): boolean {
   return verb === 'allow' && withdraws !== true;
 }
 
-/** Throws a PluginError for a change that no exception can make. */
+/**
+ * Sorts the changes into edits of the policy's own rules, new exceptions, and removals from exceptions.
+ * @throws PluginError if a change would have to be an exception, but no exception can express it
+ */
 function toRuleEdit(
   source: RuleSource,
   stored: KubeObject,
@@ -253,13 +273,15 @@ function toRuleEdit(
 
   const place = isEverywhere ? {} : { namespace: source.target.namespace };
   const grants = changes.filter((each) => isGrant(each, update) && !isPlain(each));
-  // An entry that the rules already have needs no exception, unless the exception has an end or reaches other namespaces.
+  // What the rules already allow needs no exception. It still gets one if the exception has an end time, applies in all
+  // namespaces, or may have to override another exception.
   const { changed } = editPolicy(stored, grants);
   const excepted = grants.filter(
     ({ container }) => hasEnd || isEverywhere || changed.has(container) || isOverridden(source, container),
   );
   const { since, ...lasting } = exception;
-  // Temporary exceptions are stored outside the spec. Those of a trial stay in it, because a trial denies nothing.
+  // A temporary exception is stored outside the policy's spec. One for a trial stays in the spec, because a trial
+  // denies nothing.
   const common =
     since !== undefined && source.part === 'enforced' ? { ...exception, temporary: true as const } : lasting;
   const removals = changes.filter(({ verb }) => withdraws || verb === 'deny');
@@ -275,7 +297,9 @@ function toRuleEdit(
   };
 }
 
-/** Whether an exception can have set a switch of the container to another value than its rules. */
+/**
+ * Returns whether an exception for this container sets a single value, such as `drift`, that may override the rules.
+ */
 function isOverridden({ policy }: RuleSource, container: string): boolean {
   return (policy.spec.exceptions ?? []).some(({ container: own = OTHER_CONTAINERS, executables }) => {
     const switches = Object.values(withoutServerDefault(executables)).filter(
@@ -303,7 +327,7 @@ function toChange({ part, target }: RuleSource, { plain, granted, withdrawals }:
   );
   const editExceptions: ExceptionEdit = (exceptions) => {
     let result = adding(granted)(withdrawing(withdrawals)(exceptions));
-    // An entry that joins the rules for good is taken out of the temporary exceptions.
+    // When something is added to the rules permanently, remove it from the temporary exceptions of the same scope.
     for (const { executables = {}, ...scope } of lasting)
       result = withdrawSettings(result, executables, (each) => isTemporary(each) && isSameScope(each, scope));
     return result;
@@ -315,13 +339,17 @@ function toChange({ part, target }: RuleSource, { plain, granted, withdrawals }:
   };
 }
 
-/** The policy with the changes in its rules, as if they were for all containers of their names. */
+/**
+ * Returns the policy as if the changes were made in its own rules, ignoring any limit to a workload or an image. The
+ * result serves only to compute warnings and the report.
+ */
 function withChanges(
   { policy, target }: RuleSource,
   stored: KubeObject,
   changes: readonly RuleChange[],
 ): WorkloadPolicy {
-  // An exception for the whole namespace also reaches the containers that have entries of their own.
+  // In a cluster policy, an exception for `*` also applies to the containers that have rules of their own, so repeat
+  // the change for each of them.
   const forAll =
     managerOf(policy) === undefined ? [] : changes.filter(({ container }) => container === OTHER_CONTAINERS);
   const spread = forAll.flatMap((each) =>
@@ -333,7 +361,10 @@ function withChanges(
   );
 }
 
-/** A withdrawal that changes nothing has a wrong scope, or is meant to deny what the rules allow. */
+/**
+ * Throws a PluginError that explains why a removal from the exceptions has changed nothing. Usually the user named the
+ * wrong scope, or wants to deny something that the policy's own rules allow.
+ */
 function refuseFutileWithdrawal(
   source: RuleSource,
   result: ChangedPolicy,
@@ -361,7 +392,10 @@ function refuseFutileWithdrawal(
   throw new PluginError(missing, `${list}. To deny ${allowed.join(', ')}: ${denial}`);
 }
 
-/** Warns of what stays in force after the end of an exception. Throws a PluginError if no end would change anything. */
+/**
+ * Warns of the settings that would stay in force after a new temporary exception has ended, because the rules or
+ * another exception contain them too. Throws a PluginError if that is true of all settings of all new exceptions.
+ */
 function checkEnds(result: ChangedPolicy, granted: readonly PolicyException[]): string[] {
   const futile: PluginError[] = [];
   const warnings: string[] = [];
@@ -383,7 +417,7 @@ function checkEnds(result: ChangedPolicy, granted: readonly PolicyException[]): 
   return warnings;
 }
 
-/** The exceptions that still have what was to be removed. */
+/** Returns a warning for each other exception that still contains the settings that the user is removing. */
 function describeRemaining(result: ChangedPolicy, { withdrawals }: RuleEdit): Sentence[] {
   return withdrawals
     .flatMap(({ wanted }) => findOtherGrants(result, wanted, clusterNowMs()))
@@ -395,7 +429,10 @@ function describeUnchanged(title: string, { unchanged }: RuleRequest, notes: rea
   return notes.some(isWarning) ? `${title} is unchanged.` : `No changes required for ${title}.`;
 }
 
-/** By container: the entries that are added, and for a dry run what changes, with the resulting rules. */
+/**
+ * Returns the lines of the report for each container. `added` lists what a real run has added, and `result` lists what
+ * a dry run would change, with the resulting rules.
+ */
 function describeEntries(stored: KubeObject, after: WorkloadPolicy, { plain, excepted }: RuleEdit) {
   const rules = allRules(after.spec);
   const listAdded = (changes: readonly RuleChange[]) =>
@@ -413,7 +450,7 @@ function describeEntries(stored: KubeObject, after: WorkloadPolicy, { plain, exc
   return { added: listAdded([...plain, ...excepted]), result: [...ofRules, ...new Set(ofExceptions)] };
 }
 
-/** The entries that change, by container and then by the verb that describes the change. */
+/** Returns the paths and settings that really change, grouped by container and then by "add", "remove" or "set". */
 function listDifferences(stored: KubeObject, changes: readonly RuleChange[]) {
   const differences = new Map<string, Map<string, string[]>>();
   let current = stored;
@@ -430,7 +467,10 @@ function listDifferences(stored: KubeObject, changes: readonly RuleChange[]) {
   return differences;
 }
 
-/** A user who may not change the cluster policy gets the exceptions for its administrator. */
+/**
+ * Writes the change to the policy or to its cluster policy. If the user may not change the cluster policy, it prints
+ * the new exceptions as YAML to pass to an administrator, and throws a PluginError.
+ */
 async function writeSource(
   { handle, target, part }: RuleSource,
   change: Change,
@@ -494,7 +534,7 @@ function* findWarnings(
     yield `a change of '*' does not apply to these containers, because they have their own rules: ${unreached.join(', ')}`;
 }
 
-/** The paths and patterns, and then the other settings that are written. */
+/** Formats settings as one line: first the allowed paths and patterns, and then the other settings. */
 function formatEntries(settings: Settings = {}): string {
   const { allowed = [], allowedPatterns = [], foreignRoot, otherMountNamespaces, ...others } = settings;
   const more: [string, unknown][] = Object.entries(others);

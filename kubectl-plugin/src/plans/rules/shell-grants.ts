@@ -42,14 +42,17 @@ const READ_THEM =
   "an attacker's shell command can look like one of the application's own, so read each entry above. The entries that were seen least often come first";
 
 interface GrantRequest {
-  /** Of the cluster policy. */
+  /** The name of the cluster policy. */
   readonly name: string;
-  /** Undefined stands for all. */
+  /** The namespace whose violations are used, or undefined for all namespaces. */
   readonly namespace: string | undefined;
   readonly reason: string | undefined;
 }
 
-/** @throws PluginError if the cluster policy is missing or cannot be read, or if the exceptions exceed its limits */
+/**
+ * Plans to add exceptions to a cluster policy that allow each workload the shell commands recorded for it.
+ * @throws PluginError if the cluster policy is missing or cannot be read, or if the exceptions exceed its limits
+ */
 export async function planShellGrants(
   connection: Connection,
   { name, namespace, reason = GRANT_REASON }: GrantRequest,
@@ -76,7 +79,8 @@ export async function planShellGrants(
       facts.policies.filter(isCopy).flatMap((policy) => listBulkGrants(facts, policy, room)),
     );
   let all = listAll({});
-  // The exceptions of all namespaces share the limits of the one cluster policy.
+  // The exceptions of all namespaces share the size limits of one cluster policy. If too little room would remain,
+  // leave out the extra rules that let a credential in a shell command begin with a sign, such as `-`.
   if (!hasRoomForSignedEntries(source.spec, source.spec.trial ?? {}, { exceptions: all.map(toException) }))
     all = listAll({ omitsSignedEntries: true });
   const grants = all.filter(({ entries }) => entries.length > 0);
@@ -116,7 +120,10 @@ export async function planShellGrants(
   };
 }
 
-/** The exceptions are fixed here, so a retry after a conflict grants nothing that was not shown. */
+/**
+ * Returns the edit that adds the exceptions to the cluster policy. It always adds the same exceptions, so a retry after
+ * a conflict allows nothing that the user has not seen.
+ */
 function toChange(grants: readonly BulkGrant[], reason: string): Change {
   const byPart = Map.groupBy(grants, (grant) => (isTrial(grant.policy) ? 'trial' : 'enforced'));
   return (object) => {
@@ -131,7 +138,7 @@ function toChange(grants: readonly BulkGrant[], reason: string): Change {
   };
 }
 
-/** Each entry once, with a line for each of its containers. The entry that some container used least comes first. */
+/** Lists each shell command to be allowed once, with a line for each container that ran it. The rarest comes first. */
 function describeEntries(grants: readonly BulkGrant[]): Line[] {
   const uses = grants.flatMap((grant) => grant.entries.map((entry) => ({ grant, entry })));
   uses.sort((one, other) => one.entry.count - other.entry.count);
@@ -142,7 +149,8 @@ function describeEntries(grants: readonly BulkGrant[]): Line[] {
   const allCaveats = [...byText.values()].flatMap((equal) => [...caveatsOf(equal)]);
   const unprinted = Map.groupBy(allCaveats, (caveat) => caveat);
   for (const [text, equal] of byText) {
-    // Without the label, a tenant's shell command could pass for a command that this program advises.
+    // Start the line with "entry:". Otherwise a tenant's shell command could look like a command that the plugin
+    // advises.
     lines.push({ verbatim: `entry: ${toOperand(text)}` });
     for (const { grant, entry } of equal)
       lines.push(`  seen ${entry.count === 1 ? 'once' : `${entry.count} times`} in ${describePlace(grant)}`);
@@ -174,7 +182,9 @@ function explainPlaceholders(entries: readonly string[]): string[] {
   ];
 }
 
-/** A staging namespace gives the entries for production. */
+/**
+ * Returns the commands that allow the same shell commands elsewhere, for example in production after a test in staging.
+ */
 function adviseOnCopying(grants: readonly BulkGrant[], reason: string): Line[] {
   const text =
     'To allow the same shell commands in another namespace or cluster, run this with another -n or --context:';
@@ -184,7 +194,7 @@ function adviseOnCopying(grants: readonly BulkGrant[], reason: string): Line[] {
   return formatParagraphs([{ text, commands }]);
 }
 
-/** The end of the output: all that the command has not allowed. */
+/** Returns the closing notes, which name the violations and shell commands that the command has not allowed. */
 function describeLeft(
   grants: readonly BulkGrant[],
   copies: readonly WorkloadPolicy[],

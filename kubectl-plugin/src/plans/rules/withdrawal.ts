@@ -24,11 +24,13 @@ import { type Plan, reporting } from '../plan.ts';
 import { clusterNowMs } from '../../base/cluster-clock.ts';
 import { listCopies } from '../../views/protection-facts.ts';
 
-/** Settings to take out of the exceptions of a scope. */
+/** A request to remove settings from the exceptions that have a certain scope, such as a workload. */
 export interface Withdrawal {
-  /** The scope and the settings. */
+  /** The scope to look in and the settings to remove, in the form of an exception. */
   readonly wanted: PolicyException;
-  /** `within`: also out of the exceptions for single workloads or images of the scope. */
+  /**
+   * `same` changes only exceptions with exactly this scope. `within` also changes those for a workload or image in it.
+   */
   readonly reach: 'same' | 'within';
 }
 
@@ -50,7 +52,7 @@ export function withdrawing(withdrawals: readonly Withdrawal[]): ExceptionEdit {
   };
 }
 
-/** What the withdrawals take out of each exception, as noun phrases. */
+/** Describes what is removed from each exception, in phrases of the form "SETTINGS from the exception for SCOPE". */
 export function describeWithdrawn(
   exceptions: readonly PolicyException[],
   withdrawals: readonly Withdrawal[],
@@ -66,17 +68,17 @@ export function describeWithdrawn(
   return phrases;
 }
 
-/** One exception as a list has shown it. */
+/** Identifies one exception that the user has picked from a list. */
 export interface NamedException {
-  /** Absent for a cluster policy. */
+  /** The namespace of the policy that holds the exception. Absent for a cluster policy. */
   readonly namespace?: string | undefined;
   readonly name: string;
   readonly trial?: boolean | undefined;
-  /** Its {@link exceptionKey} in the policy. */
+  /** The {@link exceptionKey} that identifies the exception within its policy. */
   readonly key: string;
 }
 
-/** Removes one exception whole. Throws a PluginError if it has changed. */
+/** Plans to remove one exception entirely. Throws a PluginError if the policy no longer has that exception. */
 export async function planExceptionRemoval({ client }: Connection, named: NamedException): Promise<Plan> {
   const { namespace, name, key } = named;
   const target = objectAt(

@@ -1,5 +1,5 @@
-// Stopping the denials while no controller runs. The nodes load a changed policy without the controller, but only the
-// controller reports that, and copies the mode of a cluster policy into the namespaces.
+// Lets `unprotect` stop denials while the controller is down. The nodes load a changed policy without the controller.
+// But only the controller reports that they have, and copies the mode of a cluster policy into the namespaces.
 import { CLUSTER_POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { quote } from '@runtime-enforcer/api/schema/field-error';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
@@ -12,13 +12,16 @@ import { kubectlPrefix } from '../../base/programs.ts';
 
 const GUARD_SUFFIX = '-managed-policy';
 
-/** False if that is not known: the user may not see its pods, or it runs outside the cluster. */
+/**
+ * Returns whether no controller is ready. Returns false if that is unknown, for example because the user may not list
+ * the controller's pods, or the controller runs outside the cluster.
+ */
 export async function isControllerDown(client: ApiClient): Promise<boolean> {
   const components = await findComponents(client).catch(ignoreForbidden);
   return components?.outage !== undefined && components.agent.length + components.controller.length > 0;
 }
 
-/** For a plan that stops denials: without a controller, no confirmation can come, so it only writes. */
+/** Removes the waits from a plan and adds a warning if the controller is down, because no confirmation could arrive. */
 export async function withoutFutileWaits(client: ApiClient, plan: Plan): Promise<Plan> {
   if (plan.steps === undefined || !(await isControllerDown(client))) return plan;
   const warning =
@@ -43,7 +46,10 @@ function withoutWaits(steps: readonly PlanStep[]): readonly PlanStep[] {
   return kept;
 }
 
-/** A step that fails with the commands that switch the managed policies of a cluster policy to monitor mode. */
+/**
+ * Returns a step that always fails, with the kubectl commands that switch the namespace copies of a cluster policy to
+ * monitor mode by hand. It is used while no controller is ready to update those copies.
+ */
 export function failWithManualSwitch(client: ApiClient, name: string): PlanStep {
   async function fail(): Promise<never> {
     const bindings = await listObjects(client, GUARD_BINDINGS, undefined, PRODUCT_SELECTOR).catch(

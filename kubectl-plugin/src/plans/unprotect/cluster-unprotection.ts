@@ -32,15 +32,15 @@ import { kubectlPrefix, pluginPrefix } from '../../base/programs.ts';
 /** How long a deletion waits for the nodes to confirm that the policy denies nothing. */
 const CONFIRMATION_MS = 30_000;
 
-/** A cluster policy that is about to be switched or deleted. */
+/** A cluster policy that `unprotect cluster` is about to switch to monitor mode or delete. */
 interface ClusterRelease {
   readonly target: ObjectHandle;
   readonly existing: KubeObject;
-  /** Set while no controller updates the managed policies. Its steps replace the wait for them. */
+  /** Set if the controller is down. Its steps then replace the wait for the policy's copies in the namespaces. */
   readonly outage: { readonly steps: readonly PlanStep[] } | undefined;
 }
 
-/** Deletes a ClusterWorkloadPolicy, or with `mode` only switches it. */
+/** Plans to delete a ClusterWorkloadPolicy. If `mode` is given, the policy is only switched to monitor mode. */
 export async function planClusterRelease(
   connection: Connection,
   name: string,
@@ -71,9 +71,9 @@ export async function planClusterRelease(
 
 async function planClusterMonitoring({ target, existing, outage }: ClusterRelease): Promise<Plan> {
   const { name, title } = target;
-  // Denials must stop also if the policy cannot be read.
+  // Use the spec without validating it, so that a user can stop the denials even of a policy that cannot be parsed.
   const spec = unchecked<ClusterWorkloadPolicy['spec']>(existing['spec']);
-  // The trial is dropped, because the command that denies again would adopt it.
+  // Delete the trial too. Otherwise `protect cluster --mode protect`, which undoes this command, would adopt it.
   const change = (current: KubeObject) => withSpec(current, { mode: 'monitor', trial: undefined });
   const write = async () => await target.update(change);
 
@@ -118,7 +118,7 @@ async function planClusterDeletion({ target, existing, outage }: ClusterRelease)
     const timeout = createControllerTimeout(
       `the deleted policy is still in force in these namespaces: ${shortList(left, 'policy list -A')}`,
     );
-    // Without a controller, nothing removes the managed policies, so waiting cannot help.
+    // Only the controller deletes the copies in the namespaces, so waiting cannot help while it is down.
     if (outage !== undefined) throw timeout;
     return {
       pending: `the deleted policy is still in force in ${counted(left.length, 'namespace')}`,
@@ -131,7 +131,9 @@ async function planClusterDeletion({ target, existing, outage }: ClusterRelease)
   return { notes, question: CONTINUE, steps: [...steps, { check }] };
 }
 
-/** @param isDeleted whether the change deletes a managed policy */
+/**
+ * Warns of the violations that are deleted together with those copies of the cluster policy that `isDeleted` selects.
+ */
 async function describeLostCopies(
   { client, name }: ObjectHandle,
   isDeleted: (policy: WorkloadPolicy) => boolean,
@@ -140,7 +142,7 @@ async function describeLostCopies(
   return describeLost(managed.filter(isDeleted).flatMap((policy) => findLost(policy, undefined)));
 }
 
-/** The violations that the rules of `next` allow. */
+/** Warns of the violations that will be deleted because the changed cluster policy `next` allows them. */
 async function describeAllowed({ client, name }: ObjectHandle, next: ClusterWorkloadPolicy): Promise<Note[]> {
   const managed = await listCopies(client, name);
   if (managed === undefined) return [{ warning: 'this deletes the violations that record denied shells' }];
@@ -152,7 +154,7 @@ async function listCoveredNamespaces({ client, name }: ObjectHandle): Promise<st
   return [...new Set(managed.map(({ metadata }) => metadata.namespace ?? ''))];
 }
 
-/** Drops the trial of a cluster policy, or gives applications their shells back. The other rules stay in force. */
+/** Plans to remove either the trial or `shells: Deny` from a cluster policy. The other rules stay in force. */
 export async function planClusterEasing(
   connection: Connection,
   name: string,
@@ -186,8 +188,9 @@ export async function planClusterEasing(
 }
 
 /**
- * A deleted policy has no status that could show a late node, so the nodes first confirm that it denies nothing. Neither
- * a node nor a missing permission prevents the deletion.
+ * Returns the steps that switch a cluster policy to monitor mode and wait for the nodes, before it is deleted. After
+ * the deletion, no status could show that a node still denies. The deletion goes ahead even if a node does not confirm,
+ * or if the user may not update the policy.
  */
 function stopDenials(target: ObjectHandle, { spec, status }: KubeObject): readonly PlanStep[] {
   const { mode, exceptions } = unchecked<ClusterWorkloadPolicy['spec']>(spec);

@@ -1,5 +1,5 @@
-// The plan of `unprotect --for`. An opening is a temporary exception that puts a workload or a namespace into monitor
-// mode.
+// Plans `unprotect --for`, which switches a workload or a namespace to monitor mode for a limited time. Names in this
+// file call the temporary exception that does so an "opening".
 import { isDeepStrictEqual } from 'node:util';
 import { isTrial, managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import { toManagedPolicy } from '@runtime-enforcer/api/policy/cluster-policy';
@@ -45,7 +45,7 @@ import { type PolicyChange, warnOfDeniedCommands } from '../../views/denied-comm
 import { monitorCommand } from '../../views/release-steps.ts';
 import { policyOperand } from '../../views/violation-remedies.ts';
 
-/** An opening without an end closes the existing opening. */
+/** The times and the reason of a temporary monitor mode. A value without `until` ends the existing one. */
 type Opening = Pick<PolicyException, 'since' | 'until' | 'reason'>;
 
 /** A namespace or one of its workloads, with the policies that apply to it. */
@@ -61,7 +61,7 @@ export interface OpeningRequest {
   readonly reason: string | undefined;
 }
 
-/** Undefined without `--for`. @throws UsageError */
+/** Reads `--for` and `--reason`, and returns undefined without `--for`. Throws a UsageError if they are invalid. */
 export function readOpening(options: CommandOptions): OpeningRequest | undefined {
   const [time, reason = ''] = [options.text('for'), options.text('reason')];
   if (time === undefined && reason !== '') throw new UsageError('--reason requires --for');
@@ -70,7 +70,10 @@ export function readOpening(options: CommandOptions): OpeningRequest | undefined
   return { time, reason: reason.trim() === '' ? undefined : reason };
 }
 
-/** An extension keeps its reason, unless it is given another. @throws UsageError if there is none */
+/**
+ * Computes the times and the reason of a temporary monitor mode. Extending one keeps its reason, unless a new reason is
+ * given. Throws a UsageError if there is no reason at all.
+ */
 function toOpening(
   { time, reason }: OpeningRequest,
   now: Date,
@@ -84,10 +87,9 @@ function toOpening(
 }
 
 /**
- * Gives each policy that denies a temporary exception in monitor mode, which replaces an earlier one. A policy that the
- * user may not change fails the command after all others are in force.
- *
- * @param scope the arguments that select the places
+ * Plans to add a temporary exception for monitor mode to each policy that denies, replacing any earlier one. If the
+ * user may not change one of the policies, the others are still switched, and the command fails at the end.
+ * @param scope the arguments of `unprotect` that select the workloads or namespaces, for use in a printed command
  */
 export function planOpening(
   connection: Connection,
@@ -144,7 +146,7 @@ export function planOpening(
   };
   return {
     notes: [...toWarnings(notes), ...warnOfDeniedCommands(closed)],
-    // Denials stop everywhere before the first wait.
+    // Send all writes before the first wait, so that a slow node does not delay stopping the denials elsewhere.
     steps: [
       ...parts.map((part) => part.planWrite()),
       ...parts.flatMap((part) => part.planCopy() ?? []),
@@ -163,7 +165,7 @@ function describeUnseen({ unreadable }: WorkloadPolicy): string {
   return `a temporary monitor mode may remain active, because a policy cannot be read: ${unreadable?.cause ?? ''}`;
 }
 
-/** Names another opening that keeps containers of the place open for longer. */
+/** Returns a warning if another temporary exception keeps some of the same containers in monitor mode for longer. */
 function describeOther(
   policy: WorkloadPolicy,
   other: PolicyException,
@@ -181,18 +183,21 @@ function describeOther(
   return `${text}. To end that now: ${command}`;
 }
 
-/** The opening of one place in one policy. Its later steps depend on the outcome of its write. */
+/**
+ * Plans the steps that start or end a temporary monitor mode in one policy, for one workload or namespace. It remembers
+ * the result of its write, because the later steps are skipped if the write was forbidden.
+ */
 class PolicyOpening {
-  /** The policy and the place, for messages. */
+  /** Names the policy and the workload or namespace in messages. */
   readonly subject: string;
   readonly #opening: OpenedScope & Opening;
   readonly #namespace: string;
-  /** The policy in the namespace. */
+  /** The WorkloadPolicy in the namespace, which may be the copy of a cluster policy. */
   readonly #own: ObjectHandle;
-  /** Where the opening is stored: the policy itself, or the cluster policy that manages it. */
+  /** The object that stores the exception: the policy itself, or the cluster policy of which it is a copy. */
   readonly #source: ObjectHandle;
   readonly #change: Change;
-  /** The source after the write. */
+  /** The object that the write returned, or the reason why there is none. */
   #outcome: KubeObject | 'unsent' | 'forbidden' = 'unsent';
 
   constructor(connection: Connection, policy: WorkloadPolicy, opening: OpenedScope & Opening) {
@@ -227,7 +232,10 @@ class PolicyOpening {
     };
   }
 
-  /** Without a controller, the nodes get the opening of a cluster policy through this step. */
+  /**
+   * Returns a step that also writes a cluster policy's temporary exception into its copy in the namespace. The nodes
+   * then get the exception even while the controller is down.
+   */
   planCopy(): Write | undefined {
     if (this.#source === this.#own) return undefined;
     const write = async (): Promise<void> => {
@@ -238,7 +246,7 @@ class PolicyOpening {
         isDeepStrictEqual(storedExceptionsOf(object.metadata), stored)
           ? undefined
           : { ...object, metadata: withStoredExceptions(object.metadata, stored) };
-      // The controller makes the same change later, so a user who may not write the managed policy loses only time.
+      // If the user may not write the copy, ignore that: the controller makes the same change a little later.
       await this.#own.update(withCopy).catch(ignoreForbidden);
     };
     return { write, isDependent: true };
@@ -246,7 +254,7 @@ class PolicyOpening {
 
   planWait(): Wait {
     const opening = this.#opening;
-    // An opening that has ended during the wait is missing for that reason, and not because a tool undid it.
+    // A short exception can expire during the wait. Do not report that as a change that somebody has undone.
     const isMissing: Change = (object) =>
       hasEnded(opening, clusterNowMs()) ? undefined : this.#change(object);
     const { check } = awaitEdit({

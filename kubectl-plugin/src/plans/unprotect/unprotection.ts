@@ -27,7 +27,10 @@ import { CONTINUE, type Plan, reporting, saying, type PlanStep } from '../plan.t
 import { planMode } from '../rules/policy-mode.ts';
 import { awaitPolicy } from '../waits.ts';
 
-/** The ways in which a policy applies without being named. Only the policies that the plugin created are deleted. */
+/**
+ * The two ways in which a policy applies to pods that do not name it, each with its messages. `created` lists the names
+ * that the plugin gives such policies; `unprotect namespace` deletes no policy with another name.
+ */
 const BINDINGS = {
   namespaceDefault: {
     none: 'has no default policy',
@@ -45,7 +48,10 @@ const BINDINGS = {
 
 type ImplicitBinding = keyof typeof BINDINGS;
 
-/** Ends the policies that the namespaces own, and that apply in this way. */
+/**
+ * Plans to stop the policies of these namespaces from applying as the default or to all pods, as `binding` says. Copies
+ * of a cluster policy are left alone.
+ */
 export async function planNamespaceRelease(
   connection: Connection,
   namespaces: readonly string[],
@@ -58,7 +64,7 @@ export async function planNamespaceRelease(
     const policies = await listObjects(connection.client, POLICIES, namespace);
     const ending = policies.filter((each) => bindingOf(each)[binding] === true && !storedManagerOf(each));
     if (ending.length === 0) steps.push(saying(`Namespace ${quote(namespace)} ${BINDINGS[binding].none}.`));
-    // Newest first, so that no superseded policy takes over in between.
+    // If several policies qualify, the oldest one applies. End the newest first, so that none takes over in between.
     for (const policy of ending.toSorted((one, other) => (findOldest([one, other]) === one ? 1 : -1))) {
       const ended = await endBinding(connection, policy, binding);
       steps.push(...ended.steps);
@@ -83,7 +89,8 @@ async function endBinding(
     const { [binding]: _, ...others } = bindingOf(current);
     return withSpec(current, { binding: others });
   };
-  // The deletion guard keeps a namespace's default while it has pods. Up to 0.5.0, it also keeps a policy for all pods.
+  // Remove the binding first, because admission refuses to delete a namespace's default policy while it has pods. Up to
+  // version 0.5.0, admission also refuses to delete a policy for all pods.
   const write = async () => await target.update(change);
   const steps = [
     { write, done: [`${target.title} ${ended}.`], would: [`${target.title} ${wouldEnd}.`] },
@@ -114,7 +121,7 @@ function describeRemaining(policy: Stored): string | undefined {
     : undefined;
 }
 
-/** Switches the policies that namespaces have for all their pods to monitor mode. */
+/** Plans to switch each namespace's default policy and its policy for all pods to monitor mode. */
 export async function planNamespaceMonitoring(
   connection: Connection,
   namespaces: readonly string[],
@@ -138,7 +145,7 @@ export async function planNamespaceMonitoring(
     question: denying.length > 0 ? CONTINUE : undefined,
     steps: [
       saying(...bare.map((each) => `Namespace ${quote(each)} ${BINDINGS.allPods.none}.`)),
-      // Denials stop everywhere before the first wait.
+      // Send all writes before the first wait, so that a slow node does not delay stopping the denials elsewhere.
       ...steps.filter((step) => !('check' in step)),
       ...steps.filter((step) => 'check' in step),
     ],
@@ -153,7 +160,10 @@ export async function planNamespaceMonitoring(
   };
 }
 
-/** The policies of cluster, namespace and workload all apply. This names those that still deny, and how to stop each. */
+/**
+ * Names those of the policies that still deny, each with the command that stops it. Users need this after `unprotect`,
+ * because the policies of the cluster, the namespace and the workload all apply at once.
+ */
 export function describeDenying(policies: Iterable<WorkloadPolicy>): readonly string[] {
   const denying = [...new Set(policies)].filter(isDenying);
   const groups = Map.groupBy(denying, (policy) => {

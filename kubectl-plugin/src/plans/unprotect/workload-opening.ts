@@ -1,4 +1,5 @@
-// The plan of `policy monitor --workload --for`: an opening in one policy, for a workload that need not exist yet.
+// Plans `policy monitor --workload --for`, which switches a workload to monitor mode in one policy for a limited time.
+// The workload does not have to exist yet.
 import { RECORDING_COST } from '@runtime-enforcer/api/advice/adviser';
 import { isTrial, managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import { rulesForRecord } from '@runtime-enforcer/api/policy/effective-rules';
@@ -36,7 +37,8 @@ import { withoutFutileWaits } from './break-glass.ts';
 import { type OpeningRequest, planOpening } from './opening.ts';
 
 /**
- * Opens, extends or closes. It changes no other policy of the workload, and starts no recording.
+ * Plans to start, extend or end the temporary monitor mode of a workload in one policy. Other policies of the workload
+ * stay as they are, and the recording of arguments is only suggested.
  * @throws PluginError if the policy does not apply in the namespace, or is a trial
  */
 export async function planWorkloadOpening(
@@ -83,8 +85,8 @@ export async function planWorkloadOpening(
 }
 
 /**
- * A cluster policy keeps the opening of a namespace that was deleted or is no longer selected, and applies it again when
- * the namespace returns. Undefined if it has no such opening.
+ * Plans to end a temporary monitor mode in a namespace that was deleted, or that the cluster policy no longer selects.
+ * The cluster policy would otherwise apply it again when the namespace returns. Undefined if there is none to end.
  */
 async function planClosingWithoutCopy(
   connection: Connection,
@@ -101,7 +103,10 @@ async function planClosingWithoutCopy(
   };
 }
 
-/** Says if the opening covers no pod, which can be a typing error, and which other policies still deny. */
+/**
+ * Returns a note if the workload has no pod, which may mean a typo, and a warning for each other policy that still
+ * denies.
+ */
 async function describeReach(
   { client, namespace }: Connection,
   opened: WorkloadPolicy,
@@ -131,7 +136,9 @@ async function describeReach(
   return notes;
 }
 
-/** The rules for a container that has none of its own. */
+/**
+ * Returns the policy's rules at the time `atMs` for those containers of the workload that have no rules of their own.
+ */
 function rulesOfWorkload({ spec }: WorkloadPolicy, workload: WorkloadReference, atMs: number) {
   const { kind, name } = fromExceptedWorkload(workload);
   return rulesForRecord(spec, { containerName: '', workloadKind: kind, workloadName: name }, atMs);
