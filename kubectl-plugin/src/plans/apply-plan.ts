@@ -211,7 +211,7 @@ function escapeNote(given: Note): Note {
   };
 }
 
-/** Whether the user has answered every question in advance. */
+/** Returns whether the user has confirmed the change in advance, with `--yes`. */
 export function isConfirmed(options: CommandOptions): boolean {
   return options.flag('yes');
 }

@@ -66,7 +66,7 @@ export function adding(added: readonly PolicyException[], nowMs = clusterNowMs()
   return (exceptions) => added.reduce((all, each) => addException(all, each, nowMs), exceptions);
 }
 
-/** The exceptions of a WorkloadPolicy, each with the namespace of the policy. */
+/** Returns the exceptions of a WorkloadPolicy, each with its `namespace` set to that of the policy. */
 export function placedExceptions({ metadata, spec }: WorkloadPolicy): PolicyException[] {
   return (spec.exceptions ?? []).map((each) => ({ namespace: metadata.namespace, ...each }));
 }

@@ -209,7 +209,7 @@ function adviseOnAdditions(steps: readonly StoredAdvice[]): Paragraph[] {
   ];
 }
 
-/** {@link adviseOnViolations} for all active violations of one policy, as lines that are safe to print. */
+/** Returns the advice on all unacknowledged violations of one policy, as lines that are safe to print. */
 export function remedyNotes(policy: WorkloadPolicy, policies: readonly WorkloadPolicy[]): readonly Line[] {
   const records = policy.status?.violations ?? [];
   const steps = adviseNow(policy, policies, records);

@@ -108,7 +108,7 @@ export function toAbsentTraces({ workload, image = '', container = '' }: Excepti
   };
 }
 
-/** The exceptions of `spec` that apply to any container of the workload. */
+/** Returns the exceptions of `spec` that apply to any container of the workload. */
 export function exceptionsOf(spec: WorkloadPolicySpec, { workload, containers }: WorkloadTraces) {
   return [
     ...new Set(

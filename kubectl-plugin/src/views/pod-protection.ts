@@ -169,7 +169,7 @@ export function policyNamesOf({ policyName, policies }: JudgedPod): readonly str
   return [...new Set([policyName, ...policies.map(({ policy }) => policy.metadata.name)])].filter(Boolean);
 }
 
-/** How many unfinished pods use each policy. */
+/** Counts, for each policy, the unfinished pods that use it. */
 export function countPodsByPolicy(pods: readonly JudgedPod[]): ReadonlyMap<PolicyKey, number> {
   const counts = new Map<PolicyKey, number>();
   for (const pod of pods.filter(({ enforcement }) => enforcement.state !== 'finished')) {

@@ -123,7 +123,9 @@ export function errorsOf(results: readonly (object | Error)[]): readonly Error[]
   );
 }
 
-/** The latest agent Event for each container, oldest first. Undefined if listing Events is forbidden. */
+/**
+ * Reads the latest Event that an agent wrote for each container, oldest first. Undefined if Events cannot be listed.
+ */
 export async function findContainerEvents(
   client: Connection['client'],
   namespace: string | undefined,

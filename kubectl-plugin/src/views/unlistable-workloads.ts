@@ -1,5 +1,5 @@
-// The note in `workloads` for a workload whose shell commands no rule can allow. Finding these workloads means deriving
-// a rule for each recorded shell command, which takes longer than all other columns together.
+// Adds a note to the output of `workloads` for each workload whose shell commands no rule can allow. Finding these
+// workloads means deriving a rule for each recorded shell command, which takes longer than all other columns together.
 import { recordsOf } from '@runtime-enforcer/api/policy/links';
 import { scopeFor } from '@runtime-enforcer/api/policy/exceptions/narrow-scope';
 import { offerCommands } from '@runtime-enforcer/api/policy/shell-offer/command-offer';

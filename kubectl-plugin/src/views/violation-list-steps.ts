@@ -42,7 +42,7 @@ import { adviseNow, policyOperand } from './violation-remedies.ts';
 import { pluginPrefix } from '../base/programs.ts';
 import { adviseOnReleases, withoutRecording } from './release-steps.ts';
 
-/** Advice is printed for this many policies, those with the newest violations. */
+/** The number of policies for which advice is printed. Those with the newest violations are chosen. */
 const MAX_ADVISED_POLICIES = 5;
 /** On a terminal, advice of more lines than this is summarized, so that it does not push the table off the screen. */
 const MAX_TERMINAL_LINES = 12;

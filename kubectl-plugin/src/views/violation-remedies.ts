@@ -208,7 +208,7 @@ export function remedyCommand(
   return `${pluginPrefix()} ${words.map(shellWord).join(' ')}`;
 }
 
-/** The command that starts or ends the recording of arguments in all namespaces of a cluster policy. */
+/** Returns the command that starts or ends the recording of arguments in all namespaces of a cluster policy. */
 export function clusterRecordingCommand(name: string, value: 'Record' | 'Omit'): string {
   return `${pluginPrefix()} policy set ${name} ${shellWord(OTHER_CONTAINERS)} violationArguments=${value} -A`;
 }

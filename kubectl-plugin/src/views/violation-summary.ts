@@ -13,7 +13,8 @@ import { workloadOfViolation } from './workload-rows.ts';
 export type Finding = Pick<Advice<ViolationRecord>, 'policy' | 'exec' | 'suspicion'>;
 
 /**
- * The kinds of suspicious violation that count as a possible attack, the worst first, each with its words in a message.
+ * The kinds of violation that count as a possible attack, the worst first. Each has a phrase that completes a message
+ * beginning with "2 workloads".
  */
 const ATTACK_FACTS = [
   ['injection', 'tried to run a usual shell command with something added to it'],

@@ -75,7 +75,7 @@ export function violationColumns(
   ];
 }
 
-/** The active violations of one policy as a table; undefined if it has none. */
+/** Formats the unacknowledged violations of one policy as a table. Returns undefined if there are none. */
 export function formatViolations(
   { metadata, status }: WorkloadPolicy,
   now: Date,

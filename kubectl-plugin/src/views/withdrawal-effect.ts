@@ -54,7 +54,7 @@ export function describeWithdrawal(
   return `${what} will be denied in ${scope}, unless another rule allows it.`;
 }
 
-/** The settings of an exception that let more programs run. */
+/** Returns those settings of an exception that let more programs run. */
 function permissionsOf(exception: PolicyException): Settings {
   const { denied: _denied, violationArguments: _recorded, ...settings } = grantsOf(exception);
   const restricting = SWITCH_NAMES.filter(

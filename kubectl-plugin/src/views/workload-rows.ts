@@ -46,7 +46,7 @@ export function workloadKeyOf({ metadata }: WorkloadPolicyProposal): WorkloadKey
   );
 }
 
-/** The active violations of a namespace. An exec that violates several policies is listed once. */
+/** Lists the unacknowledged violations of a namespace. An exec that violates several policies is listed once. */
 export function distinctViolations(policies: readonly WorkloadPolicy[]) {
   return mergeAcrossPolicies(
     policies.flatMap((source) => {

@@ -1,5 +1,5 @@
-// Plans the command `promote`. The plugin only puts a label on the proposal. The controller then creates the policy and
-// deletes the proposal.
+// Builds the plan of the command `promote`. The plugin only puts a label on the proposal. The controller then creates
+// the policy and deletes the proposal.
 import { isDeepStrictEqual } from 'node:util';
 import { learningCoverage } from '@runtime-enforcer/api/learning/learning-coverage';
 import { reviewPatterns } from '@runtime-enforcer/api/learning/pattern-review';
@@ -84,7 +84,7 @@ export interface Promotion {
   readonly insists?: boolean;
 }
 
-/** Plans to label a proposal for promotion, and to wait until the controller has created its policy. */
+/** Returns a plan to label a proposal for promotion, and to wait until the controller has created its policy. */
 export async function planPromotion(connection: Connection, promotion: Promotion): Promise<Plan> {
   const { name } = promotion;
   const { title, namespace, find, update } = objectAt(connection, PROPOSALS, name);

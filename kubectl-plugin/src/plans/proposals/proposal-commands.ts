@@ -49,8 +49,8 @@ export function parseChosenCommands(
 }
 
 /**
- * Plans to store in a proposal which commands the user wants to allow for one program. These commands take the place of
- * all that learning has recorded for the program, or records later.
+ * Returns a plan to store in a proposal which commands the user wants to allow for one program. These commands take the
+ * place of all that learning has recorded for the program, or records later.
  */
 export async function planChosenCommands(
   connection: Connection,

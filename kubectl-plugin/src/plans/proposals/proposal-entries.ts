@@ -29,8 +29,8 @@ export function parseEntries(texts: readonly string[], kind: 'paths' | 'patterns
 }
 
 /**
- * Plans to add paths or patterns to a container of a proposal, or to remove them. Adding a pattern also removes the
- * listed paths that it matches.
+ * Returns a plan to add paths or patterns to a container of a proposal, or to remove them. Adding a pattern also
+ * removes the listed paths that it matches.
  */
 export async function planProposalEdit(
   connection: Connection,
@@ -56,7 +56,9 @@ export async function planProposalEdit(
   return { notes, steps: [{ write, ...reporting('Updated', 'update', `executables for ${title}`) }] };
 }
 
-/** Plans to remove the unused paths from a proposal, which are those that `proposal review --unused-for` marks. */
+/**
+ * Returns a plan to remove the unused paths from a proposal, which are those that `proposal review --unused-for` marks.
+ */
 export async function planPruning(connection: Connection, name: string, unusedFor: string): Promise<Plan> {
   const { title, get, update } = objectAt(connection, PROPOSALS, name);
   const proposal = withReadStatus(proposalOf(await get()));

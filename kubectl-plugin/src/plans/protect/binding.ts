@@ -40,7 +40,9 @@ import { clusterNowMs } from '../../base/cluster-clock.ts';
  */
 const ATTEMPTS = 10;
 
-/** Plans to set the policy label in a workload's pod template, or to remove the label if `policy` is undefined. */
+/**
+ * Returns a plan to set the policy label in a workload's pod template, or to remove the label if `policy` is undefined.
+ */
 export async function planBinding(
   connection: Connection,
   { resource, name }: WorkloadName,

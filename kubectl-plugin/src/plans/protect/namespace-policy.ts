@@ -40,7 +40,7 @@ const DERIVED_ANNOTATION = `${GROUP}/derived-entries`;
 export interface VolumePlan extends Required<Pick<RuleEntries, 'paths' | 'patterns'>> {
   /** For each pattern, warnings that it also matches files on a writable volume. They are escaped for printing. */
   readonly risks: ReadonlyMap<string, readonly string[]>;
-  /** Warnings about the volumes for which no pattern was made. They are escaped for printing. */
+  /** Warnings about script volumes for which no safe path pattern exists. They are escaped for printing. */
   readonly warnings: readonly string[];
 }
 

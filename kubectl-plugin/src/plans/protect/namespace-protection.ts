@@ -33,7 +33,7 @@ import { planDraft } from './protection-plan.ts';
 import { toRoundEdit } from './protection-round.ts';
 import { awaitPolicy } from '../waits.ts';
 
-/** Plans `protect namespace`, which gives each named namespace a policy for all its pods. */
+/** Builds the plan of `protect namespace`, which gives each named namespace a policy for all its pods. */
 export async function planNamespaceProtection(
   connection: Connection,
   names: readonly string[],

@@ -86,7 +86,10 @@ export interface Answers {
   readonly round?: Round | undefined;
 }
 
-/** What `protect` intends to change, before the user has answered its questions. `toWrites` gives the actual writes. */
+/**
+ * Describes what `protect` intends to change, before the user has answered its questions. `toWrites` turns the answers
+ * into the policies to write.
+ */
 export interface ProtectionDraft {
   /** The words after `protect` that select the policies, such as `cluster` or `namespace shop`. */
   readonly scope: string;

@@ -1,5 +1,5 @@
-// Plans `protect cluster`. `classifyRequest` decides which kind of change the user asks for, such as adding rules or
-// starting a trial, and this file has one function for each kind.
+// Builds the plan of `protect cluster`. `classifyRequest` decides which kind of change the user asks for, such as
+// adding rules or starting a trial, and this file has one function for each kind.
 import { summarizePolicies } from '@runtime-enforcer/api/policy/applied-policies';
 import {
   type LabelledNamespace,
@@ -99,7 +99,10 @@ interface ClusterOptions {
   readonly addsInitFiles?: boolean;
 }
 
-/** Plans to create or update a ClusterWorkloadPolicy. An existing policy keeps whatever the options do not mention. */
+/**
+ * Returns a plan to create or update a ClusterWorkloadPolicy. An existing policy keeps whatever the options do not
+ * mention.
+ */
 export async function planClusterProtection(
   connection: Connection,
   options: ClusterOptions,

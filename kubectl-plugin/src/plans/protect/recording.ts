@@ -28,8 +28,8 @@ import { type Plan, reporting } from '../plan.ts';
 import { awaitClusterPolicy } from '../waits.ts';
 
 /**
- * Plans to set `violationArguments` in the rules of a cluster policy. The change has no end time, because only an
- * exception can expire, and no exception can cover a whole cluster.
+ * Returns a plan to set `violationArguments` in the rules of a cluster policy. The change has no end time, because only
+ * an exception can expire, and no exception can cover a whole cluster.
  */
 export async function planClusterRecording(
   connection: Connection,

@@ -1,5 +1,5 @@
-// Plans `protect workloads` and `unprotect workloads`. workload-steps.ts decides what to do with each workload. This
-// file shows those steps in one table, and runs them in batches.
+// Builds the plan of `protect workloads` and `unprotect workloads`. workload-steps.ts decides what to do with each
+// workload. This file shows those steps in one table, and runs them in batches.
 import { restrictPolicy } from '@runtime-enforcer/api/learning/policy-restriction';
 import { describePolicyLosses } from '@runtime-enforcer/api/policy/changes/losses';
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
@@ -76,7 +76,10 @@ export interface Rollout {
   /** How many workloads replace their pods at the same time. If undefined, all do, and the command does not wait. */
   readonly parallel: number | undefined;
   readonly restricts?: boolean;
-  /** Makes a dry run also send the bindings to policies that do not exist yet. The admission webhook warns of those. */
+  /**
+   * If set, a dry run also sends the patch that binds a workload to a policy which is not promoted yet. The admission
+   * webhook answers such a patch with a warning about the missing policy.
+   */
   readonly previewsBindings?: boolean;
 }
 
@@ -118,7 +121,10 @@ export async function listCandidates(
   });
 }
 
-/** Plans the next step for each workload: towards its own policy in protect mode, or back, as `rollout` decides. */
+/**
+ * Returns a plan with the next step for each workload: towards its own policy in protect mode, or back, as `rollout`
+ * decides.
+ */
 export function planWorkloads(
   connection: Connection,
   workloads: readonly Candidate[],

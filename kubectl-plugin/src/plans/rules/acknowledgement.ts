@@ -38,7 +38,7 @@ export function selectViolations(
 }
 
 /**
- * Plans to acknowledge violations, by setting annotations on their policies that the controller then acts on.
+ * Returns a plan to acknowledge violations, by setting annotations on their policies that the controller then acts on.
  * @throws UsageError if the reason is empty, too long or contains control characters
  */
 export function planAcknowledgements(

@@ -1,5 +1,5 @@
-// Plans `policy protect` for a namespace that was deleted. The cluster policy has no copy there any more, so the
-// command edits the exceptions of the cluster policy directly.
+// Builds the plan of `policy protect` for a namespace that was deleted. The cluster policy has no copy there any more,
+// so the command edits the exceptions of the cluster policy directly.
 import { grantsOf, setExemption } from '@runtime-enforcer/api/policy/exceptions/exception-edits';
 import { describeScope, type ExceptionScope } from '@runtime-enforcer/api/policy/exceptions/exceptions';
 import { endWaiting } from '@runtime-enforcer/api/policy/exceptions/waiting';
@@ -27,9 +27,9 @@ const PERMITTING_LISTS: ReadonlySet<string> = new Set([
 ]);
 
 /**
- * Plans to remove the exception that keeps `scope` of a deleted namespace in monitor mode. If `scope` is empty, it
- * removes all exceptions of that namespace that only weaken the policy. Returns undefined if nothing would change, or
- * if the namespace exists or cannot be looked up.
+ * Returns a plan to remove the exception that keeps `scope` of a deleted namespace in monitor mode. If `scope` is
+ * empty, it removes all exceptions of that namespace that only weaken the policy. Returns undefined if nothing would
+ * change, or if the namespace exists or cannot be looked up.
  */
 export async function planDeletedNamespace(
   connection: Connection,

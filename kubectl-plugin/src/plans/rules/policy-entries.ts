@@ -77,7 +77,10 @@ export interface ViolationChoice {
   readonly consents: (option: string) => boolean;
 }
 
-/** Returns a request for the narrowest changes of the rules that allow the selected violations. */
+/**
+ * Returns the function that computes the changes of `policy allow --from-violations`: the narrowest rules that allow
+ * the selected violations.
+ */
 export function requestRemedies(choice: ViolationChoice): RuleUpdate['request'] {
   return async (context) => {
     const { ids, image } = choice;
@@ -324,7 +327,8 @@ function describeImageScopes(
 }
 
 /**
- * Returns a request that adds the paths or settings that the user named, and checks that they really allow something.
+ * Returns the function that computes the change for `policy allow` with named paths or settings. The change comes with
+ * a check that it really allows something.
  */
 export function requestAddition(change: RuleChange): RuleUpdate['request'] {
   return async (context) => {
@@ -338,8 +342,8 @@ export function requestAddition(change: RuleChange): RuleUpdate['request'] {
 }
 
 /**
- * Returns a request that makes exactly the given changes. Removing a path does not deny it if the path was not listed,
- * or if another rule allows it, so in those cases the request suggests the list `denied`.
+ * Returns the function that hands exactly the given changes to `planRuleUpdate`. Removing a path does not deny it if
+ * the path was not listed, or if another rule allows it, so in those cases the command suggests the list `denied`.
  */
 export function requestChanges(changes: readonly RuleChange[]): RuleUpdate['request'] {
   /** Suggests `denied` for the removed paths that `policy` allows (if `runs` is true) or does not allow (if false). */
@@ -492,7 +496,7 @@ function whyFutile(after: WorkloadPolicy, execs: readonly RecordedExec[]): Futil
   return { why: `adding ${exec.executablePath} to the allow-list does not allow it: ${cause}`, exec };
 }
 
-/** Throws a PluginError if only other images have violations, because the name may be mistyped. */
+/** Throws a PluginError if none of the violations is from the image `wanted`, because its name may be mistyped. */
 function checkImage(violations: readonly ViolationRecord[], wanted: string): void {
   if (violations.some(({ image = '' }) => isOfImage(wanted, image))) return;
   const images = new Set(violations.map(({ image = 'unknown' }) => escapeUnprintable(image)));

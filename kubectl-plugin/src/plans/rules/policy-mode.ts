@@ -31,7 +31,7 @@ import { readRuleSource, toChangedPolicy } from './rule-source.ts';
 import { awaitPolicy } from '../waits.ts';
 import type { Note } from '../../base/terminal.ts';
 
-/** Plans to set the mode of a policy, or of one of its containers. */
+/** Returns a plan to set the mode of a policy, or of one of its containers. */
 export async function planMode(
   connection: Connection,
   name: string,
@@ -70,8 +70,8 @@ async function previewProtection({ client }: Connection, before: WorkloadPolicy,
 }
 
 /**
- * Plans `policy monitor` or `policy protect` for one workload or image. `monitor` adds a permanent exception that keeps
- * the workload or image in monitor mode, and `protect` removes that exception.
+ * Builds the plan of `policy monitor` or `policy protect` for one workload or image. `monitor` adds a permanent
+ * exception that keeps the workload or image in monitor mode, and `protect` removes that exception.
  */
 export async function planScopeMode(
   connection: Connection,
@@ -108,8 +108,8 @@ export async function planScopeMode(
 }
 
 /**
- * Plans to set the time until which the policy only monitors the pods whose mode label asks for monitor mode. If `end`
- * is undefined, the policy ignores that label again.
+ * Returns a plan to set the time until which the policy only monitors the pods whose mode label asks for monitor mode.
+ * If `end` is undefined, the policy ignores that label again.
  */
 export async function planCanary(
   connection: Connection,

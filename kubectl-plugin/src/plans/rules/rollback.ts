@@ -40,10 +40,10 @@ import { describeDenials } from './rollback-denials.ts';
 import { pluginPrefix } from '../../base/programs.ts';
 
 /**
- * Plans to remove the exceptions that an earlier release would misread, and names the containers that this affects. The
- * CRDs of that release drop unknown fields, and an exception that loses its workload, image or end time would cover
- * more than intended. So such an exception is removed entirely. Only `initFiles`, and shell commands that the release
- * does not accept, are removed singly from an exception that otherwise stays.
+ * Returns a plan to remove the exceptions that an earlier release would misread, and names the containers that this
+ * affects. The CRDs of that release drop unknown fields, and an exception that loses its workload, image or end time
+ * would cover more than intended. So such an exception is removed entirely. Only `initFiles`, and shell commands that
+ * the release does not accept, are removed singly from an exception that otherwise stays.
  */
 export async function planRollback(
   connection: Connection,

@@ -127,7 +127,7 @@ interface RuleEffect {
   readonly flattened: WorkloadPolicy;
 }
 
-/** Plans to change the rules or the exceptions of a policy, with warnings about the risks of the change. */
+/** Returns a plan to change the rules or the exceptions of a policy, with warnings about the risks of the change. */
 export async function planRuleUpdate(
   connection: Connection,
   update: RuleUpdate,

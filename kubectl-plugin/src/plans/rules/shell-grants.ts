@@ -50,7 +50,7 @@ interface GrantRequest {
 }
 
 /**
- * Plans to add exceptions to a cluster policy that allow each workload the shell commands recorded for it.
+ * Returns a plan to add exceptions to a cluster policy that allow each workload the shell commands recorded for it.
  * @throws PluginError if the cluster policy is missing or cannot be read, or if the exceptions exceed its limits
  */
 export async function planShellGrants(

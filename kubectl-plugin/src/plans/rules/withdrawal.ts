@@ -78,7 +78,7 @@ export interface NamedException {
   readonly key: string;
 }
 
-/** Plans to remove one exception entirely. Throws a PluginError if the policy no longer has that exception. */
+/** Returns a plan to remove one exception entirely. Throws a PluginError if the policy no longer has that exception. */
 export async function planExceptionRemoval({ client }: Connection, named: NamedException): Promise<Plan> {
   const { namespace, name, key } = named;
   const target = objectAt(

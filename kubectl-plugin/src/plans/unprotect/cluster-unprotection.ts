@@ -40,7 +40,9 @@ interface ClusterRelease {
   readonly outage: { readonly steps: readonly PlanStep[] } | undefined;
 }
 
-/** Plans to delete a ClusterWorkloadPolicy. If `mode` is given, the policy is only switched to monitor mode. */
+/**
+ * Returns a plan to delete a ClusterWorkloadPolicy. If `mode` is given, the policy is only switched to monitor mode.
+ */
 export async function planClusterRelease(
   connection: Connection,
   name: string,
@@ -154,7 +156,7 @@ async function listCoveredNamespaces({ client, name }: ObjectHandle): Promise<st
   return [...new Set(managed.map(({ metadata }) => metadata.namespace ?? ''))];
 }
 
-/** Plans to remove either the trial or `shells: Deny` from a cluster policy. The other rules stay in force. */
+/** Returns a plan to remove either the trial or `shells: Deny` from a cluster policy. The other rules stay in force. */
 export async function planClusterEasing(
   connection: Connection,
   name: string,

@@ -1,5 +1,5 @@
-// Plans `unprotect --for`, which switches a workload or a namespace to monitor mode for a limited time. Names in this
-// file call the temporary exception that does so an "opening".
+// Builds the plan of `unprotect --for`, which switches a workload or a namespace to monitor mode for a limited time.
+// Names in this file call the temporary exception that does so an "opening".
 import { isDeepStrictEqual } from 'node:util';
 import { isTrial, managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import { toManagedPolicy } from '@runtime-enforcer/api/policy/cluster-policy';
@@ -87,8 +87,8 @@ function toOpening(
 }
 
 /**
- * Plans to add a temporary exception for monitor mode to each policy that denies, replacing any earlier one. If the
- * user may not change one of the policies, the others are still switched, and the command fails at the end.
+ * Returns a plan to add a temporary exception for monitor mode to each policy that denies, replacing any earlier one.
+ * If the user may not change one of the policies, the others are still switched, and the command fails at the end.
  * @param scope the arguments of `unprotect` that select the workloads or namespaces, for use in a printed command
  */
 export function planOpening(
@@ -184,8 +184,8 @@ function describeOther(
 }
 
 /**
- * Plans the steps that start or end a temporary monitor mode in one policy, for one workload or namespace. It remembers
- * the result of its write, because the later steps are skipped if the write was forbidden.
+ * Builds the steps that start or end a temporary monitor mode in one policy, for one workload or namespace. It
+ * remembers the result of its write, because the later steps are skipped if the write was forbidden.
  */
 class PolicyOpening {
   /** Names the policy and the workload or namespace in messages. */

@@ -49,8 +49,8 @@ const BINDINGS = {
 type ImplicitBinding = keyof typeof BINDINGS;
 
 /**
- * Plans to stop the policies of these namespaces from applying as the default or to all pods, as `binding` says. Copies
- * of a cluster policy are left alone.
+ * Returns a plan to stop the policies of these namespaces from applying as the default or to all pods, as `binding`
+ * says. Copies of a cluster policy are left alone.
  */
 export async function planNamespaceRelease(
   connection: Connection,
@@ -121,7 +121,7 @@ function describeRemaining(policy: Stored): string | undefined {
     : undefined;
 }
 
-/** Plans to switch each namespace's default policy and its policy for all pods to monitor mode. */
+/** Returns a plan to switch each namespace's default policy and its policy for all pods to monitor mode. */
 export async function planNamespaceMonitoring(
   connection: Connection,
   namespaces: readonly string[],

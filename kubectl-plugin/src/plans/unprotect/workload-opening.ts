@@ -1,5 +1,5 @@
-// Plans `policy monitor --workload --for`, which switches a workload to monitor mode in one policy for a limited time.
-// The workload does not have to exist yet.
+// Builds the plan of `policy monitor --workload --for`, which switches a workload to monitor mode in one policy for a
+// limited time. The workload does not have to exist yet.
 import { RECORDING_COST } from '@runtime-enforcer/api/advice/adviser';
 import { isTrial, managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import { rulesForRecord } from '@runtime-enforcer/api/policy/effective-rules';
@@ -37,8 +37,8 @@ import { withoutFutileWaits } from './break-glass.ts';
 import { type OpeningRequest, planOpening } from './opening.ts';
 
 /**
- * Plans to start, extend or end the temporary monitor mode of a workload in one policy. Other policies of the workload
- * stay as they are, and the recording of arguments is only suggested.
+ * Returns a plan to start, extend or end the temporary monitor mode of a workload in one policy. Other policies of the
+ * workload stay as they are, and the recording of arguments is only suggested.
  * @throws PluginError if the policy does not apply in the namespace, or is a trial
  */
 export async function planWorkloadOpening(
@@ -85,8 +85,9 @@ export async function planWorkloadOpening(
 }
 
 /**
- * Plans to end a temporary monitor mode in a namespace that was deleted, or that the cluster policy no longer selects.
- * The cluster policy would otherwise apply it again when the namespace returns. Undefined if there is none to end.
+ * Returns a plan to end a temporary monitor mode in a namespace that was deleted, or that the cluster policy no longer
+ * selects. The cluster policy would otherwise apply it again when the namespace returns. Undefined if there is none to
+ * end.
  */
 async function planClosingWithoutCopy(
   connection: Connection,
