@@ -2,7 +2,10 @@ import { randomUUID } from 'node:crypto';
 import { open, rename, rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 
-/** Replaces a file atomically, even across a power loss. Rejects with the file system error. */
+/**
+ * Replaces a file so that readers see either the old or the new content, even after a power loss. Rejects with the
+ * error of the file system.
+ */
 export async function writeFileAtomically(file: string, content: string): Promise<void> {
   const temporary = join(dirname(file), `.tmp-${randomUUID()}`);
   try {

@@ -1,3 +1,8 @@
+// Describes a container of this node and its policies, in the form that all parts of the agent share.
+//
+// The agent tells the eBPF program about a container through the BPF map `containers`. The container has one entry
+// there for each of its policies, and the code calls the index of such an entry a "slot".
+
 import type { ContainerCredentials } from '@runtime-enforcer/api/credentials/container-credentials';
 import type { PolicyRole } from '@runtime-enforcer/api/policy/applied-policies';
 import { readPolicyBinding } from '@runtime-enforcer/api/policy/binding';
@@ -6,13 +11,15 @@ import { toPolicyKey, type PolicyKey } from '@runtime-enforcer/api/resources/pol
 import type { PodWorkload, Workload } from '@runtime-enforcer/api/resources/workload';
 
 /**
- * - `enforced`: execs are checked against each of its policies.
- * - `learning`: execs are reported.
- * - `unbound`: execs are neither checked nor reported.
- * - `waiting`: a policy is not loaded, so it does not check the container. Its other policies do.
- * - `refused`: the start was refused. If it runs anyway, all execs are denied until the policy is loaded.
- * - `notEnforceable`: it has a policy, but runs on a separate kernel, its files cannot be compared with its image, or it
- *   could not be bound yet.
+ * The states in which a container can be.
+ * - `enforced`: the kernel checks the container's execs against each of its policies.
+ * - `learning`: the container has no policy, and its execs are recorded for a proposal.
+ * - `unbound`: execs are neither checked nor recorded.
+ * - `waiting`: one of the container's policies is not loaded yet. Its other policies are enforced.
+ * - `refused`: the agent refused the container's start. If the runtime starts the container anyway, all execs are
+ *   denied until the policy is loaded.
+ * - `notEnforceable`: the container has a policy that the agent cannot enforce. For example, the container runs on a
+ *   separate kernel, its files cannot be compared with its image, or binding it has failed so far.
  */
 export const CONTAINER_STATES = [
   'enforced',
@@ -24,7 +31,7 @@ export const CONTAINER_STATES = [
 ] as const;
 export type ContainerState = (typeof CONTAINER_STATES)[number];
 
-/** What the runtime and the node show of a container. All strings are tenant input. */
+/** What the agent knows about a container from the runtime and from the node. Tenants control all of the strings. */
 export interface ContainerFacts {
   readonly containerId: string;
   readonly containerName: string;
@@ -32,33 +39,47 @@ export interface ContainerFacts {
   readonly podName: string;
   readonly namespace: string;
   readonly labels: ReadonlyMap<string, string>;
-  /** As the pod's spec names it, or else the runtime. Empty if neither is known. */
+  /** The image as the pod's spec names it, or otherwise as the runtime names it. It is empty if neither is known. */
   readonly image: string;
-  /** The variable `PATH`, if the runtime reports it. */
+  /** The value of the container's environment variable `PATH`, if the runtime reports it. */
   readonly searchPath?: string;
-  /** Undefined if it has none. `unknown` until the runtime has reported the container's environment, or if that is too large. */
+  /**
+   * The possible credentials in the container's environment, which are redacted from recorded arguments. The value is
+   * undefined if there are none, and `unknown` if the environment is too large or has not been reported yet.
+   */
   readonly credentials?: ContainerCredentials | 'unknown' | undefined;
-  /** This agent bound it before its entrypoint ran. */
+  /** Set if this agent bound the container before the container's entrypoint ran. */
   readonly boundAtStart?: true;
-  /** Derived from the pod's name until its owners are known. */
+  /** The workload of the container's pod. Until the pod's owners have been read, it is guessed from the pod's name. */
   readonly workload: PodWorkload | Workload;
-  /** When only the pod's init containers could write its volumes; undefined unless they are known to fill one. */
+  /**
+   * The periods in which only init containers could write the pod's volumes, as `initFiles: Allow` needs them. It is
+   * undefined unless the agent knows that init containers fill a volume.
+   */
   readonly initTimes?: InitTimes | undefined;
   readonly cgroupId: bigint;
-  /** Below the root of the cgroup tree, beginning with `/`. */
+  /** The path of the container's cgroup, relative to the root of the cgroup tree and beginning with `/`. */
   readonly cgroupPath: string;
-  /** Inode number of its mount namespace; 0: not known, then it is not compared. */
+  /**
+   * The inode number of the container's mount namespace. It is 0 if unknown, and the kernel then does not compare it.
+   */
   readonly mountNamespace: number;
-  /** First process, in the host's pid namespace; 0: not known. */
+  /** The ID of the container's first process in the host's PID namespace, or 0 if it is unknown. */
   readonly pid: number;
-  /** As the runtime reported them. They locate a container that gets a policy while it runs. */
+  /**
+   * The values by which the runtime says where the container runs. They are kept so that the agent can find the
+   * container later, if a policy begins to apply to it while it runs.
+   */
   readonly runtime?: { readonly cgroupsPath: string; readonly handler: string; readonly sandboxPid: number };
 }
 
-/** What the agent reads from a container's pod: what exceptions can name of it, and the times of its init containers. */
+/**
+ * The facts about a container that the agent reads from its pod in the API server: the workload and the image, by which
+ * exceptions select containers, and the times at which the init containers ran.
+ */
 export type ContainerIdentity = Pick<ContainerFacts, 'workload' | 'image' | 'initTimes'>;
 
-/** What the identity of a container is looked up by. */
+/** The fields of a container that the agent needs to look up its {@link ContainerIdentity}. */
 export type IdentifiedContainer = Pick<
   ContainerFacts,
   'containerId' | 'containerName' | 'podUid' | 'podName' | 'namespace' | 'labels' | 'image'
@@ -68,55 +89,71 @@ export type IdentifiedContainer = Pick<
 export interface ContainerPolicy {
   readonly role: PolicyRole;
   readonly key: PolicyKey;
-  /** The index in the `containers` map under which it counts violations; 0 if the kernel does not enforce it. */
+  /**
+   * The index of the entry in the `containers` map that applies this policy to the container and counts its violations.
+   * It is 0 if the kernel does not enforce the policy on the container.
+   */
   readonly slot: number;
-  /** Counts the uses of the slot. Slot and generation together are unique on the node. */
+  /**
+   * A number that grows each time the map entry at `slot` is used again. Together, `slot` and `generation` identify one
+   * policy of one container on the node.
+   */
   readonly generation: number;
-  /** Index in the `policies` map; 0: none. */
+  /** The index of the container's rules in the `policies` map, or 0 if there are none. */
   readonly policyId: number;
-  /** False if it does not name the container. */
+  /**
+   * Whether the policy has rules for this container. False if, for example, only `unlistedContainers: deny` applies.
+   */
   readonly listed: boolean;
 }
 
-/** A container on this node. Its own `slot` is the first one, which it also has if it is only learned, or refused. */
+/**
+ * A container on this node, with its state and its policies. `slot` is the index of its first entry in the `containers`
+ * map. A container has that entry also if it has no policy and is learned, or if it was refused.
+ */
 export interface BoundContainer
   extends ContainerFacts, Pick<ContainerPolicy, 'slot' | 'generation' | 'policyId'> {
   readonly state: ContainerState;
-  /** In this order: its own policy, its namespace's, and the cluster's. */
+  /** The policies that apply to the container, in this order: its own policy, its namespace's, and the cluster's. */
   readonly policies: readonly ContainerPolicy[];
-  /** Its execs are learned, with a policy or without. */
+  /** Whether the container's execs are recorded for a proposal. A container with a policy can be learned too. */
   readonly isLearned: boolean;
-  /** Why a policy cannot be enforced on it; set for `notEnforceable`. */
+  /** The reason why a policy cannot be enforced on the container. It is set in the state `notEnforceable`. */
   readonly problem?: string;
-  /** The kernel does not hold what it should for the container, and the agent tries again. */
+  /** Set if the BPF maps do not yet hold what they should for this container, so that the agent will try again. */
   readonly isPending?: true;
 }
 
-/** Whether the policy is the container's own: the one that its pod names, or else the default. */
+/** Whether a policy in this role is the container's own: the policy that the pod names, or the namespace's default. */
 export function isOwnRole(role: PolicyRole): boolean {
   return role === 'named' || role === 'default';
 }
 
-/** The policy that the pod's label names. Its name is empty if the label is invalid. */
+/** Returns the policy that the pod's label names, if any. If the label is invalid, the name in the key is empty. */
 export function namedPolicy(pod: Pick<ContainerFacts, 'namespace' | 'labels'>): PolicyKey | undefined {
   const binding = readPolicyBinding(pod.labels);
   if (binding.kind === 'unlabelled' || binding.kind === 'empty') return undefined;
   return toPolicyKey({ namespace: pod.namespace, name: binding.kind === 'policy' ? binding.policyName : '' });
 }
 
-/** The container's own policy, or else the one that its pod names, although that does not restrict it. */
+/**
+ * Returns the container's own policy: the one that its pod names, or its namespace's default. If neither restricts the
+ * container, it still returns the policy that the pod names.
+ */
 export function ownPolicy(container: BoundContainer): PolicyKey | undefined {
   return container.policies.find(({ role }) => isOwnRole(role))?.key ?? namedPolicy(container);
 }
 
-/** The policies for all pods that the kernel enforces on the container. */
+/** Returns the policies that the kernel enforces on the container because they apply to all pods of its namespace. */
 export function enforcedForAllPods({
   policies,
 }: Pick<BoundContainer, 'policies'>): readonly ContainerPolicy[] {
   return policies.filter(({ role, slot }) => !isOwnRole(role) && slot !== 0);
 }
 
-/** The policy that a record or a counter of this slot belongs to. */
+/**
+ * Returns the container's policy at this index of the `containers` map. The kernel reports violations by that index.
+ */
 export function policyAt(
   { policies }: Pick<BoundContainer, 'policies'>,
   slot: number,

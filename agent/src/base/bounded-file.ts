@@ -9,7 +9,10 @@ export type BoundedRead =
   | { readonly ok: true; readonly content: Uint8Array }
   | { readonly ok: false; readonly problem: string; readonly code?: string | undefined };
 
-/** Reads a regular file of at most `maxBytes`. Does not block on a pipe or a device. Never rejects. */
+/**
+ * Reads a regular file of at most `maxBytes` bytes, and does not hang if the path names a pipe or a device. A failure
+ * is returned as `problem`, and is not thrown.
+ */
 export async function readBoundedFile(file: string, maxBytes = MAX_YAML_BYTES): Promise<BoundedRead> {
   let handle: FileHandle | undefined;
   try {
@@ -28,7 +31,10 @@ export async function readBoundedFile(file: string, maxBytes = MAX_YAML_BYTES): 
   }
 }
 
-/** Reads a JSON file that an agent has stored. Undefined if there is no file. Rejects if it is unreadable or invalid. */
+/**
+ * Reads and validates a JSON file in which an agent has stored its state. Returns undefined if the file does not exist,
+ * and rejects if it is unreadable or invalid.
+ */
 export async function readStateFile<T>(file: string, check: Check<T>): Promise<T | undefined> {
   const read = await readBoundedFile(file, MAX_STATE_BYTES);
   if (!read.ok) {

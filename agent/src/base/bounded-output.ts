@@ -1,13 +1,16 @@
 import type { Writable } from 'node:stream';
 
 export interface BoundedOutput {
-  /** Writes whole lines. Returns false if they were dropped because the stream is full or closed. */
+  /** Writes text that consists of whole lines. Returns false and drops the text if the stream is full or closed. */
   write(text: string): boolean;
   /** Resolves when the output is flushed, or after `timeoutMs`. */
   flush(timeoutMs: number): Promise<void>;
 }
 
-/** Limits the bytes that are buffered for a slow reader. Stream errors are not fatal. */
+/**
+ * Wraps an output stream so that at most `maxWaitingBytes` wait in memory for a slow reader. Errors of the stream go to
+ * `onError`, and do not end the process.
+ */
 export function createBoundedOutput(
   stream: Writable,
   maxWaitingBytes: number,

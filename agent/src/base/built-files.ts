@@ -1,15 +1,18 @@
 import { fileURLToPath } from 'node:url';
 
 export interface BuiltFiles {
-  /** The addon over libbpf. */
+  /** The path of the native Node.js addon through which the agent calls libbpf. */
   readonly addon: string;
-  /** The BPF program, and the program that probes kernel features. */
+  /** The path of the compiled eBPF program that checks execs. `probeObject` is the one that probes the kernel. */
   readonly enforcerObject: string;
   readonly probeObject: string;
   readonly policyParserWorker: URL;
 }
 
-/** Locates the build artifacts, in the bundle or the source tree. RUNTIME_ENFORCER_NATIVE overrides the addon. */
+/**
+ * Returns the paths of the files that the build produces, whether the agent runs as a bundle or from the source tree.
+ * The variable `RUNTIME_ENFORCER_NATIVE` overrides the path of the addon.
+ */
 export function builtFiles(environment: NodeJS.ProcessEnv = process.env): BuiltFiles {
   const bundled = import.meta.url.endsWith('.mjs');
   const at = (beside: string, inSource: string): URL => new URL(bundled ? beside : inSource, import.meta.url);

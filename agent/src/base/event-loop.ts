@@ -2,11 +2,13 @@
 
 import { setImmediate as turn } from 'node:timers/promises';
 
-/** Keeps a continuous stream of urgent calls from starving background work. */
+/**
+ * The longest time for which background work waits for urgent work. Without it, a stream of requests could starve it.
+ */
 const MAX_WAIT_MS = 20;
 
 let urgentCalls = 0;
-/** Each resolves when its pause ends. */
+/** The pauses of background work that are in force. Each promise resolves when its pause ends. */
 const pauses = new Set<Promise<unknown>>();
 let idle = Promise.withResolvers<undefined>();
 
@@ -21,8 +23,8 @@ export async function urgently<T>(work: () => Promise<T>): Promise<T> {
 }
 
 /**
- * Waits inside of {@link urgently} without slowing background work. Use it when the request waits for that very work,
- * which would otherwise pause for 20 ms after each of its slices.
+ * Awaits a promise inside {@link urgently}, and gives up the priority meanwhile. Use it when a request waits for
+ * background work, which would otherwise be delayed by 20 ms each time that it yields.
  */
 export async function withoutUrgency<T>(waiting: Promise<T>): Promise<T> {
   endUrgentCall();
@@ -40,27 +42,31 @@ function endUrgentCall(): void {
   idle = Promise.withResolvers();
 }
 
-/** Makes callers of {@link nextTurn} wait for `work`, which must not reject, but for at most `limitMs`. */
+/** Pauses all callers of {@link nextTurn} until `work` resolves, but for at most `limitMs`. `work` must not reject. */
 export function pauseBackground(limitMs: number, work: Promise<unknown>): void {
   const pause: Promise<unknown> = endsWithin(limitMs, work).then(() => pauses.delete(pause));
   pauses.add(pause);
 }
 
-/** Yields to the event loop. Waits for the end of a pause, and up to 20 ms for urgent work to finish. */
+/**
+ * Yields to the event loop, and is meant to be called between the steps of background work. It also waits while
+ * background work is paused, and for up to 20 ms while urgent work is running.
+ */
 export async function nextTurn(): Promise<void> {
   await turn();
   if (pauses.size > 0) await Promise.all(pauses);
   if (urgentCalls <= 0) return;
-  // Aborting a timer of `node:timers/promises` would create two errors with stack traces.
+  // This uses the plain `setTimeout`, because aborting a timer of `node:timers/promises` creates two errors with stack
+  // traces.
   const late = Promise.withResolvers<undefined>();
   const timer = setTimeout(late.resolve, MAX_WAIT_MS, undefined);
   await Promise.race([idle.promise, late.promise]);
   clearTimeout(timer);
-  // The caller of `urgently` sends its reply first.
+  // Yield once more, so that the urgent request can send its reply before the background work continues.
   await turn();
 }
 
-/** Waits for `work`, which must not reject, and returns false if `limitMs` pass first. */
+/** Waits for `work`, but for at most `limitMs`, and returns whether `work` resolved in time. `work` must not reject. */
 export async function endsWithin(limitMs: number, work: Promise<unknown>): Promise<boolean> {
   const ended = Promise.withResolvers<boolean>();
   const timer = Number.isFinite(limitMs) ? setTimeout(ended.resolve, Math.max(0, limitMs), false) : undefined;

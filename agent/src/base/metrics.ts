@@ -1,5 +1,5 @@
-// The agent's Prometheus metrics. Components add to counters as things happen; gauges are read from them at each
-// scrape.
+// Defines the agent's Prometheus metrics. The parts of the agent add to the counters when something happens, whereas
+// the gauges are read from those parts at each scrape.
 
 import { PRODUCT_VERSION } from '@runtime-enforcer/api/platform/version';
 import type { UncheckedCause } from '@runtime-enforcer/api/status/workloads/unchecked-cause';
@@ -75,7 +75,10 @@ const COUNTERS = {
 
 export type CounterName = keyof typeof COUNTERS;
 
-/** The source of each `place` of the drops metric: a counter or a kernel outcome. */
+/**
+ * For each value of the label `place` of the metric `drops_total`, the counter of the agent or the kernel that gives
+ * it.
+ */
 const DROPS: Readonly<Record<string, CounterName | { readonly outcome: string }>> = {
   learning_ring: { outcome: 'learning_ring_full' },
   violation_ring: { outcome: 'violation_ring_full' },
@@ -106,7 +109,7 @@ export interface UncheckedContainer {
   readonly cause: UncheckedCause;
 }
 
-/** Read at each scrape. */
+/** The functions that supply the metrics about enforcement on the node. They are called at each scrape. */
 export interface MetricsSource {
   outcomes(): Promise<Readonly<Record<string, bigint>>>;
   recursionMisses(): bigint;
@@ -114,7 +117,7 @@ export interface MetricsSource {
   readonly attachment: Readonly<Record<'kind' | 'programs' | 'adopted' | 'kernel', string>>;
   readonly degraded: boolean;
   override(): string;
-  /** Counts by state. */
+  /** Returns the number of policies in each state. `containers` does the same for containers. */
   policies(): ReadonlyMap<string, number>;
   containers(): ReadonlyMap<string, number>;
   uncheckedContainers(): Iterable<UncheckedContainer>;
@@ -129,7 +132,7 @@ export interface MetricsSource {
 type OversizedPodSource = Pick<MetricsSource, 'oversizedPods' | 'largestPods'>;
 
 export interface ReportSource {
-  /** By the value of the `log` label. */
+  /** The logs that the agent holds for the controller. Each key becomes a value of the metric label `log`. */
   readonly logs: Readonly<Record<string, { readonly size: Record<'keys' | 'entries', number> }>>;
   readonly store?: { readonly bytes: number; readonly waiting: number };
   readonly export?: Pick<LogExport, 'counts' | 'waiting'> | undefined;
@@ -138,33 +141,44 @@ export interface ReportSource {
 export interface AgentMetrics {
   readonly counters: AgentCounters;
   readonly nri: NriCounters;
-  /** Counts a non-fatal error. `place` is a label value and must be a constant. */
+  /** Counts an error after which the agent keeps running. `place` becomes a label value, so it must be a constant. */
   readonly failures: (place: string) => void;
   setRole(role: AgentRole): void;
-  /** Adds the expiry time of the gRPC certificate. */
+  /** Adds a metric with the time at which the gRPC certificate expires. */
   observeCertificate(end: () => Date | undefined): void;
   observeExport(isMisconfigured: () => boolean): void;
   observe(source: MetricsSource): void;
-  /** Adds only the metrics about oversized pods, for an agent that does not own the node. Call `unobserve` before `observe`. */
+  /**
+   * Adds only the metrics about pods with an oversized environment, for an agent that does not own the node yet.
+   * `observe` adds the same metrics, so call `unobserve` in between.
+   */
   observeOversizedPods(source: OversizedPodSource): void;
   observeReports(source: ReportSource): void;
   observeServer(counters: RpcServer['counters']): void;
-  /** Removes the metrics of `observe`, `observeReports` and `observeServer` when the agent gives up the node. */
+  /**
+   * Removes the metrics that `observe`, `observeOversizedPods`, `observeReports` and `observeServer` have added. Call
+   * it when the agent gives up the node.
+   */
   unobserve(): void;
-  /** Prometheus text format. Never rejects. */
+  /** Returns all metrics in the text format of Prometheus. Never rejects. */
   text(): Promise<string>;
   readonly contentType: string;
   stop(): void;
 }
 
-/** `owner` enforces, `standby` waits for another agent to exit, and `released` waits for `agent resume`. */
+/**
+ * The values of the metric `role`. An `owner` enforces the policies of the node, a `standby` agent waits for another
+ * agent to give up the node, and a `released` agent waits for the command `agent resume`.
+ */
 const ROLES = ['starting', 'owner', 'standby', 'released'] as const;
 export type AgentRole = (typeof ROLES)[number];
 
 /** Creates the registry and starts measuring the event loop delay. */
 export function startMetrics(): AgentMetrics {
   const registry = new Registry();
-  /** Metrics that only the owner of the node exports. */
+  /**
+   * The metrics that `unobserve` removes. Most of them exist only while this agent enforces the policies of the node.
+   */
   const owned = new Registry();
   const failureCounter = new Counter({
     name: 'runtime_enforcer_failures_total',
@@ -376,7 +390,9 @@ function observeOversizedPods(add: AddMetric, source: OversizedPodSource): void 
   );
 }
 
-/** One exported record can stand for many occurrences of the same violation. */
+/**
+ * The two units in which the OTLP export is counted. One exported record can stand for many occurrences of a violation.
+ */
 const EXPORT_UNITS = {
   records: 'Log records about violations',
   occurrences: 'Single occurrences of violations',
@@ -436,7 +452,7 @@ function observeReports(add: AddMetric, { logs, store, export: exporter }: Repor
   }
 }
 
-/** In seconds, up to the runtime's default request timeout. */
+/** The buckets of the histogram of NRI response times, in seconds. They end at the runtime's default timeout of 2 s. */
 const ANSWER_BUCKETS = [0.000_5, 0.001, 0.002, 0.005, 0.01, 0.02, 0.05, 0.1, 0.25, 0.5, 1, 1.5, 2];
 
 function createNriCounters(registry: Registry): NriCounters {

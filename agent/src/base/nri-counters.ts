@@ -12,7 +12,7 @@ export const NRI_METHODS = [
 ] as const;
 export type NriMethod = (typeof NRI_METHODS)[number] | 'other';
 
-/** `requests`, `errors` and `deadline_exceeded` are counted by method. */
+/** The counters about the NRI connection. `requests`, `errors` and `deadline_exceeded` are counted for each method. */
 export type NriCounter =
   | 'connects'
   | 'disconnects'
@@ -21,14 +21,14 @@ export type NriCounter =
   | 'deadline_exceeded'
   | 'malformed_frames';
 
-/** The methods must not throw. */
+/** Receives the metrics of the NRI connection. Its methods must not throw. */
 export interface NriCounters {
   increment(counter: NriCounter, method?: NriMethod): void;
-  /** Records the response time. */
+  /** Records how long the agent took to answer a call of the runtime. */
   answered?(method: NriMethod, seconds: number): void;
 }
 
-/** A method name as a label of bounded cardinality. */
+/** Converts a method name to a metric label. Unknown names become `other`, so that the number of series is bounded. */
 export function nriMethodLabel(method: string): NriMethod {
   return NRI_METHODS.find((known) => known === method) ?? 'other';
 }

@@ -1,4 +1,4 @@
-// Keeps long loops from blocking the event loop, on which the container runtime waits for replies.
+// Keeps long loops from blocking the event loop, because the container runtime may be waiting for a reply of the agent.
 
 import { createPacer, type Pacer } from '@runtime-enforcer/rpc/pacer';
 import { nextTurn } from './event-loop.ts';
@@ -21,7 +21,10 @@ export async function forEachPaced<T>(
   }
 }
 
-/** For work that several callers share. It yields every 4 ms, and then gives way to requests of the runtime. */
+/**
+ * Creates a pacer that several background tasks can share. The pacer yields to the event loop every 4 ms, and then lets
+ * requests of the container runtime go first.
+ */
 export function createBackgroundPacer(): Pacer {
   return createPacer(SLICE_MS, nextTurn);
 }

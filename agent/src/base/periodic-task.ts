@@ -1,17 +1,22 @@
 import { createWorkQueue } from '@runtime-enforcer/kube/work-queue';
 
-/** A work queue with one key that requeues itself. Runs never overlap. */
+/** A task that runs again and again with a pause in between. Two runs never overlap. */
 export interface PeriodicTask {
-  /** Starts the task, or advances its next run. The default delay is the interval. */
+  /**
+   * Schedules a run after `delayMs`, which defaults to the interval. If an earlier run is scheduled, that one stays.
+   */
   schedule(delayMs?: number): void;
-  /** Waits for the current run. A stopped task cannot be scheduled again. */
+  /** Stops the task and waits for the current run to end. A stopped task cannot be scheduled again. */
   stop(): Promise<void>;
 }
 
 export function createPeriodicTask(options: {
-  /** From the end of a run, successful or not, to the start of the next. */
+  /** The time from the end of one run to the start of the next, whether or not the run succeeded. */
   readonly intervalMs: number;
-  /** May return the delay of the next run, in place of the interval. */
+  /**
+   * The work of one run. If it returns a number, the next run starts after that many milliseconds, and not
+   * `intervalMs`.
+   */
   readonly run: (() => Promise<number> | number) | (() => Promise<void> | void);
   readonly onFailure: (error: unknown) => void;
 }): PeriodicTask {

@@ -1,15 +1,17 @@
-// A token bucket with two priorities, for the learner's requests to the API server.
+// A rate limiter with two priorities. It limits the requests that the agent sends to the API server for learning.
 
 import { createTokenBucket } from '@runtime-enforcer/api/base/token-bucket';
 
 export type Priority = 'urgent' | 'normal';
 
 export interface RateLimiter {
-  /** Waits for a token, in order within each priority. Rejects when `signal` aborts. */
+  /**
+   * Waits until the caller may send a request. Callers of one priority are served in order. Rejects if `signal` aborts.
+   */
   wait(signal?: AbortSignal, priority?: Priority): Promise<void>;
 }
 
-/** Normal callers get at least one token in four. */
+/** After this many urgent callers in a row, a waiting caller of normal priority is served, so that it cannot starve. */
 const MAX_URGENT_IN_A_ROW = 3;
 
 export function createRateLimiter({ perSecond, burst }: { perSecond: number; burst: number }): RateLimiter {

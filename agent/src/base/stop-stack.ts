@@ -1,14 +1,15 @@
-/** Started components, which are stopped in reverse order. */
+/** Collects the components that have been started, and stops them in reverse order. */
 export interface StopStack {
-  /** @param timeoutMs how long to wait before stopping the next component */
+  /** Registers a started component. If `stop` takes longer than `timeoutMs`, the next component is stopped anyway. */
   add(name: string, timeoutMs: number, stop: () => Promise<void>): void;
   /** Stops all components added since the last call, even if some fail. Never rejects. */
   stop(): Promise<void>;
 }
 
 /**
- * @param onProblem called for each component that fails to stop or times out
- * @param reserveMs by how much all components together may exceed their timeouts
+ * Creates an empty {@link StopStack}.
+ * @param onProblem is called for each component that fails to stop or times out
+ * @param reserveMs the total time by which all components together may exceed their timeouts
  */
 export function createStopStack(onProblem: (name: string, error: unknown) => void, reserveMs = 0): StopStack {
   const parts: { readonly name: string; readonly timeoutMs: number; readonly stop: () => Promise<void> }[] =

@@ -3,7 +3,10 @@ import { dirname } from 'node:path';
 import { CommandError } from './command-error.ts';
 import { problemOf } from './bounded-file.ts';
 
-/** Ensures that a writable directory exists. Rejects with a {@link CommandError} that names the flag. */
+/**
+ * Creates a directory if necessary, and checks that it is writable. Rejects with a {@link CommandError} that names
+ * `option`, the flag from which the path came.
+ */
 export async function ensureDirectory(directory: string, option: string, mode: number): Promise<void> {
   try {
     await makeDirectory(directory, mode);
@@ -15,7 +18,10 @@ export async function ensureDirectory(directory: string, option: string, mode: n
   }
 }
 
-/** Node's recursive mkdir loops forever below /proc, where mkdir returns ENOENT although the parent exists. */
+/**
+ * Creates a directory and its missing parents. Node's recursive `mkdir` is avoided because it loops forever below
+ * /proc, where `mkdir` fails with ENOENT although the parent exists.
+ */
 async function makeDirectory(directory: string, mode: number): Promise<void> {
   try {
     await mkdir(directory, { mode });

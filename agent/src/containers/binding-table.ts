@@ -1,6 +1,6 @@
-// The containers that the agent knows, each with its binding and its slot. `apply` is the only way to change one: it
-// takes the next binding from `transition`, writes the new slot, and then releases the previous one. All changes are
-// synchronous.
+// Holds the containers that the agent knows, each with its state, its policies and its entries in the BPF maps. `apply`
+// is the only way to change a container: it gets the next state from `transition`, writes the new map entries, and then
+// releases the previous ones. All changes are synchronous.
 
 import { isCanary } from '@runtime-enforcer/api/policy/binding';
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
@@ -29,15 +29,21 @@ import {
   type WantedSlot,
 } from './slot-entry.ts';
 
-/** Slots of ended containers that are remembered for records still in the ring buffers. */
+/**
+ * How many released map entries are remembered, and for how long. The kernel's ring buffers can still hold records from
+ * a container that has ended, and those records name the container only by its map entry.
+ */
 const ENDED_MAX = 1_024;
 const ENDED_MS = 3_600_000;
 
-/** A container with its slot. It holds one reference to each of its rules. */
+/**
+ * A container together with its entries in the BPF maps. It holds one reference to the rules of each of its policies,
+ * which keeps those rules in the kernel.
+ */
 export interface TrackedContainer extends ContainerBinding {
   readonly facts: ContainerFacts;
   readonly slot: Slot | undefined;
-  /** What the rest of the agent sees of it. */
+  /** The container in the form that the rest of the agent sees. */
   readonly container: BoundContainer;
 }
 
@@ -46,17 +52,19 @@ export interface BindingTableParts {
   readonly table: PolicyTable;
   /** Whether containers whose pod names no policy are learned. */
   readonly learning: boolean;
-  /** The kernel adds the arguments of `PROGRAM -c TEXT` to the learning records. */
+  /** Whether learning also records the arguments of an exec such as `sh -c COMMAND`. */
   readonly learnCommands?: boolean | undefined;
 }
 
 export class BindingTable {
   readonly #parts: BindingTableParts;
-  /** By container id. */
+  /** The known containers, by container ID. */
   readonly #tracked = new Map<string, TrackedContainer>();
-  /** By {@link slotKey}, each container as it was in that slot. */
+  /** For each map entry, the container as it was while it used that entry. The key is the {@link slotKey}. */
   readonly #bySlot = new Map<string, BoundContainer>();
-  /** The keys of `#bySlot` whose slots are released, oldest first, with the time on the monotonic clock. */
+  /**
+   * The keys of `#bySlot` whose map entries were released, oldest first, each with `performance.now()` at its release.
+   */
   readonly #endedSlots = new Map<string, number>();
   readonly #replacementListeners: ((previous: BoundContainer) => void)[] = [];
 
@@ -80,7 +88,7 @@ export class BindingTable {
     this.#replacementListeners.push(listener);
   }
 
-  /** Throws if a write fails. */
+  /** Applies an event to a container, and updates the BPF maps to match the new state. Throws if a write fails. */
   apply(facts: ContainerFacts, event: ContainerEvent): TrackedContainer {
     const previous = this.#tracked.get(facts.containerId);
     const wanted = transition(previous ?? UNBOUND, event);
@@ -99,14 +107,17 @@ export class BindingTable {
     return tracked;
   }
 
-  /** Forgets a container. If a write fails, the next comparison removes its slot. */
+  /** Forgets a container and releases its map entries. If that write fails, the next check of the maps repeats it. */
   async remove(containerId: string): Promise<void> {
     const tracked = this.#tracked.get(containerId);
     this.#tracked.delete(containerId);
     if (tracked !== undefined) await this.#release(tracked.slot, tracked.policies);
   }
 
-  /** Returns the slot that the container has afterwards. */
+  /**
+   * Writes the container's entries to the BPF maps, unless they are already right. Returns the entries that are in
+   * force.
+   */
   #write(facts: ContainerFacts, binding: ContainerBinding, current: Slot | undefined): Slot | undefined {
     const { slots } = this.#parts;
     void slots.finishReleases(facts.cgroupId);
@@ -118,7 +129,7 @@ export class BindingTable {
     return slots.bind(wanted);
   }
 
-  /** Undefined if the kernel need not know the container. */
+  /** Returns what the BPF maps should hold for a container, or undefined if the kernel need not know the container. */
   #wantedSlot(facts: ContainerFacts, { state, policies }: ContainerBinding): WantedSlot | undefined {
     const { learning, learnCommands = false } = this.#parts;
     const { cgroupId, mountNamespace, pid: initPid, labels } = facts;
@@ -131,19 +142,24 @@ export class BindingTable {
     }
     const [first, ...further] = enforced;
     if (first === undefined && state !== 'learning') return undefined;
-    // A pod without the label is still learned, so that a stricter policy can follow.
+    // A pod that names no policy is learned even while other policies apply to it, so that it can get a stricter one
+    // later.
     const learn = first === undefined || (learning && !labels.has(POLICY_LABEL));
     return { ...place, policyId: 0, ...first, further, learn, learnCommands: learn && learnCommands };
   }
 
-  /** Throws if the namespace would leave too few slots for the others. */
+  /**
+   * Throws if the namespace would take so many entries of the `containers` map that too few remain for other
+   * namespaces.
+   */
   #checkShare(namespace: string, wanted: WantedSlot, current: Slot | undefined): void {
     const { capacity, free } = this.#parts.slots;
     const added = slotsOf(wanted).length - (current === undefined ? 0 : slotsOf(current).length);
     if (added <= 0 || wanted.policyId === REFUSED_POLICY_ID) return;
     const isForClusterPolicy = slotsOf(wanted).some(({ role }) => role === 'cluster');
     const room = { capacity, free: free - added, isForClusterPolicy };
-    // While any number of slots would be within the share, the namespace's slots need not be counted.
+    // Counting the namespace's entries takes a pass over all containers. Skip that while so much is free that any count
+    // passes.
     if (isWithinShare({ ...room, held: capacity })) return;
     let held = added;
     for (const { facts, slot } of this.#tracked.values())
@@ -155,7 +171,9 @@ export class BindingTable {
     );
   }
 
-  /** Stores the container, with references of its own to its rules. */
+  /**
+   * Stores the container, and takes a reference to the rules of each of its policies so that they stay in the kernel.
+   */
   #track(facts: ContainerFacts, binding: ContainerBinding, slot: Slot | undefined): TrackedContainer {
     const policies = binding.policies.map(({ role, key, rule }): BoundPolicy => {
       if (rule === undefined) return { role, key };
@@ -164,14 +182,18 @@ export class BindingTable {
     const container = toBoundContainer(facts, binding, slot);
     const tracked = { ...binding, policies, facts, slot, container };
     this.#tracked.set(facts.containerId, tracked);
-    // An inherited slot whose policy no longer exists is left out, because its records belong to no policy.
+    // Register the map entries by which the kernel's records are traced to this container. An entry from the previous
+    // agent whose policy no longer exists is left out, because its records belong to no policy.
     const hasSlotWithoutPolicy = slot?.policyId === 0 || binding.state === 'refused';
     const reporting = hasSlotWithoutPolicy ? [container] : container.policies;
     for (const each of reporting) if (each.slot !== 0) this.#bySlot.set(slotKey(each), container);
     return tracked;
   }
 
-  /** Releases the slot, and then the rules that it refers to. Throws as {@link ContainerSlots.release} does. */
+  /**
+   * Releases a container's map entries, and afterwards the rules that they point to. Throws if the entries cannot be
+   * removed.
+   */
   #release(slot: Slot | undefined, policies: readonly BoundPolicy[]): Promise<void> {
     if (slot === undefined) {
       releaseRules(policies);
@@ -196,7 +218,8 @@ function toBoundContainer(
   const { state, problem, isPending } = binding;
   const policySlots = first === undefined || state === 'refused' ? [] : slotsOf(first);
   const policies = binding.policies.map(({ role, key, rule }): ContainerPolicy => {
-    // After a failed write, a role has two policies: the first still has the slot, and its successor has none.
+    // After a failed write, a container can have two policies in one role. The old policy comes first and still has the
+    // map entry, whereas the new policy has none.
     const isFirstOfRole = binding.policies.find((each) => each.role === role)?.key === key;
     const slotOfRole = policySlots.find((each) => each.policyId !== 0 && (each.role ?? 'named') === role);
     const { slot = 0, generation = 0, policyId = 0 } = (isFirstOfRole ? slotOfRole : undefined) ?? {};
@@ -210,7 +233,7 @@ function toBoundContainer(
 }
 
 function isAsWanted(slot: Slot, wanted: WantedSlot): boolean {
-  // A container whose first process has ended keeps the mount namespace of its slot.
+  // If the first process has ended, its mount namespace is unknown (0). The namespace in the existing entry then stays.
   if (wanted.mountNamespace !== 0 && wanted.mountNamespace !== slot.mountNamespace) return false;
   return toComparableText(slot) === toComparableText(wanted);
 }

@@ -1,6 +1,6 @@
-// The state machine of one container. `transition` returns the next binding for an event, and writes nothing. An
-// allow-list or a refusal stays in force until its successor is in the kernel, so no failure leaves a container less
-// restricted than it was.
+// The state machine of one container. `transition` returns the container's next state and policies for an event, and
+// writes nothing. An allow-list or a refusal stays in force until its replacement is in the kernel, so that no failure
+// leaves a container less restricted than it was.
 
 import { isOwnRole, type ContainerPolicy, type ContainerState } from '../base/bound-container.ts';
 import type { RuleLookup, RuleReference } from '../policies/rule-reference.ts';
@@ -13,13 +13,15 @@ const NO_OVERLAY =
   'its root file system is not an overlay snapshot, so its files cannot be compared with the image; ' +
   'use the overlayfs snapshotter, or remove drift, imageFiles and libraries from its rules';
 
-/** A policy of a container, with the container's reference to its rule. */
+/** A policy that applies to a container, with a reference to the rules that the policy has for that container. */
 export interface BoundPolicy extends Pick<ContainerPolicy, 'role' | 'key'> {
-  /** Absent if the kernel does not enforce the policy on the container. */
+  /** The policy's rules for the container. It is absent if the kernel does not enforce the policy on the container. */
   readonly rule?: RuleReference;
 }
 
-/** A policy that applies to a container, with its rule or the reason why it has none. */
+/**
+ * A policy that should apply to a container, with its rules for the container or the reason why they are not available.
+ */
 export type ChosenPolicy = BoundPolicy &
   (
     | Extract<RuleLookup, { kind: 'enforced' }>
@@ -29,36 +31,36 @@ export type ChosenPolicy = BoundPolicy &
 /** The state of a container, and the policies that it is bound to. */
 export interface ContainerBinding {
   readonly state: ContainerState;
-  /** In this order: its own policy, its namespace's, and the cluster's. */
+  /** The container's policies, in this order: its own policy, its namespace's, and the cluster's. */
   readonly policies: readonly BoundPolicy[];
   readonly problem?: string;
   readonly isPending?: true;
 }
 
-/** A binding, with the slot that the kernel holds for it. */
+/** The state and the policies of a container, together with the entries that the BPF maps hold for it. */
 type CurrentBinding = ContainerBinding & { readonly slot?: Slot | undefined };
 
-/** The container has claimed the slot that the previous agent gave it. */
+/** The agent has found the map entries that the previous agent wrote for the container, and takes them over. */
 interface InheritedEvent {
   readonly kind: 'inherited';
   readonly slot: Slot;
   readonly policies: readonly BoundPolicy[];
 }
 
-/** The container is located, and its policies are chosen. */
+/** The agent has found the container's cgroup, and has determined which policies apply to the container. */
 interface ChosenEvent {
   readonly kind: 'chosen';
   readonly policies: readonly ChosenPolicy[];
-  /** It is learned if no policy applies. */
+  /** Whether the container is to be learned if no policy applies to it. */
   readonly isLearnable: boolean;
-  /** The previous agent refused it. */
+  /** Whether the previous agent refused the container. */
   readonly wasRefused: boolean;
 }
 
-/** The container could not be located or written. */
+/** The agent could not find the container's cgroup or process, or could not write its map entries. */
 interface FailedEvent {
   readonly kind: 'failed';
-  /** Absent if its policies are not known. */
+  /** The policies that should apply to the container. It is absent if they are not known. */
   readonly policies?: readonly ChosenPolicy[];
   readonly problem: string;
 }
@@ -66,16 +68,19 @@ interface FailedEvent {
 export type ContainerEvent =
   | { readonly kind: 'ignored' | 'refused' }
   | InheritedEvent
-  /** It runs on a separate kernel. */
+  /** The container runs on a separate kernel, as with gVisor or Kata. */
   | { readonly kind: 'sandboxed'; readonly policies: readonly ChosenPolicy[]; readonly problem: string }
   | ChosenEvent
-  /** Its slot is written. The slot shows whether the kernel can apply the rules. */
+  /** The container's map entries have been written. They show whether the kernel has all facts that the rules need. */
   | { readonly kind: 'written'; readonly slot: Slot | undefined }
   | FailedEvent;
 
 export const UNBOUND: ContainerBinding = { state: 'unbound', policies: [] };
 
-/** Returns `current` itself if a refusal changes nothing. */
+/**
+ * Returns the state and the policies that a container has after an event. If a refusal changes nothing, it returns the
+ * very object `current`.
+ */
 export function transition(current: CurrentBinding, event: ContainerEvent): ContainerBinding {
   switch (event.kind) {
     case 'ignored':
@@ -131,19 +136,24 @@ function bindTo(current: CurrentBinding, { policies: chosen, wasRefused }: Chose
   return { state: hasAllRules ? 'enforced' : 'waiting', policies };
 }
 
-/** The chosen policy, or the policy in force that stays in its place. */
+/**
+ * Returns the policy to which the container is bound: usually `policy`. If `policy` is not loaded, the rules that are
+ * already in force take its place, so that the container stays restricted.
+ */
 function policyToBind(
   policy: ChosenPolicy,
   allChosen: readonly ChosenPolicy[],
   inForce: readonly BoundPolicy[],
 ): BoundPolicy {
   const same = inForce.find(({ key }) => key === policy.key);
-  // An inherited rule has its own ID. Keeping that ID keeps the slot and its counters.
+  // Keep the rules in force if they are the wanted ones, or if the wanted ones are not loaded. Rules from the previous
+  // agent have their own policy ID, and keeping that ID keeps the map entry with its counts of violations.
   if (same !== undefined && (policy.rule === undefined || isSameRule(same.rule, policy.rule)))
     return { ...same, role: policy.role };
   if (policy.rule !== undefined) return policy;
 
-  // The policy is not loaded. The previous policy of its level stays, unless it now applies at another level.
+  // The new policy is not loaded, so the policy that it replaces stays in force, for example the namespace's previous
+  // default. That is unnecessary if the old policy still applies to the container in another role.
   const predecessor = inForce.find((each) => isSameLevel(each, policy));
   if (predecessor === undefined || allChosen.some(({ key }) => key === predecessor.key)) return policy;
   return predecessor;
@@ -158,7 +168,10 @@ function afterWriting(current: ContainerBinding, slot: Slot | undefined): Contai
   return current;
 }
 
-/** The rules in force stay, and the other chosen policies are listed without a rule. */
+/**
+ * Returns the state after a failure. The policies that the kernel enforces stay in force, and the other policies that
+ * should apply are listed as not enforced.
+ */
 function afterFailure(current: ContainerBinding, event: FailedEvent): ContainerBinding {
   const wanted = event.policies ?? current.policies;
   const kept = current.policies.filter(
@@ -172,18 +185,27 @@ function afterFailure(current: ContainerBinding, event: FailedEvent): ContainerB
   return { state: 'notEnforceable', policies, problem: event.problem, isPending: true };
 }
 
-/** `stale` is not enough: it goes by the image that was known when the rule was acquired, which may have changed. */
+/**
+ * Whether the rules in force are the wanted ones. Checking `stale` is not enough, because it refers to the image that
+ * was known when the rules were looked up, and the container's image may have been corrected since.
+ */
 function isSameRule(inForce: RuleReference | undefined, wanted: RuleReference): boolean {
   return inForce?.stale === false && inForce.subjectKey === wanted.subjectKey;
 }
 
-/** Why the kernel cannot apply a rule to the container in this slot, if it cannot. */
+/**
+ * Returns the reason why the kernel cannot apply these rules to a container, or undefined if it can. Some rules need
+ * the container's first process or its overlay file system, which the map entry may lack.
+ */
 export function findObstacle(rule: RuleReference | undefined, slot: Slot | undefined): string | undefined {
   if (rule?.hasConditions === true && slot?.initPid === 0) return NO_FIRST_PROCESS;
   return rule?.checksImage === true && slot?.rootDevice === 0 ? NO_OVERLAY : undefined;
 }
 
-/** Ignores the pod's label for monitor mode, because the container must be protected when the monitor window ends. */
+/**
+ * Whether the policy is loaded and in protect mode. A pod label that asks for monitor mode is ignored here, because it
+ * is honoured only for a limited time, after which the container must be protected.
+ */
 export function isProtecting(policy: ChosenPolicy): boolean {
   return policy.kind === 'enforced' && policy.mode === 'protect';
 }
@@ -192,7 +214,10 @@ export function isSandboxed({ state, policies, isPending }: ContainerBinding): b
   return state === 'notEnforceable' && isPending !== true && !policies.some(hasRule);
 }
 
-/** A container has at most one policy of each level: its own, its namespace's and the cluster's. */
+/**
+ * Whether two policies have the same level, so that one replaces the other. A container has at most one policy at each
+ * level: its own (named or default), its namespace's, the cluster's, and a trial.
+ */
 export function isSameLevel(one: Pick<BoundPolicy, 'role'>, other: Pick<BoundPolicy, 'role'>): boolean {
   return one.role === other.role || (isOwnRole(one.role) && isOwnRole(other.role));
 }

@@ -46,7 +46,10 @@ function systemdPath(cgroupsPath: string): string {
   return `${expandSlice(cgroupsPath, slice)}/${prefix}-${name}.scope`;
 }
 
-/** `a-b.slice` lies in `/a.slice/a-b.slice`; `-.slice` is the root, given as an empty path. */
+/**
+ * Converts the name of a systemd slice to its cgroup path. For example, `a-b.slice` becomes `/a.slice/a-b.slice`. The
+ * root slice `-.slice` becomes the empty string.
+ */
 function expandSlice(cgroupsPath: string, slice: string): string {
   if (!slice.endsWith(SLICE_SUFFIX)) throw invalid(cgroupsPath, `the slice must end with "${SLICE_SUFFIX}"`);
   const stem = slice.slice(0, -SLICE_SUFFIX.length);

@@ -5,33 +5,43 @@ import { CgroupPathError, resolveCgroupPath } from './cgroup-path.ts';
 
 const CGROUP2_MAGIC = 0x63677270;
 const TMPFS_MAGIC = 0x01021994;
-/** The host's mount, which is visible with hostPID, then the agent's own. */
+/**
+ * Where the agent looks for the cgroup file system: first the host's mount, which hostPID makes visible, then its own.
+ */
 const MOUNT_POINTS = ['/proc/1/root/sys/fs/cgroup', '/sys/fs/cgroup'] as const;
 
-/** Id of the topmost cgroup of every hierarchy. */
+/** The ID that the kernel gives to the topmost cgroup of every hierarchy. */
 const ROOT_CGROUP_ID = 1n;
-/** Maximum cgroup depth of a node that is itself a container. */
+/**
+ * If the node is itself a container, as with kind, its cgroups are assumed to lie at most this deep in the host's tree.
+ */
 const HIDDEN_LEVELS_MAX = 12;
 
 export interface CgroupTree {
-  /** Directory of the hierarchy's root. */
+  /** The directory of the root cgroup, such as `/sys/fs/cgroup`. */
   readonly root: string;
-  /** With cgroup v1, the tree is the memory controller's hierarchy. */
+  /** The version of cgroups on the node. With version 1, the agent uses the hierarchy of the memory controller. */
   readonly version: 1 | 2;
-  /** Upper bound on the levels above the root. 0 unless the node is itself a container. */
+  /**
+   * The largest number of cgroup levels that may lie unseen above `root`. It is 0 unless the node is itself a
+   * container.
+   */
   readonly hiddenLevelsMax: number;
 }
 
 export interface ContainerCgroup {
-  /** Below the root, beginning with `/`. */
+  /** The path of the cgroup, relative to the root of the tree and beginning with `/`. */
   readonly path: string;
   readonly directory: string;
   readonly id: bigint;
-  /** By its path: the root is level 0. */
+  /** The depth of the cgroup in the visible tree. The root has level 0, and `/a/b` has level 2. */
   readonly level: number;
 }
 
-/** Finds the unified hierarchy, or the memory controller's on a v1 or hybrid host. Throws if none is mounted. */
+/**
+ * Finds the node's cgroup tree: the unified hierarchy of cgroup v2, or the memory controller's hierarchy on a host with
+ * cgroup v1 or with both versions. Throws if neither is mounted.
+ */
 export function openCgroupTree(
   native: Pick<Native, 'filesystemType' | 'isMountPoint' | 'cgroupId'>,
 ): CgroupTree {
@@ -61,8 +71,8 @@ function openedTree(native: Pick<Native, 'cgroupId'>, root: string, version: 1 |
 }
 
 /**
- * Finds a container's cgroup by its path, or by its process if the path is ambiguous. Rejects with a
- * CgroupPathError if neither identifies it, and with an Error if it does not exist.
+ * Finds a container's cgroup from the path that the runtime reports, or from the container's process if that path is
+ * ambiguous. Rejects with a CgroupPathError if neither identifies the cgroup, and with an Error if it does not exist.
  */
 export async function findContainerCgroup(
   native: Pick<Native, 'cgroupId'>,
@@ -75,7 +85,10 @@ export async function findContainerCgroup(
   return { path, directory, id: idOf(native, tree, directory), level: path.split('/').length - 1 };
 }
 
-/** The current id of the cgroup at this path; 0 if it is missing. Throws a NativeError for any other failure. */
+/**
+ * Returns the ID of the cgroup that is now at this path, or 0 if there is none. Throws a NativeError for other
+ * failures.
+ */
 export function presentCgroupId(
   native: Pick<Native, 'cgroupId'>,
   { root }: Pick<CgroupTree, 'root'>,
@@ -110,13 +123,14 @@ async function pathOf(tree: CgroupTree, cgroupsPath: string, pid: number): Promi
   } catch (error) {
     if (!(error instanceof CgroupPathError) || pid === 0) throw error;
     const path = cgroupIn(await readFile(`/proc/${pid}/cgroup`, 'utf8').catch(() => ''), tree);
-    // The root is shared, and ".." appears when the reader is in another cgroup namespace.
+    // The root cgroup is shared, so it identifies no container. A path with ".." is unusable too: it appears when the
+    // agent is in another cgroup namespace.
     if (path === undefined || path === '/' || path.split('/').includes('..')) throw error;
     return path;
   }
 }
 
-/** The hierarchy's path in the text of /proc/<pid>/cgroup. */
+/** Extracts a process's cgroup path from the content of /proc/PID/cgroup, for the hierarchy that the agent uses. */
 export function cgroupIn(text: string, { version }: Pick<CgroupTree, 'version'>): string | undefined {
   for (const line of text.split('\n')) {
     const [, hierarchy, controllers, path] = /^(\d+):([^:]*):(.*)$/s.exec(line) ?? [];

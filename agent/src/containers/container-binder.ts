@@ -6,12 +6,15 @@ import type { ImplicitPolicies } from './policy-choice.ts';
 import type { ProcessStart } from './first-process.ts';
 import type { RunningPrograms } from './running-programs.ts';
 
-/** A policy that applies to a container is not loaded. */
+/** Thrown if a policy that applies to a container is not loaded into the kernel. */
 export class PolicyNotReadyError extends Error {
   override readonly name = 'PolicyNotReadyError';
-  /** `namespace/name`; the name is the label's value, which may be invalid. */
+  /** The policy as `namespace/name`. If the pod's label is invalid, this is not the name of a real policy. */
   readonly policy: string;
-  /** `unknown`: no policy of that name. `invalid`: no policy can have that name. `failed`: it could not be loaded. */
+  /**
+   * Why the policy is not loaded: no policy has that name (`unknown`), no policy can have that name (`invalid`), or
+   * loading it has failed (`failed`).
+   */
   readonly problem: 'unknown' | 'invalid' | 'failed';
 
   constructor(policy: string, problem: 'unknown' | 'invalid' | 'failed', message: string) {
@@ -28,32 +31,34 @@ export interface BindResult {
 
 /** A container that was already running when it was bound. */
 export interface LateContainer extends BoundContainer {
-  /** The policies that did not check it until now. */
+  /** The policies that have just begun to apply, and so did not check the container's earlier execs. */
   readonly latePolicies: readonly PolicyKey[];
   /** Whether this agent has bound the container late before, or the previous agent had bound it. */
   readonly wasLateOrInherited?: boolean;
-  /** Its first process, just after it was bound. Undefined if that is not known. */
+  /**
+   * When the container's first process started, as read just after the binding. It is undefined if that is not known.
+   */
   readonly start?: ProcessStart | undefined;
 }
 
 /** What a comparison of containers with the BPF maps has found and changed. */
 export interface ReconcileReport {
   readonly boundLate: LateContainer[];
-  /** Bound again, because their map entries had changed. */
+  /** The containers that were bound again, because something else had changed their map entries. */
   readonly repaired: BoundContainer[];
-  /** Have begun to wait for a policy that is not loaded. */
+  /** The containers that have begun to wait for a policy that is not loaded. */
   readonly waiting: { readonly container: BoundContainer; readonly error: PolicyNotReadyError }[];
-  /** Have become not enforceable. */
+  /** The containers whose policies have just turned out to be unenforceable. */
   readonly notEnforceable: BoundContainer[];
-  /** Could not be located or written. */
+  /** The containers whose cgroup or process could not be found, or whose map entries could not be written. */
   readonly failed: (Pick<BoundContainer, 'containerId' | 'containerName' | 'podName' | 'namespace'> & {
     readonly error: Error;
   })[];
-  /** Containers that were bound already. */
+  /** The number of containers that were already bound. */
   kept: number;
-  /** Removed map entries that belonged to no container. */
+  /** The number of map entries that were removed because they belonged to no container. */
   strays: number;
-  /** Containers that were unbound because they have ended. */
+  /** The number of containers that were unbound because they have ended. */
   removed: number;
 }
 
@@ -70,54 +75,77 @@ export function createReport(): ReconcileReport {
   };
 }
 
-/** Writes containers to the BPF maps. Calls for one container take effect in order. */
+/** Binds containers to their policies by writing to the BPF maps. Calls for one container take effect in order. */
 export interface ContainerBinder {
-  /** Update it together with the policy table, then call {@link policyChanged}. */
+  /**
+   * The policies that apply without being named by a pod's label. Update them together with the policy table, and then
+   * call {@link policyChanged}.
+   */
   readonly implicit: ImplicitPolicies;
   /**
-   * Binds a container before its entrypoint runs. Rejects with a {@link PolicyNotReadyError} (the container is
-   * then `waiting`), with a NotEnforceableError if `protect` mode cannot be enforced, or with any other
-   * failure. If several policies fail, rejects with an AggregateError. The other policies are enforced all the same.
+   * Binds a container before its entrypoint runs. Rejects with a {@link PolicyNotReadyError} if a policy is not loaded,
+   * with a NotEnforceableError if protect mode cannot be enforced, or with any other failure. If several policies fail,
+   * it rejects with an AggregateError. The container's other policies are enforced all the same.
    *
-   * If `started` aborts before the container is written, nothing is written and the call rejects. Use {@link bindRunning} then.
+   * If `started` aborts before the maps are written, nothing is written and the call rejects. The caller must then use
+   * {@link bindRunning}.
    */
   bind(pod: NriPodSandbox, container: NriContainer, started?: AbortSignal): Promise<BindResult>;
   /** Returns an error if the pod is already known to run on a separate kernel. */
   sandboxError(pod: NriPodSandbox): SandboxedRuntimeError | undefined;
   /**
-   * Denies all execs of a refused container until its policy can be enforced; one that is already enforced is
-   * not changed. Never rejects or waits for {@link bind}. Resolves with false if the kernel cannot identify the
-   * container, which then runs unchecked if the runtime starts it.
+   * Denies all execs of a refused container until its policy can be enforced. A container whose policies are already
+   * enforced is not changed. It never rejects, and does not wait for {@link bind}. Resolves with false if the kernel
+   * cannot identify the container, which then runs unchecked if the runtime starts it.
    */
   refuse(pod: NriPodSandbox, container: NriContainer): Promise<boolean>;
-  /** Whether the container has no process left. True for unknown containers and for those never located. */
+  /**
+   * Whether the container has no process left. Also true if the container is unknown, or was ignored and never located.
+   */
   hasEnded(containerId: string): Promise<boolean>;
-  /** Whether a container of the previous agent has ended, and its slots still hold its counters. */
+  /**
+   * Whether a container that the previous agent had bound has ended, and its map entries have not been used again. The
+   * entries then still hold that container's counts of violations.
+   */
   hasVacated(container: BoundContainer): boolean;
-  /** Forgets a container; an unknown one is ignored. */
+  /** Forgets a container and removes its map entries. Does nothing for an unknown container. */
   unbind(containerId: string): Promise<void>;
-  /** Call after a policy is applied or removed. */
+  /** Binds the containers again that a policy concerns. Call it after the policy has been loaded or removed. */
   policyChanged(namespacedName: string): Promise<ReconcileReport>;
-  /** Resolves when no exec can still be reading a slot that a container has left. */
+  /** Resolves when no exec in the kernel can still be reading a map entry that has been released. */
   settled(): Promise<void>;
-  /** From now on, `identify` names the workload and the image of each container, in place of the runtime. */
+  /**
+   * Sets the function that gives the workload and the image of each container, in place of what the runtime reports.
+   */
   identifyBy(identify: (container: IdentifiedContainer) => ContainerIdentity): void;
-  /** Binds those of these containers again whose identity has changed. Waits for a bind in progress. */
+  /**
+   * Binds these containers again if their workload, image or init container times have changed. If a container is just
+   * being bound, it waits for that first.
+   */
   identitiesChanged(containerIds: readonly string[]): Promise<ReconcileReport>;
   /**
-   * Reconciles the BPF maps with the runtime's containers. A container that the runtime omits stays bound until
-   * its last process ends. Failures of single containers are in the report.
+   * Makes the BPF maps match the runtime's complete list of containers. A container that is missing from the list stays
+   * bound until its last process ends. Failures of single containers are in the report.
    */
   reconcile(pods: readonly NriPodSandbox[], containers: readonly NriContainer[]): Promise<ReconcileReport>;
-  /** Binds containers that already run, and leaves all others as they are. Never rejects for a single container. */
+  /**
+   * Binds containers that already run, and leaves all others as they are. Failures of single containers are in the
+   * report.
+   */
   bindRunning(pods: readonly NriPodSandbox[], containers: readonly NriContainer[]): Promise<ReconcileReport>;
   /** Repairs map entries that differ from what the agent wrote, and retries what has failed. */
   verify(): Promise<ReconcileReport>;
   running(container: BoundContainer): Promise<RunningPrograms>;
   containers(): Iterable<BoundContainer>;
   container(containerId: string): BoundContainer | undefined;
-  /** Calls `listener` synchronously with each container that leaves its slots for new ones. It must not throw. */
+  /**
+   * Registers a listener that is called synchronously whenever a container's map entries are replaced by new ones. It
+   * receives the container as it was before, and must not throw.
+   */
   onReplaced(listener: (previous: BoundContainer) => void): void;
-  /** Finds the container of a record, as it was in that slot. Includes recently ended containers. */
+  /**
+   * Finds the container to which a record of the kernel belongs, by the index and the generation of its map entry.
+   * Containers that have ended recently are found too.
+   */
   lookup(slot: number, generation: number): BoundContainer | undefined;
 }

@@ -25,13 +25,16 @@ export interface LocatorParts {
   readonly native: Pick<Native, 'cgroupId'>;
   readonly tree: CgroupTree;
   readonly settings: Pick<NodeSettings, 'coverLevels'>;
-  /** Runtime Enforcer's own pods and the agent's container are never bound. */
+  /** Identifies the agent's own pod and namespace, because the pods of Runtime Enforcer itself are never bound. */
   readonly own: AgentPodIdentity;
   readonly log: Logger;
   readonly countFailure: CountFailure;
 }
 
-/** Describes a container from the NRI messages alone. */
+/**
+ * Describes a container from the NRI messages alone. Its cgroup and mount namespace are not known yet, and are left
+ * empty.
+ */
 export function describeContainer(pod: NriPodSandbox, container: NriContainer): ContainerFacts {
   const facts: ContainerFacts = {
     containerId: container.id,
@@ -62,7 +65,10 @@ export function createContainerLocator(
   const { native, tree, settings, own, log, countFailure } = parts;
   const handlers = createHandlerKinds(log);
 
-  /** Undefined if the container needs no binding. Rejects with an {@link SandboxedRuntimeError} for a separate kernel. */
+  /**
+   * Finds a container's cgroup, first process and mount namespace. Returns undefined if the container needs no binding.
+   * Rejects with a {@link SandboxedRuntimeError} if the container runs on a separate kernel.
+   */
   const locate = async (
     known: ContainerFacts,
     phase: 'starting' | 'running',
@@ -98,7 +104,10 @@ export function createContainerLocator(
     }
   };
 
-  /** Whether a separate kernel explains a failure to locate the container. `directory` is empty if it has no cgroup. */
+  /**
+   * Returns an error if a container probably could not be found because it runs on a separate kernel, as with gVisor or
+   * Kata. `directory` is the container's cgroup directory, or empty if none was found.
+   */
   const suspectSandbox = (
     known: ContainerFacts,
     phase: 'starting' | 'running',
@@ -113,7 +122,7 @@ export function createContainerLocator(
       : undefined;
   };
 
-  /** Finds as much as possible of a refused container. Never rejects. */
+  /** Finds the cgroup and the mount namespace of a refused container, as far as they can be found. Never rejects. */
   const locateRefused = async (known: ContainerFacts): Promise<ContainerFacts> => {
     const { pid, runtime } = known;
     let found = known;
@@ -129,7 +138,8 @@ export function createContainerLocator(
   };
 
   const hasEnded = async ({ cgroupPath, state, pid, mountNamespace }: BoundContainer): Promise<boolean> => {
-    // A process that has left its cgroup is still the container's.
+    // Check the first process before the cgroup, because a process that has left its cgroup still belongs to the
+    // container.
     if (isFirstProcessOf({ initPid: pid, mountNamespace })) return false;
     if (cgroupPath === '')
       return state === 'unbound' || mountNamespace !== 0 || (pid !== 0 && !isProcessPresent(pid));
@@ -140,7 +150,10 @@ export function createContainerLocator(
   return { locate, locateRefused, hasEnded, sandboxError: handlers.sandboxError };
 }
 
-/** Call only if the cgroup is empty or missing: a tenant can give its own process any name. */
+/**
+ * Returns an error if the container's process has the name of a sandbox such as gVisor. Call it only if the container's
+ * cgroup is empty or missing, because a tenant can give its own process any name.
+ */
 function findSandbox(handler: string, { pid }: ContainerFacts): SandboxedRuntimeError | undefined {
   const program = sandboxProgram(pid);
   return program === undefined ? undefined : new SandboxedRuntimeError(handler, program);

@@ -1,5 +1,6 @@
-// Allocates the slots of containers in the BPF maps, and writes them in an order in which the program never sees half
-// of a slot. A released slot is used again only after a grace period, when no program can still be reading it.
+// Allocates and writes the entries of containers in the BPF maps. A "slot" is one entry of the `containers` map, and a
+// container has one slot for each of its policies. The writes are ordered so that the eBPF program never sees a
+// half-written slot. A released slot is used again only after a grace period, when no exec can still be reading it.
 
 import type { ContainerFacts } from '../base/bound-container.ts';
 import { pairsOf, readU32, readU64, u32, u64 } from '../kernel/bytes.ts';
@@ -14,7 +15,10 @@ import type { ProcessProbe } from '../kernel/load/process-probe.ts';
 import { readSlots, encodeSlot, readSlot, REFUSED_POLICY_ID, slotsOf } from './slot-entry.ts';
 import type { Slot, WantedSlot, SlotIdentity } from './slot-entry.ts';
 
-/** Slots reserved for refused containers, which must be denied even on a full node. */
+/**
+ * The largest number of map entries that are reserved for refused containers, whose execs must be denied even on a full
+ * node.
+ */
 const REFUSED_SLOTS_MAX = 64;
 const REFUSED_SHARE = 16;
 
@@ -30,7 +34,9 @@ type MapEntry = Readonly<{ map: NativeMap; key: Uint8Array; value: Uint8Array }>
 
 interface ContainerSlotsParts {
   readonly maps: KernelMaps;
-  /** Without it, mount namespaces are compared by their inode numbers. */
+  /**
+   * Reads facts about a process from the kernel. Without it, mount namespaces are compared only by their inode numbers.
+   */
   readonly probe?: Pick<ProcessProbe, 'namespaceSerial' | 'rootDevice' | 'mountFacts'>;
   readonly grace: GracePeriod;
   readonly hostMountNamespace: number;
@@ -38,23 +44,34 @@ interface ContainerSlotsParts {
 }
 
 export class ContainerSlots {
-  /** Slots for containers that are not refused. Each policy of a container takes one. */
+  /**
+   * The number of map entries that are available to containers that are not refused. Each policy of a container takes
+   * one.
+   */
   readonly capacity: number;
 
   readonly #parts: ContainerSlotsParts;
   readonly #maps: KernelMaps;
-  /** Slot 0 stands for none, so the map has one entry more than there are slots. */
+  /** The size of the `containers` map. Index 0 means "no entry", so one entry fewer than this can be used. */
   readonly #mapSize: number;
   readonly #taken = new Set<number>();
-  /** The latest generation of each slot that was ever used. */
+  /**
+   * For each index that was ever used, its latest generation. The generation grows each time that the index is used
+   * again.
+   */
   readonly #generations = new Map<number, number>();
-  /** The releases that wait for their grace period. */
+  /** The releases that are waiting until no exec can still be reading their map entries. */
   readonly #releasing = new Set<Promise<void>>();
-  /** The slots whose release has not begun or has failed, each with its `onReleased`. */
+  /**
+   * The map entries that should be released but are not, because a write has failed. Each has its `onReleased`
+   * callback.
+   */
   readonly #unreleased = new Map<Slot, () => void>();
-  /** A cache, because an idle agent compares the same entries again and again. */
+  /**
+   * Caches the encoded map entries of each container, because the agent compares them with the maps again and again.
+   */
   readonly #expectedEntries = new WeakMap<Slot, readonly MapEntry[]>();
-  /** Where the search for a free slot continues. */
+  /** The index at which the search for a free map entry continues. */
   #lastTried = 0;
 
   constructor(parts: ContainerSlotsParts) {
@@ -70,7 +87,10 @@ export class ContainerSlots {
     return Math.max(0, this.capacity - this.#taken.size);
   }
 
-  /** Reads the slots of the previous agent. The caller releases those that no container claims. */
+  /**
+   * Reads the map entries that the previous agent left, and repairs half-written ones. The caller must release the
+   * entries that turn out to belong to no container.
+   */
   async adopt(): Promise<readonly Slot[]> {
     const maps = this.#maps;
     const [containers, cgroups, namespaces] = await Promise.all([
@@ -87,8 +107,9 @@ export class ContainerSlots {
   }
 
   /**
-   * Binds a cgroup, atomically replacing any previous slot, which the caller then releases. Throws a {@link
-   * SlotsExhaustedError}, a NativeError, or an Error if neither cgroup nor mount namespace is known.
+   * Writes the map entries of a container. They atomically replace any previous entries of its cgroup, which the caller
+   * must then release. Throws a {@link SlotsExhaustedError} if the map is full, a NativeError if a write fails, and an
+   * Error if neither the cgroup nor the mount namespace is known.
    */
   bind(wanted: WantedSlot): Slot {
     if (wanted.cgroupId === 0n && !this.#isOwnNamespace(wanted.mountNamespace))
@@ -105,7 +126,8 @@ export class ContainerSlots {
       for (const each of slotsOf(slot))
         this.#maps.containerCounters.update(u32(each.slot), new Uint8Array(CONTAINER_COUNTERS_LAYOUT.size));
       this.#writeFurther(slot);
-      // Write the cgroup id last: the program uses the slot as soon as the id matches.
+      // Write the entry without its cgroup ID first, and add the ID last. The eBPF program uses an entry as soon as its
+      // ID matches.
       this.#writeFirst(slot, 0n);
       for (const { map, key, value } of this.#indexesOf(slot)) {
         const previous = map.lookup(key);
@@ -123,8 +145,9 @@ export class ContainerSlots {
   }
 
   /**
-   * Writes the container's mounts of the volumes that init containers fill. The entry belongs to its mount namespace, and
-   * so stays when the container gets another slot, or when this agent knows less than the previous one. Throws a NativeError.
+   * Tells the kernel which of a container's mounts are volumes that init containers fill, as `initFiles: Allow` needs
+   * it. The map entry is keyed by the mount namespace. It therefore stays when the container is bound again, or when
+   * this agent knows less than the previous one. Throws a NativeError if the write fails.
    */
   writeInitVolumes({
     pid,
@@ -134,27 +157,32 @@ export class ContainerSlots {
   }: Pick<ContainerFacts, 'pid' | 'mountNamespace' | 'podUid' | 'initTimes'>): void {
     if (initTimes === undefined || !this.#isOwnNamespace(mountNamespace)) return;
     const mounts = findInitMounts(readMounts(pid) ?? [], podUid, initTimes);
-    // Read last, to show that the process was still in the container's namespace.
+    // Read the namespace's serial number after the mounts. That proves that the process was still in the container's
+    // mount namespace when the mounts were read.
     const serial = mounts.size === 0 ? 0 : (this.#parts.probe?.namespaceSerial(pid, mountNamespace) ?? 0);
     if (serial !== 0)
       this.#maps.initVolumes.update(u32(mountNamespace), encodeInitVolumes(serial, mounts, initTimes));
   }
 
   /**
-   * Removes the entries that still point to the slot. After a grace period it calls `onReleased` and resolves. Throws a
-   * NativeError at once if the slot may still be in force; {@link finishReleases} then tries again.
+   * Takes a container's map entries out of force. When no exec can still be reading them, it calls `onReleased` and
+   * resolves. Throws a NativeError at once if the entries may still be in force, and {@link finishReleases} then tries
+   * again.
    */
   release(slot: Slot, onReleased: () => void = () => undefined): Promise<void> {
     this.#unreleased.set(slot, onReleased);
     return this.finishReleases(slot.cgroupId);
   }
 
-  /** Repeats the releases that have failed, of one cgroup or of all. Throws like {@link release}. */
+  /**
+   * Carries out the pending releases, including those that failed before. With `cgroupId`, it handles only that cgroup.
+   * Throws a NativeError if a write fails.
+   */
   finishReleases(cgroupId?: bigint): Promise<void> {
     const started: Promise<void>[] = [];
     for (const [slot, onReleased] of this.#unreleased) {
       if (cgroupId !== undefined && slot.cgroupId !== cgroupId) continue;
-      // Keep the other fields for programs that have already found the slot.
+      // Clear only the cgroup ID. An exec that has already found this entry still reads its other fields.
       this.#writeFirst(slot, 0n);
       for (const { map, key, value } of this.#indexesOf(slot)) if (map.holds(key, value)) map.delete(key);
       this.#unreleased.delete(slot);
@@ -176,14 +204,17 @@ export class ContainerSlots {
     await Promise.allSettled(this.#releasing);
   }
 
-  /** Whether the slot's map entries are unchanged. */
+  /** Whether the BPF maps still hold exactly what the agent wrote for this container. */
   holds(slot: Slot): boolean {
     const entries = this.#expectedEntries.get(slot) ?? this.#entriesOf(slot);
     this.#expectedEntries.set(slot, entries);
     return entries.every(({ map, key, value }) => map.holds(key, value));
   }
 
-  /** Whether the slot is no longer in force, and has not been used again. New maps begin with the same generations. */
+  /**
+   * Whether a map entry is no longer in force, and has not been used for another container since. The process and the
+   * mount namespace are compared too, because generations begin again when the maps are created anew.
+   */
   isReleased(slot: Pick<Slot, 'slot' | 'generation' | 'initPid' | 'mountNamespace'>): boolean {
     const found = readSlot(this.#maps, slot.slot);
     const isSame =
@@ -193,7 +224,7 @@ export class ContainerSlots {
     return isSame && found.cgroupId === 0n;
   }
 
-  /** Removes entries that belong to no slot in use, and returns their number. */
+  /** Removes the entries of the `cgroups` map that point to an unused index, and returns their number. */
   async removeStrays(): Promise<number> {
     const { cgroups } = this.#maps;
     await this.finishReleases();
@@ -205,7 +236,10 @@ export class ContainerSlots {
     return removed;
   }
 
-  /** The slots that an index points to, by number. Only a refused container can do without a cgroup. */
+  /**
+   * Returns the entries of the `containers` map that the eBPF program can reach, by index. It reaches them through the
+   * `cgroups` map. Only a refused container can be reached through its mount namespace alone.
+   */
   #findInForce(
     written: ReadonlyMap<number, Slot>,
     cgroups: MapEntries,
@@ -226,7 +260,10 @@ export class ContainerSlots {
     return inForce;
   }
 
-  /** An agent that is killed during a bind or a release leaves inconsistent maps. `cgroups` is authoritative. */
+  /**
+   * Repairs the inconsistent maps that an agent leaves if it is killed in the middle of a write. Where the maps
+   * disagree, the `cgroups` map is taken to be right.
+   */
   #repairMaps(
     written: ReadonlyMap<number, Slot>,
     adopted: ReadonlyMap<number, Slot>,
@@ -250,14 +287,17 @@ export class ContainerSlots {
 
   #allocate(cgroupId: bigint): Pick<Slot, 'slot' | 'generation'> {
     const slot = this.#findFree(cgroupId);
-    // The generation has 32 bits, and skips 0.
+    // The generation wraps around after 32 bits, and skips the value 0.
     const generation = ((this.#generations.get(slot) ?? 0) + 1) >>> 0 || 1;
     this.#taken.add(slot);
     this.#generations.set(slot, generation);
     return { slot, generation };
   }
 
-  /** Prefers the slot of the cgroup id's low bits, which the program tries first (bpf/cgroup.h). */
+  /**
+   * Returns a free index of the `containers` map. It prefers the index that equals the low bits of the cgroup ID,
+   * because the eBPF program tries that index first (bpf/cgroup.h).
+   */
   #findFree(cgroupId: bigint): number {
     const lastSlot = this.#mapSize - 1;
     const preferred = Number(cgroupId & BigInt(lastSlot));
@@ -269,13 +309,15 @@ export class ContainerSlots {
     throw new SlotsExhaustedError(lastSlot);
   }
 
-  /** Writes the first slot, which the program finds. */
+  /**
+   * Writes the entry of a container's first policy. The eBPF program finds that entry, and follows it to the others.
+   */
   #writeFirst(slot: Slot, cgroupId: bigint): void {
     const [{ key, container }] = encodeSlot({ ...slot, cgroupId });
     this.#maps.containers.update(key, container);
   }
 
-  /** Writes everything that the first slot refers to. */
+  /** Writes the entries of a container's further policies, and the links that lead to them from the first entry. */
   #writeFurther(slot: Slot): void {
     const [first, ...further] = encodeSlot(slot);
     for (const { key, container, extension } of further) {
@@ -289,7 +331,10 @@ export class ContainerSlots {
     return mountNamespace !== 0 && mountNamespace !== this.#parts.hostMountNamespace;
   }
 
-  /** The entries that lead the program to a slot, in the order in which they are written. */
+  /**
+   * Returns the entries of the mount namespace map and the cgroup map that point to a container, in the order of
+   * writing.
+   */
   #indexesOf({ slot, cgroupId, mountNamespace }: Slot): readonly MapEntry[] {
     const indexes: MapEntry[] = [];
     if (this.#isOwnNamespace(mountNamespace))
@@ -298,7 +343,7 @@ export class ContainerSlots {
     return indexes;
   }
 
-  /** The entries by which the program finds and checks a container. */
+  /** Returns the encoded map entries through which the eBPF program finds and checks a container. */
   #entriesOf(slot: Slot): readonly MapEntry[] {
     const entries: MapEntry[] = [];
     for (const { key, container, extension } of encodeSlot(slot)) {
@@ -307,7 +352,8 @@ export class ContainerSlots {
         { map: this.#maps.containerExtensions, key, value: extension },
       );
     }
-    // The index of the mount namespace counts only for a container without a cgroup.
+    // Compare only the entry in the cgroup map. The one in the mount namespace map counts only if the cgroup is
+    // unknown.
     const index = this.#indexesOf(slot).at(-1);
     if (index !== undefined) entries.push(index);
     return entries;
@@ -318,17 +364,21 @@ export class ContainerSlots {
     await this.#parts.grace.passed();
     for (let i = 0; i < SCRATCHES_PER_CONTAINER; i++) {
       const id = slot.slot * SCRATCHES_PER_CONTAINER + i;
-      // A second buffer has the complement of the first one's id.
+      // The eBPF program allocates these buffers in pairs. The ID of the second is the bitwise complement of the first
+      // one's.
       for (const each of [id, ~id >>> 0]) maps.spareScratches.delete(u32(each));
     }
-    // A container that was bound again keeps the entries of its mount namespace.
+    // If the container was bound again, its mount namespace is still in use, and the data of that namespace must stay.
     const namespace = u32(slot.mountNamespace);
     if (maps.mountNamespaces.lookup(namespace) === undefined)
       for (const map of [maps.enteringMarks, maps.initVolumes]) map.delete(namespace);
     for (const each of slotsOf(slot)) this.#taken.delete(each.slot);
   }
 
-  /** Reads from the container's first process what its current slot does not hold yet. */
+  /**
+   * Returns the facts about a container's mounts and root file system. Facts that the kernel already holds for the
+   * container are kept, and the rest is read from the container's first process.
+   */
   #identify(wanted: WantedSlot): SlotIdentity {
     const { probe } = this.#parts;
     const { initPid, mountNamespace } = wanted;
@@ -336,14 +386,18 @@ export class ContainerSlots {
     if (known.writableMounts !== undefined) return known;
     const rootDevice = known.rootDevice || (probe?.rootDevice(initPid) ?? 0);
     const mounts = rootDevice === 0 ? undefined : probe?.mountFacts(initPid, rootDevice);
-    // Read last, to show that the process was still in the container's namespace.
+    // Read the namespace's serial number after the other facts. That proves that the process was still in the
+    // container's mount namespace when they were read.
     const namespaceSerial = probe?.namespaceSerial(initPid, mountNamespace) ?? 0;
     const isOtherNamespace = known.namespaceSerial !== 0 && known.namespaceSerial !== namespaceSerial;
     if (namespaceSerial === 0 || isOtherNamespace) return known;
     return { namespaceSerial, rootDevice, ...mounts };
   }
 
-  /** A bound container keeps what is known: its first process may have changed its mount namespace or its root since. */
+  /**
+   * Returns the facts about mounts and root file system that the maps already hold for a container. They are better
+   * than new readings, because the first process may have changed its mount namespace or its root since.
+   */
   #identityInKernel({ cgroupId, initPid, mountNamespace }: WantedSlot): SlotIdentity {
     const index = this.#maps.cgroups.lookup(u64(cgroupId));
     const bound = index && readSlot(this.#maps, readU32(index));

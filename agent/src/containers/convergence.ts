@@ -1,5 +1,6 @@
-// Brings one container to the policies that it should have: locate it, choose its rules, write its slots, and report
-// what has changed. The binder calls this for every event of a container, and again until nothing differs.
+// Binds one container to the policies that it should have. It finds the container's cgroup, looks up the rules of its
+// policies, writes the BPF maps, and reports what has changed. The binder calls this whenever something about a
+// container may have changed, and again after a failure.
 import { describeError, toError } from '@runtime-enforcer/api/base/errors';
 import {
   isOwnRole,
@@ -26,31 +27,39 @@ import { isProcessPresent, NotEnforceableError } from './sandboxed-runtime.ts';
 import type { Slot } from './slot-entry.ts';
 
 export interface ConvergenceParts extends BindingTableParts {
-  /** Cgroups that the previous agent had bound. Their containers do not count as bound late. */
+  /**
+   * The cgroups that the previous agent had bound. Their containers have been checked, so they do not count as bound
+   * late.
+   */
   readonly boundBefore?: ReadonlyMap<bigint, PreviousCgroupState>;
 }
 
-/** A container is `created` if it has a process, which has not started its entrypoint. */
+/**
+ * How far a container has got. It is `starting` during the runtime's StartContainer call, and `created` if the runtime
+ * lists it with a process that has not executed the entrypoint yet.
+ */
 export type Phase = 'starting' | 'created' | 'running';
 
-/** Where a container runs. */
+/** The result of looking for a container's cgroup and first process. */
 type Location =
   | { readonly kind: 'found'; readonly facts: ContainerFacts }
-  /** It needs no binding. */
+  /** The container needs no binding, for example because no policy can apply to it. */
   | { readonly kind: 'ignored' }
-  /** It runs on a separate kernel. */
+  /** The container runs on a separate kernel, as with gVisor or Kata. */
   | { readonly kind: 'sandboxed'; readonly problem: string }
   | { readonly kind: 'failed'; readonly error: Error };
 
-/** What one attempt has done to a container. */
+/** Describes what one attempt to bind a container has changed. */
 interface Change {
   readonly phase: Phase;
-  /** Its state when the attempt began. */
+  /** The container's state when the attempt began, or undefined if the container was unknown. */
   readonly initialState: ContainerState | undefined;
-  /** The container just before the write. It may have inherited a slot since the attempt began. */
+  /**
+   * The container just before the maps were written. By then it may have taken over the entries of the previous agent.
+   */
   readonly replaced: TrackedContainer | undefined;
   readonly written: TrackedContainer;
-  /** Its map entries had been changed by something else. */
+  /** Whether something other than the agent had changed the container's map entries. */
   readonly wasDamaged: boolean;
   readonly hasFailed: boolean;
   readonly errors: readonly Error[];
@@ -65,7 +74,9 @@ interface Collaborators {
 
 export class Convergence {
   readonly #parts: ConvergenceParts & Collaborators;
-  /** The slots of containers that this agent bound before they ran, and has not reported as late since. */
+  /**
+   * The map entries of the containers that this agent bound before they ran, and has not reported as bound late since.
+   */
   readonly #timelySlots = new WeakSet<Slot>();
 
   constructor(parts: ConvergenceParts, collaborators: Collaborators) {
@@ -73,9 +84,11 @@ export class Convergence {
   }
 
   /**
-   * Compares the policies that a container should have with those that the kernel holds, writes the difference, and adds
-   * it to the report. Returns the failure, or else an error for each policy that is not loaded, or that protects and cannot
-   * be enforced. The container is `isPending` if another call may succeed. If `started` has aborted, the call writes nothing.
+   * Compares the policies that a container should have with those that the kernel holds, writes the difference, and
+   * adds the change to `report`. If `started` has aborted, it writes nothing.
+   *
+   * If binding fails, it returns that error. Otherwise it returns one error for each policy that is not loaded, or that
+   * is in protect mode and cannot be enforced. The container gets `isPending` if another call may succeed.
    */
   async converge(
     reported: ContainerFacts,
@@ -86,7 +99,8 @@ export class Convergence {
     const { bindings, slots, table, implicit } = this.#parts;
     const { containerId, containerName, podName, namespace } = reported;
     const initial = bindings.get(containerId);
-    // A scan may lack the image that the runtime has reported, and exceptions depend on it.
+    // A container that was found by scanning the cgroups may have no image. Keep the image that is already known,
+    // because exceptions depend on it.
     const facts = { ...reported, image: reported.image || (initial?.facts.image ?? '') };
     const wasDamaged = initial?.slot !== undefined && !slots.holds(initial.slot);
 
@@ -133,7 +147,8 @@ export class Convergence {
       if (known !== undefined && isSandboxed(known))
         return { kind: 'sandboxed', problem: known.problem ?? '' };
       if (known !== undefined && (known.facts.cgroupId !== 0n || known.slot !== undefined)) {
-        // Its place stays. Its labels may change, because a scan takes them from the API server and not from the runtime.
+        // The container was located before, and its cgroup and process stay the same. Its labels can differ, because
+        // after a scan of the cgroups they come from the API server and not from the runtime.
         const { labels, workload, image, initTimes } = facts;
         const { credentials } = known.facts.credentials === 'unknown' ? facts : known.facts;
         return { kind: 'found', facts: { ...known.facts, labels, workload, image, initTimes, credentials } };
@@ -147,7 +162,10 @@ export class Convergence {
     }
   }
 
-  /** Returns the failure, if any. */
+  /**
+   * Records the container with its policies, and writes the BPF maps. Returns the error if that fails, and does not
+   * throw.
+   */
   #write(facts: ContainerFacts, location: Location, policies: readonly ChosenPolicy[]): Error | undefined {
     const { bindings, learning, boundBefore } = this.#parts;
     const recordFailure = (error: unknown): void => {
@@ -160,7 +178,7 @@ export class Convergence {
       });
     };
     if (location.kind === 'failed') {
-      // A container that cannot be located has usually ended.
+      // A container that cannot be found has usually just ended. Record the failure only if its process still exists.
       if (isProcessPresent(facts.pid)) recordFailure(location.error);
       return location.error;
     }
@@ -201,7 +219,7 @@ export class Convergence {
   }
 }
 
-/** A state is reported when the container enters it, and not at each retry. */
+/** Adds a container's problems to the report. A problem is added only when it begins, and not again at each retry. */
 function reportProblems(report: ReconcileReport, change: Change): void {
   const { state, container } = change.written;
   if (change.wasDamaged && !change.hasFailed) report.repaired.push(container);
@@ -211,7 +229,7 @@ function reportProblems(report: ReconcileReport, change: Change): void {
   if (state === 'waiting' && error !== undefined) report.waiting.push({ container, error });
 }
 
-/** An error for each policy that is not loaded, or that protects and cannot be enforced. */
+/** Returns one error for each policy that is not loaded, or that is in protect mode and cannot be enforced. */
 function findErrors(
   policies: readonly ChosenPolicy[],
   location: Location,
@@ -231,7 +249,10 @@ function findErrors(
   return errors;
 }
 
-/** Whether the policy checks the container only from now on, so that its running programs must be compared with it. */
+/**
+ * Whether the policy checks the container only from now on. The programs that already run must then be compared with
+ * it.
+ */
 function isLate(policy: ContainerPolicy, replaced: TrackedContainer | undefined): boolean {
   if (policy.slot === 0) return false;
   if (replaced === undefined) return true;
@@ -240,6 +261,7 @@ function isLate(policy: ContainerPolicy, replaced: TrackedContainer | undefined)
     (each) => each.key === policy.key || (isOwnRole(each.role) && isSameLevel(each, policy)),
   );
   if (wasEnforced || replaced.state === 'refused') return false;
-  // A named policy that begins to cover the container is compared with its previous version instead.
+  // If an edit of the pod's named policy adds rules for this container, that is no late binding. The running programs
+  // are then compared with both versions of the policy instead.
   return policy.role !== 'named' || replaced.policies.some(({ key }) => key === policy.key);
 }

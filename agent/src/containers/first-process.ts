@@ -1,3 +1,5 @@
+// Finds the first process of a container through its cgroup and /proc, and reads when that process started.
+
 import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { readdirSync, readFileSync, readlinkSync, statSync } from 'node:fs';
 import { uptime } from 'node:os';
@@ -6,31 +8,36 @@ import type { Slot } from './slot-entry.ts';
 import { isProcessPresent } from './sandboxed-runtime.ts';
 import { isGone, PF_FORKNOEXEC, processesBelow } from './running-programs.ts';
 
-/** Search limit for the first process. crun with the systemd driver creates one child cgroup. */
+/**
+ * The largest number of cgroups that are searched for a container's first process. Child cgroups must be searched too,
+ * because crun creates one with the systemd driver.
+ */
 const STARTING_CGROUPS_MAX = 16;
-/** The unit of times in /proc, and the longest step of the clock by which the kernel dates files. */
+/**
+ * The length of a clock tick. It is the unit of times in /proc, and the coarsest step in which the kernel dates files.
+ */
 const TICK_MS = 10;
 /** The index of `starttime` among the fields of /proc/PID/stat that follow the task's name. */
 const START_TIME_FIELD = 19;
 
-/** Likewise, the index of `flags`. */
+/** The index of `flags` among the fields of /proc/PID/stat that follow the task's name. */
 const FLAGS_FIELD = 6;
 
 /** The first process of a container, in the host's pid namespace. */
 export interface ContainerProcess {
-  /** 0: not known. */
+  /** The process ID, or 0 if it is not known. */
   readonly pid: number;
-  /** Inode number of its mount namespace; 0: not known. */
+  /** The inode number of the process's mount namespace, or 0 if it is not known. */
   readonly mountNamespace: number;
   /** Whether this agent runs in the container. */
   readonly isAgent: boolean;
 }
 
 /**
- * Finds the first process of a starting container in its cgroup or below, or throws. Reads cgroup.procs, because
- * /proc/PID/cgroup depends on the reader's namespace. Synchronous: the runtime is waiting, and the thread pool
- * takes ten times as long for these in-memory files.
- * @param pid 0 if the runtime does not report it
+ * Finds the first process of a starting container in its cgroup or a child cgroup, and throws if it is not there. It
+ * reads `cgroup.procs`, because /proc/PID/cgroup depends on the reader's cgroup namespace. It is synchronous because
+ * the runtime is waiting, and asynchronous reads of these in-memory files take ten times as long.
+ * @param pid the process that the runtime reports, or 0 if it reports none
  */
 export function findStartingProcess(directory: string, pid: number): ContainerProcess {
   const pids = startingProcesses(directory, pid);
@@ -49,14 +56,17 @@ export function findStartingProcess(directory: string, pid: number): ContainerPr
   return { pid: first, mountNamespace: statSync(`/proc/${first}/ns/mnt`).ino, isAgent: false };
 }
 
-/** Finds the first process of a running container; pid 0 if it has ended. Rejects if the cgroup is unreadable. */
+/**
+ * Finds the first process of a running container. The result has the `pid` 0 if that process has ended. Rejects if the
+ * cgroup cannot be read.
+ */
 export async function findRunningProcess(directory: string, pid: number): Promise<ContainerProcess> {
   const { pids } = await processesBelow(directory);
   const mountNamespace = pids.has(pid) ? findMountNamespace(pid) : 0;
   return { pid: mountNamespace === 0 ? 0 : pid, mountNamespace, isAgent: pids.has(process.pid) };
 }
 
-/** Returns 0 if the process has ended. Synchronous, because /proc is in memory. */
+/** Returns the inode number of a process's mount namespace, or 0 if the process has ended. */
 function findMountNamespace(pid: number): number {
   try {
     return statSync(`/proc/${pid}/ns/mnt`).ino;
@@ -75,7 +85,7 @@ export function hasNoStartingProcess(directory: string, pid: number): boolean {
   }
 }
 
-/** Whether the process still runs in that mount namespace. Synchronous, because /proc is in memory. */
+/** Whether the process `initPid` still exists and is in this mount namespace, so that its ID has not been reused. */
 export function isFirstProcessOf({
   initPid,
   mountNamespace,
@@ -89,8 +99,9 @@ export function isFirstProcessOf({
 }
 
 /**
- * A time before the date of every file that a container has written, in milliseconds since 1970: when the runtime created
- * its first process. Without that process, it is a moment ago, which holds for a container that has not started yet.
+ * Returns a time, in milliseconds since 1970, that is earlier than the date of every file that a container has written.
+ * This is the start of the container's first process. If that process is not found, it is a moment ago, which is right
+ * for a container that has not started yet.
  */
 export function readStartTime(pid: number): number {
   const latestMs = Date.now() - 2 * TICK_MS;
@@ -98,13 +109,15 @@ export function readStartTime(pid: number): number {
 }
 
 export interface ProcessStart {
-  /** Milliseconds since 1970, up to two ticks too early. */
+  /** When the process started, in milliseconds since 1970. The value can be up to two clock ticks (20 ms) too early. */
   readonly startedMs: number;
-  /** False while a container's first process is still the runtime's, which waits to execute the entrypoint. */
+  /** Whether the process has made an exec. A container's first process has not while it waits to run the entrypoint. */
   readonly hasExecuted: boolean;
 }
 
-/** Undefined if the process has ended. Synchronous, because /proc is in memory. */
+/**
+ * Reads from /proc when a process started, and whether it has made an exec. Returns undefined if the process has ended.
+ */
 export function readProcessStart(pid: number): ProcessStart | undefined {
   const nowMs = Date.now();
   try {
@@ -120,24 +133,29 @@ export function readProcessStart(pid: number): ProcessStart | undefined {
 }
 
 /**
- * As {@link readStartTime}, for a container that already runs. If the clock has been set back since then, that time is
- * too early by as much. The container's root directory keeps the date of its creation, by the clock that dated the files.
+ * Like {@link readStartTime}, but for a container that has been running for some time. If the clock was set back in the
+ * meantime, the computed start is too early by that amount. So this also uses the creation time of the container's root
+ * directory, which comes from the same clock as the dates of its files.
  */
 export function readPastStartTime(pid: number): number {
   const startedMs = readStartTime(pid);
-  // After a chroot, the directory can be one that the container has made.
+  // Trust the root directory only if it is the root of an overlay mount. After a chroot, it can be a directory that the
+  // container has created itself.
   const root = readMounts(pid)?.find(({ mountPoint }) => mountPoint === '/');
   if (root?.type !== 'overlay' || root.root !== '/') return startedMs;
   try {
     const createdMs = Math.floor(statSync(`/proc/${pid}/root/`).birthtimeMs);
-    // The container's next files must be later than the result.
+    // Ignore a creation time that is not in the past, because files that the container writes next must be later than
+    // the result.
     return createdMs < Date.now() - 2 * TICK_MS ? Math.max(startedMs, createdMs) : startedMs;
   } catch {
     return startedMs;
   }
 }
 
-/** The processes of a cgroup and of those below it, until `wanted` is among them. */
+/**
+ * Lists the processes of a cgroup and of its descendants. The search ends early once it has found the process `wanted`.
+ */
 function startingProcesses(root: string, wanted: number): readonly number[] {
   const pids: number[] = [];
   const directories = [root];

@@ -1,5 +1,5 @@
-// The slots that the previous agent bound. Each stays in force until its container claims it, or until its processes
-// have ended.
+// Manages the entries that the previous agent left in the `containers` BPF map. Each entry stays in force until this
+// agent has found its container and taken the entry over, or until the container's processes have ended.
 
 import { IMPLICIT_ROLES, type PolicyRole } from '@runtime-enforcer/api/policy/applied-policies';
 import { toPolicyKey, type PolicyKey } from '@runtime-enforcer/api/resources/policy-key';
@@ -18,12 +18,12 @@ export class InheritedSlots {
   readonly #parts: InheritedSlotsParts;
   readonly #bindings: BindingTable;
   readonly #implicit: ImplicitPolicies;
-  /** By {@link keyOf}. */
+  /** The previous agent's map entries that no container has taken over yet, by {@link keyOf}. */
   readonly #unclaimed = new Map<bigint, Slot>();
-  /** By policy ID, the number of slots that the previous agent left with it. */
+  /** For each policy ID, the number of the previous agent's map entries that use it. */
   readonly #slotCounts = new Map<number, number>();
   #loading: Promise<void> | undefined;
-  /** Nothing is left of the previous agent's slots and policy IDs. */
+  /** Whether all map entries and policy IDs of the previous agent have been taken over or released. */
   #isFinished = false;
 
   constructor(parts: InheritedSlotsParts, bindings: BindingTable, implicit: ImplicitPolicies) {
@@ -32,23 +32,32 @@ export class InheritedSlots {
     this.#implicit = implicit;
   }
 
-  /** Reads the BPF maps until that has succeeded once. Must have resolved before a slot is bound or taken over. */
+  /**
+   * Reads the previous agent's entries from the BPF maps, unless that has already succeeded. It must have resolved
+   * before any container is bound.
+   */
   load(): Promise<void> {
     this.#loading ??= this.#adopt();
     return this.#loading;
   }
 
-  /** Whether a container may have a slot although no policy applies to it: its policy was deleted while no agent ran. */
+  /**
+   * Whether entries of the previous agent are still unclaimed although all policies are known. That happens if a
+   * container's policy was deleted while no agent ran.
+   */
   hasOrphans(): boolean {
     return this.#unclaimed.size > 0 && this.#parts.table.isComplete();
   }
 
-  /** Records the container in the slot that the previous agent gave it, if any. Returns the container as it is then. */
+  /**
+   * Takes over the map entries that the previous agent wrote for this container, if there are any. Returns the
+   * container's facts, which for a refused container get the process and the mount namespace from those entries.
+   */
   takeOver(found: ContainerFacts): ContainerFacts {
     const key = keyOf(found.cgroupId, found.pid);
     const slot = this.#unclaimed.get(key);
     if (slot === undefined) return found;
-    // The pid may belong to another process by now.
+    // An entry without a cgroup was found only by its process ID, which may belong to another process by now.
     if (slot.cgroupId === 0n && !isFirstProcessOf(slot)) return found;
     this.#unclaimed.delete(key);
     const isRefused = slot.policyId === REFUSED_POLICY_ID;
@@ -59,7 +68,10 @@ export class InheritedSlots {
     return facts;
   }
 
-  /** Releases the unclaimed slots that have no process left, and the policy IDs that no slot uses. Returns the number of slots. */
+  /**
+   * Releases the previous agent's unclaimed map entries whose containers have ended, and then the policy IDs that no
+   * entry uses any more. Returns the number of those containers.
+   */
   async releaseEnded(): Promise<number> {
     const { native, tree, slots, table } = this.#parts;
     if (this.#isFinished) return 0;
@@ -75,12 +87,14 @@ export class InheritedSlots {
       }),
     );
 
-    // A container that still waits for its rules may be using inherited policy IDs.
+    // Keep the policy IDs of containers that still wait for a policy, because they may be using the previous agent's
+    // rules.
     const kept = [...this.#unclaimed.values()];
     for (const { slot, state, isPending } of this.#bindings.all()) {
       if (slot !== undefined && (isPending === true || state === 'waiting')) kept.push(slot);
     }
-    // An exec in flight still reads the word of the slot that its container has just left.
+    // Wait for the execs that are in progress. They can still reach a policy ID through a map entry that was just
+    // released.
     await slots.settled();
     await table.dropInherited(new Set(kept.flatMap(slotsOf).map(({ policyId }) => policyId)));
     this.#isFinished = kept.length === 0;
@@ -116,7 +130,10 @@ export class InheritedSlots {
     return rule === undefined ? { role, key } : { role, key, rule };
   }
 
-  /** The maps hold no names: the pod's label or the slot's role identifies the policy. */
+  /**
+   * Returns the policy that a map entry of the previous agent stands for. The maps hold no names, so the policy is
+   * derived from the pod's label, or from the role in the entry, such as "default of the namespace".
+   */
   #policyInRole(found: ContainerFacts, role: PolicyRole): PolicyKey | undefined {
     if (role === 'named') return namedPolicy(found);
     const selected = this.#implicit.of(found.namespace)[IMPLICIT_ROLES[role]];
@@ -124,7 +141,10 @@ export class InheritedSlots {
   }
 }
 
-/** The cgroup id. A refused container whose cgroup is unknown has the negated pid of its first process instead. */
+/**
+ * Returns the key by which a container is matched with an entry of the previous agent: its cgroup ID. For a refused
+ * container whose cgroup is unknown, the key is the negated ID of its first process.
+ */
 function keyOf(cgroupId: bigint, pid: number): bigint {
   return cgroupId === 0n ? -BigInt(pid) : cgroupId;
 }

@@ -1,8 +1,11 @@
-// Binds the containers of the node to their policies. The operations on one container run one after the other, and each
-// calls `Convergence`, which writes what differs.
+// Binds the containers of the node to their policies. The operations on one container run one after the other, and use
+// `Convergence` to write to the BPF maps what differs.
 //
-// A container has four forms. `ContainerFacts` is what the runtime and the node show of it. `TrackedContainer` adds its
-// binding and its `Slot`, the entries in the BPF maps. `BoundContainer` is what the rest of the agent sees.
+// Four types describe a container:
+// - `ContainerFacts` is what the runtime and the node show of the container.
+// - `Slot` is the container's entries in the BPF maps.
+// - `TrackedContainer` joins these two with the container's state and policies.
+// - `BoundContainer` is what the rest of the agent sees.
 
 import { setImmediate as turn } from 'node:timers/promises';
 import { createPacer } from '@runtime-enforcer/rpc/pacer';
@@ -38,7 +41,10 @@ import { createImplicitPolicies } from './policy-choice.ts';
 import { readRunningPrograms, type RunningPrograms } from './running-programs.ts';
 import type { SandboxedRuntimeError } from './sandboxed-runtime.ts';
 
-/** Longer than a slice of background work, because the runtime waits until running containers are bound. */
+/**
+ * How long the agent binds running containers before it yields to the event loop. This is longer than for background
+ * work, because the runtime waits until these containers are bound.
+ */
 const BINDING_SLICE_MS = 25;
 
 interface KernelBinderParts extends ConvergenceParts, LocatorParts {
@@ -53,7 +59,7 @@ export class KernelBinder implements ContainerBinder {
   readonly #inherited: InheritedSlots;
   readonly #locator: ContainerLocator;
   readonly #convergence: Convergence;
-  /** By container id, the latest operation that has not ended. */
+  /** For each container ID, the latest operation on that container, as long as it has not ended. */
   readonly #operations = new Map<string, Promise<unknown>>();
   #identify: ((container: IdentifiedContainer) => ContainerIdentity) | undefined;
 
@@ -88,7 +94,8 @@ export class KernelBinder implements ContainerBinder {
   async refuse(pod: NriPodSandbox, container: NriContainer): Promise<boolean> {
     const { countFailure, log } = this.#parts;
     const located = await this.#locator.locateRefused(describeContainer(pod, container));
-    // The process may have ended, and its pid may now belong to another container.
+    // The refused process may have ended, and its ID may now belong to another container. In that case its mount
+    // namespace must not be used, or the other container's execs would be denied.
     const isReused = this.#bindings
       .all()
       .some(
@@ -164,8 +171,9 @@ export class KernelBinder implements ContainerBinder {
     let removed = 0;
     for (const containerId of knownIds) {
       const container = reported.get(containerId);
-      // Runtimes leave out containers whose state they do not know. A container that is listed as created may have
-      // started, and been bound or refused, since the runtime made its list.
+      // The runtime's list does not always show whether a container has ended, so look at the processes in two cases.
+      // Runtimes leave out containers whose state they do not know. And a container that is listed as created may have
+      // started, and been bound or refused, since the list was made.
       const isUncertain = container === undefined || (container.state === 'created' && container.pid === 0);
       const hasEnded = isUncertain
         ? await this.hasEnded(containerId).catch(() => false)
@@ -283,7 +291,10 @@ export class KernelBinder implements ContainerBinder {
     return this.implicit.keys(facts.namespace).length > 0 || this.#mayHaveOrphanedSlot(facts);
   }
 
-  /** A container that was ignored is located after all if an unclaimed slot of the previous agent may be its own. */
+  /**
+   * Whether a container that was ignored so far may own a map entry that the previous agent left. The agent must then
+   * look up the container's cgroup after all.
+   */
   #mayHaveOrphanedSlot({ containerId }: ContainerFacts): boolean {
     return this.#inherited.hasOrphans() && this.#bindings.get(containerId)?.facts.cgroupId === 0n;
   }
@@ -291,7 +302,7 @@ export class KernelBinder implements ContainerBinder {
   #needsRepair({ facts, slot, policies, isPending }: TrackedContainer): boolean {
     const differsFromKernel =
       slot === undefined ? this.#mayHaveOrphanedSlot(facts) : !this.#parts.slots.holds(slot);
-    // An exception applies again if the clock is set back to before its end.
+    // Rules can become outdated without an edit. For example, an exception applies again if the clock is set back.
     const hasStaleRule = policies.some(({ rule }) => rule?.stale === true);
     return isPending === true || differsFromKernel || hasStaleRule;
   }
@@ -316,14 +327,14 @@ export class KernelBinder implements ContainerBinder {
   }
 }
 
-/** Whether the container is bound to the policy, or its pod names the policy and the container is not ignored. */
+/** Whether the container is bound to this policy, or its pod names the policy. Ignored containers do not count. */
 function refersTo({ facts, policies, slot }: TrackedContainer, key: string): boolean {
   if (policies.some((each) => each.key === key)) return true;
   const isIgnored = facts.cgroupId === 0n && policies.length === 0 && slot === undefined;
   return !isIgnored && namedPolicy(facts) === key;
 }
 
-/** A created container without a process is bound at StartContainer. */
+/** Whether a listed container must be bound now. One that is created but has no process yet is bound at its start. */
 function isPresent({ state, pid }: NriContainer): boolean {
   return state !== 'stopped' && !(state === 'created' && pid === 0);
 }

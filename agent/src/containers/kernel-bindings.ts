@@ -7,11 +7,11 @@ import { readModeInForce } from '../policies/policy-words.ts';
 import { presentCgroupId, type CgroupTree } from './cgroup-tree.ts';
 import { readSlots, REFUSED_POLICY_ID } from './slot-entry.ts';
 
-/** Reads the current state of the kernel. */
+/** Reads what the kernel really holds for the containers, as opposed to what the agent believes that it wrote. */
 export interface KernelReadings {
-  /** Sorted by cgroup id and slot. */
+  /** Returns the containers in the BPF maps, sorted by cgroup ID and then by the index of their map entry. */
   bindings(): Promise<readonly ReportedBinding[]>;
-  /** The current id of a container's cgroup; 0 if it does not exist. */
+  /** Returns the ID of the cgroup that is now at the container's cgroup path, or 0 if there is none. */
   presentCgroupId(container: BoundContainer): bigint;
 }
 
@@ -27,7 +27,10 @@ export function createKernelReadings(
   };
 }
 
-/** Reads all bindings from the BPF maps, ordered by cgroup id and slot. Not atomic. Rejects with a NativeError. */
+/**
+ * Reads all containers and their policies from the BPF maps, sorted by cgroup ID and then by the index of their map
+ * entry. The result is not an atomic snapshot. Rejects with a NativeError if a map cannot be read.
+ */
 export async function readKernelBindings(
   maps: KernelMaps,
   hostMountNamespace: number,
@@ -56,14 +59,18 @@ export async function readKernelBindings(
     named.set(readU32(value), readU64(key));
     add(readU64(key), readU32(value), true);
   }
-  // The program tries the slot of the cgroup id's low bits before the index.
+  // Also list the entries that the `cgroups` map does not point to. They can still be in force, because the eBPF
+  // program first tries the index that equals the low bits of the cgroup ID.
   for (const { slot, cgroupId } of slots.values()) {
     if (cgroupId !== 0n && named.get(slot) !== cgroupId) add(cgroupId, slot, false);
   }
   return bindings.sort((one, other) => Number(one.cgroupId - other.cgroupId) || one.slot - other.slot);
 }
 
-/** A zero word means no allow-list. */
+/**
+ * Returns the mode that the kernel applies for a policy ID, or `unknown` if the `policies` map has no rules under that
+ * ID.
+ */
 function modeOf(maps: KernelMaps, policyId: number): ReportedBinding['mode'] {
   if (policyId === REFUSED_POLICY_ID) return 'protect';
   return readModeInForce(maps, policyId) ?? 'unknown';

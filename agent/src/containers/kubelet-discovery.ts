@@ -1,26 +1,34 @@
+// Finds the containers of the node without asking the container runtime: through the cgroups that the kubelet creates,
+// and through the kubelet's links to the container logs, which give the names.
+
 import { readdir, readFile, readlink, stat } from 'node:fs/promises';
 import { basename } from 'node:path';
 import type { Native } from '../kernel/native.ts';
 import { presentCgroupId, type CgroupTree } from './cgroup-tree.ts';
 import { isGone, processesBelow } from './running-programs.ts';
 
-/** Where kubelet links to the log of each container that it has started. */
+/** The directory in which the kubelet creates a link to the log of each container that it has started. */
 export const CONTAINER_LOG_DIRECTORY = '/var/log/containers';
 
-/** Kubelet's cgroup is at level 1, or deeper if the node is a container. */
+/**
+ * How deep the search for the `kubepods` cgroup goes. It lies directly below the root, unless the node is a container.
+ */
 const KUBEPODS_LEVEL_MAX = 4;
-/** kubepods, QoS class, pod. */
+/** The number of cgroup levels down to a pod: `kubepods`, the QoS class, and the pod. */
 const POD_LEVELS_MAX = 3;
 const KUBEPODS = /^(?:.+-)?kubepods(?:\.slice)?$/;
 const POD = /(?:^|-)pod([0-9a-f][0-9a-f_-]*)(?:\.slice)?$/;
-/** `ID`, `crio-ID`, `cri-containerd-ID.scope`, `crio-ID.scope`; CRI-O's monitors have one of their own. */
+/**
+ * Matches the name of a container's cgroup: `ID`, `crio-ID`, `cri-containerd-ID.scope` or `crio-ID.scope`. It excludes
+ * the cgroups of CRI-O's monitor process, conmon.
+ */
 const CONTAINER = /^(?!.*conmon)(?:.*-)?([0-9a-f]{64})(?:\.scope)?$/;
 const ID_LENGTH = 64;
 
-/** Limit of a search for cgroups by id. */
+/** The largest number of cgroups that {@link populatedCgroups} visits. */
 const SEARCHED_MAX = 65_536;
 
-/** Kubelet truncates link names to this length. */
+/** The kubelet truncates the names of its links to container logs to this length. */
 const LINK_NAME_MAX = 255;
 const LINK_SUFFIX = '.log';
 const WHOLE_LINK = /-([0-9a-f]{64})\.log$/;
@@ -28,9 +36,11 @@ const WHOLE_LINK = /-([0-9a-f]{64})\.log$/;
 /** The cgroup of a pod's container or sandbox. */
 export interface PodCgroup {
   readonly containerId: string;
-  /** As the pod's cgroup names it: for a static pod the hash of its file. */
+  /**
+   * The pod's UID as it appears in the name of the pod's cgroup. For a static pod, this is the hash of its manifest.
+   */
   readonly podUid: string;
-  /** Below the root of the tree, beginning with `/`. */
+  /** The path of the cgroup, relative to the root of the tree and beginning with `/`. */
   readonly path: string;
 }
 
@@ -41,7 +51,7 @@ export interface ContainerNames {
   readonly containerName: string;
 }
 
-/** The cgroups of all pods' containers, in the forms of both cgroup drivers. Rejects if the tree cannot be read. */
+/** Lists the cgroups of all containers of all pods, with either cgroup driver. Rejects if the tree cannot be read. */
 export async function listPodCgroups({ root }: Pick<CgroupTree, 'root'>): Promise<readonly PodCgroup[]> {
   const found: PodCgroup[] = [];
   const readPods = async (parent: string, level: number): Promise<void> => {
@@ -51,7 +61,7 @@ export async function listPodCgroups({ root }: Pick<CgroupTree, 'root'>): Promis
         if (level < POD_LEVELS_MAX) await readPods(path, level + 1);
         continue;
       }
-      // No file of a cgroup has such a name, so the entries' types are not needed.
+      // No file in a cgroup has a container ID in its name, so there is no need to check that an entry is a directory.
       for (const name of await readdir(`${root}${path}`).catch(emptyIfMissing)) {
         const containerId = name.length < ID_LENGTH ? undefined : CONTAINER.exec(name)?.[1];
         if (containerId !== undefined) found.push({ containerId, podUid, path: `${path}/${name}` });
@@ -62,7 +72,9 @@ export async function listPodCgroups({ root }: Pick<CgroupTree, 'root'>): Promis
   return found;
 }
 
-/** Returns the shallowest matches only: deeper ones belong to a kubelet inside a container. */
+/**
+ * Finds the `kubepods` cgroups. It returns only the shallowest, because deeper ones belong to a kubelet in a container.
+ */
 async function findKubepods(root: string): Promise<readonly string[]> {
   let parents = [''];
   for (let level = 1; level <= KUBEPODS_LEVEL_MAX; level++) {
@@ -75,7 +87,10 @@ async function findKubepods(root: string): Promise<readonly string[]> {
   return [];
 }
 
-/** Returns the ids of the cgroups that have a process, or all ids if the search limit is reached. */
+/**
+ * Returns those of the cgroup `ids` that still have a process. If the tree is too large to search, it returns all
+ * `ids`.
+ */
 export async function populatedCgroups(
   native: Pick<Native, 'cgroupId'>,
   { root }: Pick<CgroupTree, 'root'>,
@@ -98,18 +113,18 @@ export async function populatedCgroups(
   return living;
 }
 
-/** Paths of the child cgroups; empty if the parent was removed. */
+/** Returns the paths of a cgroup's children, or an empty list if the cgroup has been removed. */
 async function cgroupsIn(root: string, parent: string): Promise<readonly string[]> {
   const entries = await readdir(`${root}${parent}`, { withFileTypes: true }).catch(emptyIfMissing);
   return entries.filter((entry) => entry.isDirectory()).map(({ name }) => `${parent}/${name}`);
 }
 
-/** The names of kubelet's links; none where there is no kubelet. */
+/** Lists the names of the kubelet's links to container logs. The list is empty on a machine without a kubelet. */
 export async function listContainerLinks(directory: string): Promise<readonly string[]> {
   return await readdir(directory).catch(emptyIfMissing);
 }
 
-/** The container that a link names; undefined where kubelet has cut the name. */
+/** Extracts the container ID from the name of a log link. Returns undefined if the kubelet has truncated the name. */
 export function linkedContainerId(link: string): string | undefined {
   return WHOLE_LINK.exec(link)?.[1];
 }
@@ -149,14 +164,14 @@ function linkName({ podName, namespace, containerName }: ContainerNames, contain
 /** A process as /proc/PID/stat describes it. */
 export interface ProcessFacts {
   readonly pid: number;
-  /** In clock ticks since the boot. */
+  /** When the process started, in clock ticks since the boot. */
   readonly startedAt: number;
-  /** 0 if the agent may not read it. */
+  /** The size of the process's arguments. Like the size of its environment, it is 0 if the agent may not read it. */
   readonly argumentBytes: number;
   readonly environmentBytes: number;
 }
 
-/** The process of a cgroup, or of one below it, that was started first; undefined if there is none. */
+/** Returns the oldest process in a cgroup or its descendants, or undefined if there is no process. */
 export async function findFirstProcess(directory: string): Promise<ProcessFacts | undefined> {
   let first: ProcessFacts | undefined;
   for (const pid of (await processesBelow(directory)).pids) {
@@ -166,7 +181,7 @@ export async function findFirstProcess(directory: string): Promise<ProcessFacts 
   return first;
 }
 
-/** Whether the root of the process is this directory. False if either cannot be read. */
+/** Whether `directory` is the root directory of the process. Returns false if either cannot be read. */
 export async function hasRoot(pid: number, directory: string): Promise<boolean> {
   try {
     const [root, other] = await Promise.all([stat(`/proc/${pid}/root`), stat(directory)]);
@@ -176,10 +191,12 @@ export async function hasRoot(pid: number, directory: string): Promise<boolean> 
   }
 }
 
-/** The second field is an arbitrary name, and ends at the last parenthesis. */
+/**
+ * Parses /proc/PID/stat. Its second field is a name that can hold any character, so parsing starts after the last `)`.
+ */
 function parseProcessFacts(pid: number, line: string): ProcessFacts | undefined {
   const fields = line.slice(line.lastIndexOf(')') + 2).split(' ');
-  /** By its number in proc_pid_stat(5). */
+  /** Returns the field that has this number in proc_pid_stat(5). */
   const field = (number: number): number => Number(fields[number - 3] ?? 0);
   if (fields.length < 20) return undefined;
   return {

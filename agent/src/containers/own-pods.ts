@@ -1,20 +1,23 @@
 import { isProductPod } from '@runtime-enforcer/api/policy/applied-policies';
 import type { BoundContainer } from '../base/bound-container.ts';
 
-/** The agent's own pod; undefined outside Kubernetes. */
+/** Identifies the pod in which the agent runs. Outside Kubernetes, both fields are undefined. */
 export interface AgentPodIdentity {
   readonly podUid: string | undefined;
-  /** Namespace of the agent's pod, in which the product's other pods run, too. */
+  /** The namespace of the agent's pod. The other pods of Runtime Enforcer run there too. */
   readonly namespace: string | undefined;
 }
 
 export function readAgentPod(environment: NodeJS.ProcessEnv): AgentPodIdentity {
-  // An empty variable must not match pods without a uid or namespace.
+  // Treat an empty variable as unset. Otherwise a pod without a UID or a namespace would count as the agent's own.
   const nonEmpty = (text: string | undefined) => (text === '' ? undefined : text);
   return { podUid: nonEmpty(environment['POD_UID']), namespace: nonEmpty(environment['POD_NAMESPACE']) };
 }
 
-/** Runtime Enforcer's own pods are never bound, because a policy could prevent them from starting. */
+/**
+ * Whether a pod belongs to Runtime Enforcer itself. Such pods are never bound, because a policy could keep them from
+ * starting.
+ */
 export function isOwnPod(
   pod: Pick<BoundContainer, 'podUid' | 'namespace' | 'labels'>,
   own: AgentPodIdentity,

@@ -1,3 +1,5 @@
+// Resolves paths inside a running container, through /proc/PID/root, to the paths that the kernel sees at an exec.
+
 import { constants } from 'node:fs';
 import { lstat, open, readlink } from 'node:fs/promises';
 import { basename } from 'node:path';
@@ -9,7 +11,7 @@ import type { HookCommand } from '@runtime-enforcer/api/resources/workload-polic
 import { COMMAND_BYTES } from '../kernel/gen/abi.ts';
 import type { BoundContainer } from '../base/bound-container.ts';
 
-/** Components of one path, including those of its links. */
+/** The largest number of path components that are followed for one path, including those of its symbolic links. */
 const STEPS_MAX = 128;
 const SEARCH_DIRECTORIES_MAX = 64;
 const TIMEOUT_MS = 10_000;
@@ -19,8 +21,9 @@ let lastRead: Promise<unknown> = Promise.resolve();
 let isBlocked = false;
 
 /**
- * A tenant's file system can block a thread of the pool for ever. So reads take turns, and none starts while one is
- * overdue. Resolves with undefined on any failure.
+ * Runs a read of a container's files, and resolves with undefined if it fails or times out. A tenant's file system can
+ * block one of Node's worker threads forever. So only one read runs at a time, and while a read hangs, later reads fail
+ * at once.
  */
 function readGuarded<T>(read: () => Promise<T>): Promise<T | undefined> {
   const result = lastRead.then(async () => {
@@ -37,7 +40,10 @@ function readGuarded<T>(read: () => Promise<T>): Promise<T | undefined> {
   return result;
 }
 
-/** Resolves commands in a running container through its `PATH` and links, to the paths that policies name. */
+/**
+ * Finds the file that each command would start in a running container, by following the container's `PATH` and symbolic
+ * links. For example, `sh` may resolve to `/usr/bin/dash`, which is the path that a policy must allow.
+ */
 export async function resolveCommands(
   { pid, mountNamespace, searchPath }: Pick<BoundContainer, 'pid' | 'mountNamespace' | 'searchPath'>,
   commands: readonly string[],
@@ -57,16 +63,19 @@ export async function resolveCommands(
   };
   return await readGuarded(async () => {
     const resolved: HookCommand[] = [];
-    // After an error, a later directory of PATH may not be the one that the runtime picks.
+    // After an error, leave the command unresolved. A match in a later directory of PATH may not be the file that would
+    // run.
     for (const command of commands) resolved.push(await resolve(command).catch(() => ({ command })));
-    // The container may have ended, and its pid may be reused.
+    // Discard the result if the container has ended meanwhile, because its process ID may now belong to another
+    // process.
     return (await readlink(`/proc/${pid}/ns/mnt`)) === `mnt:[${mountNamespace}]` ? resolved : undefined;
   });
 }
 
 /**
- * The script that a process was started as, if any. The exec check sees the script, but `/proc/PID/exe` shows
- * `interpreter`. The kernel names the task after the script, and passes it after the interpreter and its option.
+ * Returns the script that a process is running, if the process was started as a script with `#!`. A policy is checked
+ * against the script's path, but /proc/PID/exe shows only the interpreter. The script is recognized because the kernel
+ * names the task after it, and passes its path after the interpreter and the interpreter's option.
  */
 export async function findScript(pid: number, interpreter: string): Promise<ExecutablePath | undefined> {
   const task = (await readHead(`/proc/${pid}/comm`)).slice(0, -1);
@@ -82,7 +91,10 @@ export async function findScript(pid: number, interpreter: string): Promise<Exec
   });
 }
 
-/** Follows links within the root of a process. Undefined unless the path leads to an executable file. */
+/**
+ * Resolves a path and its symbolic links within a process's root. Returns undefined unless it leads to an executable
+ * file.
+ */
 async function findExecutable(pid: number, path: string): Promise<string | undefined> {
   const pending = (path.startsWith('/') ? path : `${await readlink(`/proc/${pid}/cwd`)}/${path}`).split('/');
   let resolved = '';

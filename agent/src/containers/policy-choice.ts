@@ -18,10 +18,16 @@ import type { ChosenPolicy, BoundPolicy } from './binding-transition.ts';
 
 /** The policies that apply to the pods of a namespace without being named. */
 export interface ImplicitPolicies {
-  /** The same object until one of them changes. */
+  /**
+   * Returns the policies that apply in a namespace without being named. It returns the same object until one of them
+   * changes.
+   */
   of(namespace: string): NamespacePolicies;
   keys(namespace: string): readonly PolicyKey[];
-  /** Records the latest valid version of a policy, or its removal. Returns whether it is or was a candidate. */
+  /**
+   * Records the latest valid version of a policy, or its removal if `policy` is undefined. Returns whether the policy
+   * can apply without being named, or could before this change.
+   */
   update(key: string, policy: WorkloadPolicy | undefined): boolean;
 }
 
@@ -56,7 +62,10 @@ export function createImplicitPolicies(): ImplicitPolicies {
   };
 }
 
-/** Looks up the rule of each policy that applies to a container. The caller must {@link releaseRules}. */
+/**
+ * Returns the policies that apply to a container, each with its rules for that container. The caller must pass the
+ * result to {@link releaseRules} afterwards.
+ */
 export async function choosePolicies(
   table: PolicyTable,
   implicit: ImplicitPolicies,
@@ -74,11 +83,12 @@ export async function choosePolicies(
   const name = label.kind === 'policy' ? label.policyName : '';
   const namedDigest = (): string | undefined => table.state(toPolicyKey({ namespace, name }))?.digest;
 
-  // If the policies change during a lookup, the choice is made again. `policyChanged` would miss a container that is not
-  // in the binding table yet.
+  // Start again if the policies change during a lookup. The binder's `policyChanged` cannot correct the result later,
+  // because it does not know a new container yet.
   for (;;) {
     const digest = namedDigest();
-    // Only the table knows whether the named policy restricts the container: an inherited policy has no spec.
+    // Ask the policy table whether the named policy restricts the container. The policy's spec cannot be used for that,
+    // because a policy that was taken over from the previous agent has none.
     let named = name === '' ? [] : await acquire('named', name);
     if (label.kind === 'invalid') named = [{ role: 'named', key: `${namespace}/`, ...label }];
     const summary = implicit.of(namespace);

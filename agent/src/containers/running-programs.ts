@@ -1,3 +1,6 @@
+// Lists the programs that are running in a container, from its cgroup and /proc. The result has the same facts that the
+// eBPF program sees at an exec, so that a policy can be compared with programs that started before it applied.
+
 import type { Writable } from '@runtime-enforcer/api/base/writable';
 import { type ExecutableKind, executablePathBytes } from '@runtime-enforcer/api/paths/executable-path';
 import { readFileSync, statSync } from 'node:fs';
@@ -11,7 +14,7 @@ import { O_PATH } from '../kernel/load/process-probe.ts';
 import { HOST_PID, readMounts } from '../kernel/mount-info.ts';
 import type { MountFacts } from '../kernel/writable-mounts.ts';
 
-/** Limits per container. */
+/** The largest numbers of processes and of cgroups that are read for one container. */
 const PROCESSES_MAX = 4_096;
 const CGROUPS_MAX = 1_024;
 
@@ -19,56 +22,67 @@ const DELETED = Buffer.from(' (deleted)');
 const MEMFD = Buffer.from('/memfd:');
 const DOTTED = Buffer.from('/..');
 const SLASH = 0x2f;
-/** The kernel's flag of a task that has not executed anything since it was forked. */
+/** The flag that the kernel sets on a task that has not made an exec since it was forked. */
 export const PF_FORKNOEXEC = 0x40;
 
 /** The executable of one process of a container. */
 export interface RunningProgram {
-  /** In the host's pid namespace. */
+  /** The process ID in the host's PID namespace. */
   readonly pid: number;
-  /** From the top of the mount tree, as the kernel program builds it; without the marks of `kind`. */
+  /**
+   * The path of the executable from the top of the mount tree, as the eBPF program builds it. The additions that /proc
+   * makes, `/memfd:` and ` (deleted)`, are removed, and `kind` shows them instead.
+   */
   readonly path: Uint8Array;
-  /** Kubelet's dated directory was left out of the path. Absent: it was not. */
+  /** Set if the path may lack the dated directory that the kubelet puts into ConfigMap and Secret volumes. */
   readonly shortened?: true;
   readonly kind: ExecutableKind;
-  /** The process is not in the container's mount namespace: the path names a file in its own. */
+  /**
+   * Whether the process has left the container's mount namespace. The path then names a file in the process's own
+   * namespace.
+   */
   readonly otherMountNamespace: boolean;
-  /** It is a host file. */
+  /** Set if the executable is a file of the host, and not of the container. */
   readonly foreignRoot?: true;
-  /** Absent if it is not known, as for a script. */
+  /** How the file relates to the container's image. It is absent if that is not known, for example for a script. */
   readonly fileState?: FileState;
-  /** It is on a volume that the container cannot write. */
+  /** Set if the executable is on a volume that the container cannot write. */
   readonly readOnlyVolume?: true;
   readonly initFile?: InitFile;
-  /** Equal for processes that run the same file. Before Linux 5.14, also for other files of its mount. */
+  /**
+   * Identifies the executable file: processes that run the same file have the same value. Before Linux 5.14, all files
+   * of one mount have the same value.
+   */
   readonly fileId?: string;
 }
 
 /**
  * A process that looks like the container runtime on its way into the container, such as `runc init` before it executes
- * a probe. A tenant can imitate that, but a process of the runtime executes its command or ends.
+ * a probe. A tenant can imitate such a process. The difference is that a real one soon executes its command or ends.
  */
 export interface EnteringProcess {
   readonly program: RunningProgram;
-  /** Outside the container. */
+  /** The ID of the parent process, which is outside the container. */
   readonly parentPid: number;
 }
 
 export interface RunningPrograms {
-  /** Without the entering processes. */
+  /** The programs of the container's processes, except for the processes in `entering`. */
   readonly programs: readonly RunningProgram[];
   readonly entering?: readonly EnteringProcess[];
-  /** There were more processes or cgroups than are read. */
+  /** Whether the container has more processes or cgroups than the agent reads, so that programs may be missing. */
   readonly incomplete: boolean;
 }
 
-/** What shows how a container's files relate to its image. */
+/**
+ * The sources from which the agent tells whether a running file comes from the image, a volume or an init container.
+ */
 interface FileSources extends MountFacts {
   readonly stateOf?: (pid: number) => FileState | undefined;
   readonly pod?: Pick<ContainerFacts, 'podUid' | 'initTimes'> | undefined;
 }
 
-/** Reads what runs in a cgroup and those below it. Processes that end meanwhile are left out. */
+/** Lists the programs that run in a cgroup and its descendants. A process that ends during the reading is left out. */
 export async function readRunningPrograms(
   cgroupDirectory: string,
   mountNamespace: number,
@@ -80,7 +94,8 @@ export async function readRunningPrograms(
   const entering: EnteringProcess[] = [];
   for (const pid of pids) {
     try {
-      // The program is read last. If the runtime executes its command meanwhile, the path is that of the command.
+      // Read the program's path last. If a process of the runtime executes its command meanwhile, the path is then that
+      // of the command, and not that of the runtime.
       const fileId = await readFileId(pid);
       const status = await readProcessStatus(pid);
       const isEntering =
@@ -101,14 +116,14 @@ export async function readRunningPrograms(
 
 interface ProcessStatus {
   readonly parentPid: number;
-  /** It has executed a file since it was forked. */
+  /** Whether the process has made an exec since it was forked. */
   readonly hasExecuted: boolean;
 }
 
-/** Rejects if the process has ended. */
+/** Reads a process's parent, and whether it has made an exec. Rejects if the process has ended. */
 export async function readProcessStatus(pid: number): Promise<ProcessStatus> {
   const text = await readFile(`/proc/${pid}/stat`, 'latin1');
-  // The fields follow the task's name, which can hold any character.
+  // Start after the last `)`, because the task's name comes before it and can hold any character.
   const [_state, parent, _group, _session, _tty, _ttyGroup, flags] = text
     .slice(text.lastIndexOf(')') + 2)
     .split(' ', 7);
@@ -116,9 +131,12 @@ export async function readProcessStatus(pid: number): Promise<ProcessStatus> {
 }
 
 /**
- * For a process whose parent is not in the container's cgroup. The runtime executes itself only outside the container's
- * mount namespace, and enters it in a fork. It runs the file of its parent, or a sealed copy on no mount that it sees.
- * The path proves nothing: the copy that runc makes is `/runc`, and a tenant can name a file so too.
+ * Whether a process looks like the container runtime entering the container. Call it for a process whose parent is
+ * outside the container's cgroup.
+ *
+ * The runtime makes execs of itself only outside the container's mount namespace, and enters that namespace in a fork.
+ * It runs either the same file as its parent, or a sealed copy that is on none of the mounts that it sees. The path
+ * proves nothing, because runc's copy is called `/runc`, and a tenant can give a file that name too.
  */
 async function isRuntimeEntering(
   pid: number,
@@ -129,7 +147,7 @@ async function isRuntimeEntering(
   if (parentNamespace === containerNamespace) return false;
   if (hasExecuted) {
     const namespace = await readMountNamespace(pid);
-    // The parent may have ended since.
+    // If the parent has ended meanwhile, its mount namespace is unknown and cannot be compared.
     const isBesideParent = parentNamespace === undefined || namespace === parentNamespace;
     if (namespace === containerNamespace || !isBesideParent) return false;
   }
@@ -143,7 +161,10 @@ async function readFileId(pid: number): Promise<string> {
   return `${mountId}:${inode}`;
 }
 
-/** Read from another mount namespace, /proc/PID/exe is relative to the top of the process's mount tree. */
+/**
+ * Describes the executable of one process. The agent reads /proc/PID/exe from another mount namespace, so the link
+ * gives the path from the top of the process's mount tree.
+ */
 async function readProgram(
   pid: number,
   mountNamespace: number,
@@ -168,7 +189,8 @@ async function readProgram(
     const isOnHost = namespace === (await readMountNamespace(HOST_PID).catch(() => 0));
     const isHostFile = otherMountNamespace ? isOnHost : !isOnHost && (await isOnHostMount(pid));
     if (isHostFile) return { ...program, foreignRoot: true };
-    // An interpreter that is not from the image is reported itself, whatever its arguments claim.
+    // If the interpreter itself was changed or dropped into the container, report it and not the script that its
+    // arguments name.
     const script = isChanged(fileState) ? undefined : await findScript(pid, path.toString());
     if (script !== undefined)
       return { pid, path: executablePathBytes(script), kind: 'file', shortened: true, otherMountNamespace };
@@ -176,20 +198,24 @@ async function readProgram(
   return isDeleted || path.includes(DOTTED) ? await withVolumePath(program, path) : program;
 }
 
-/** A program in a ConfigMap or Secret volume gets the path under which the pod starts it. */
+/** Corrects the path of a program in a ConfigMap or Secret volume to the path under which the pod starts it. */
 async function withVolumePath(program: RunningProgram, path: Buffer): Promise<RunningProgram> {
   const mount = await readExecutableMount(program.pid);
   if (mount === undefined) return program;
-  // A volume update unlinks a file mounted with subPath, but the mount keeps its path.
+  // When the kubelet updates a volume, a file that is mounted with `subPath` shows as deleted, although its path still
+  // works.
   if (mount.path.equals(path)) return { ...program, kind: 'file' };
-  // A directory that starts with ".." directly below the root of a read-only mount is removed, as in bpf/path.h.
+  // Remove the kubelet's dated directory, as bpf/path.h does. That is a directory whose name starts with "..", directly
+  // below the root of a read-only mount.
   const isDotted = mount.readOnly && path.indexOf(Buffer.concat([mount.path, DOTTED])) === 0;
   const end = isDotted ? path.indexOf(SLASH, mount.path.length + 1) : -1;
   if (end < 0) return program;
   return { ...program, path: Buffer.concat([mount.path, path.subarray(end)]), shortened: true };
 }
 
-/** As `is_read_only_volume` in bpf/image.h. */
+/**
+ * Whether a program is on a volume that the container cannot write. It mirrors `is_read_only_volume` in bpf/image.h.
+ */
 async function isOnReadOnlyVolume(
   { pid, fileState, otherMountNamespace }: RunningProgram,
   writableMounts: readonly number[],
@@ -199,7 +225,9 @@ async function isOnReadOnlyVolume(
   return mount?.readOnly === true && !writableMounts.includes(mount.id);
 }
 
-/** As `read_init_file` in bpf/init_file.h. */
+/**
+ * Finds out whether an init container wrote a running program's file. It mirrors `read_init_file` in bpf/init_file.h.
+ */
 async function readInitFile(
   { pid, fileState, otherMountNamespace }: RunningProgram,
   pod: FileSources['pod'],
@@ -208,13 +236,16 @@ async function readInitFile(
   const mounts = findInitMounts(readMounts(pid) ?? [], pod.podUid, pod.initTimes);
   const spans = mounts.get(await readMountId(`/proc/${pid}/exe`));
   if (spans === undefined) return undefined;
-  // Only a local file system has spans, so `stat` cannot hang.
+  // This `stat` cannot hang, because only volumes on a local file system have `spans`.
   return spans.length === 0
     ? 'Unknown'
     : dateFile(spans, pod.initTimes, (await stat(`/proc/${pid}/exe`)).ctimeMs);
 }
 
-/** The mount of a process's executable, with its path as in the link. Undefined if the process cannot see it, as after chroot. */
+/**
+ * Returns the mount on which a process's executable lies, with the mount's path as it appears in /proc/PID/exe. Returns
+ * undefined if the process cannot see that mount, for example after a chroot.
+ */
 async function readExecutableMount(pid: number) {
   const id = await readMountId(`/proc/${pid}/exe`);
   const root = await readlink(`/proc/${pid}/root`, 'latin1');
@@ -234,7 +265,10 @@ async function readMountId(path: string): Promise<number> {
   return (await readFilePlace(path)).mountId;
 }
 
-/** Unlike `stat`, this sends no request to the file system, which a tenant could make hang or refuse. */
+/**
+ * Returns the mount ID and the inode number of a file. Unlike `stat`, this sends no request to the file system, which a
+ * tenant could make hang or fail.
+ */
 async function readFilePlace(path: string): Promise<{ mountId: number; inode: string }> {
   const file = await open(path, O_PATH);
   try {
@@ -248,12 +282,14 @@ async function readFilePlace(path: string): Promise<{ mountId: number; inode: st
   }
 }
 
-/** Returns the namespace's inode number. Rejects if the process has ended. */
+/** Returns the inode number of a process's mount namespace. Rejects if the process has ended. */
 export async function readMountNamespace(pid: number): Promise<number> {
   return (await stat(`/proc/${pid}/ns/mnt`)).ino;
 }
 
-/** The processes of a cgroup and its descendants, up to the limits. */
+/**
+ * Lists the processes of a cgroup and its descendants. `incomplete` is true if there were too many to read them all.
+ */
 export async function processesBelow(
   root: string,
 ): Promise<{ pids: ReadonlySet<number>; incomplete: boolean }> {
@@ -265,13 +301,14 @@ export async function processesBelow(
     const directory = waiting.pop() ?? root;
     try {
       const file = `${directory}/cgroup.procs`;
-      // Most containers have one cgroup. The thread pool would take several turns of the event loop for each container.
+      // Read the top cgroup synchronously. Most containers have only that one, and an asynchronous read would take
+      // several iterations of the event loop for each container.
       const text = directory === root ? readFileSync(file, 'utf8') : await readFile(file, 'utf8');
       for (const pid of text.split('\n')) {
         if (pid !== '' && pids.size >= PROCESSES_MAX) return { pids, incomplete: true };
         if (pid !== '') pids.add(Number(pid));
       }
-      // A cgroup has two links, and one more for each child.
+      // A directory with a link count of 2 has no subdirectories, so this cgroup has no children to list.
       if (statSync(directory).nlink === 2) continue;
       for await (const entry of await opendir(directory)) {
         if (!entry.isDirectory()) continue;
@@ -282,7 +319,7 @@ export async function processesBelow(
         waiting.push(`${directory}/${entry.name}`);
       }
     } catch (error) {
-      // A threaded cgroup does not list its processes; those of its parent hold them.
+      // A threaded cgroup fails with EOPNOTSUPP. It can be skipped, because its parent lists its processes.
       if (!isGone(error) && (error as NodeJS.ErrnoException).code !== 'EOPNOTSUPP') throw error;
     }
   }

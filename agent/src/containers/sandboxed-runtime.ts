@@ -7,16 +7,21 @@ import { existsSync, readFileSync, readlinkSync } from 'node:fs';
 import { basename } from 'node:path';
 import type { NriPodSandbox } from '../nri/messages.ts';
 
-/** Host processes of containers with a separate kernel: gVisor, and Kata's VMMs and shim. */
+/**
+ * Matches the programs that run on the host for a container with a separate kernel: gVisor, and Kata's shim and
+ * hypervisors.
+ */
 const SANDBOX_PROGRAMS =
   /^(?:runsc|runsc-sandbox|qemu-kvm|qemu-system-[\w-]+|cloud-hypervisor|firecracker|stratovirt|acrn-dm|containerd-shim-kata-v2)$/;
 const MARKS = /^\/memfd:| \(deleted\)$/g;
 const HANDLERS_MAX = 256;
 
-/** The container's policy cannot be enforced on this node. The message is a clause with the reason. */
+/**
+ * Thrown if a container's policy cannot be enforced on this node. The message gives the reason as part of a sentence.
+ */
 export class NotEnforceableError extends Error {
   override readonly name: string = 'NotEnforceableError';
-  /** Undefined: none of its policies can be enforced. */
+  /** The policy that cannot be enforced. It is undefined if none of the container's policies can be enforced. */
   readonly policy: PolicyKey | undefined;
 
   constructor(message: string, policy?: PolicyKey) {
@@ -25,14 +30,17 @@ export class NotEnforceableError extends Error {
   }
 }
 
-/** Programs of the container run on a kernel of their own, where nothing can be checked. */
+/** Thrown if a container's programs run on a kernel of their own, where the agent cannot check them. */
 export class SandboxedRuntimeError extends NotEnforceableError {
   override readonly name = 'SandboxedRuntimeError';
-  /** The runtime handler of the pod; empty for the runtime's default. */
+  /** The runtime handler of the pod. It is empty for the runtime's default handler. */
   readonly handler: string;
   readonly program: string | undefined;
 
-  /** @param program what runs in its place on the node; undefined if no process is visible */
+  /**
+   * @param program the program that runs on the node for the container, such as `runsc`, or undefined if none is
+   * visible
+   */
   constructor(handler: string, program: string | undefined) {
     const named =
       handler === '' ? 'the default runtime handler' : `runtime handler ${JSON.stringify(handler)}`;
@@ -43,7 +51,10 @@ export class SandboxedRuntimeError extends NotEnforceableError {
   }
 }
 
-/** The process's name if it is one of those programs. Synchronous: the runtime waits, and /proc is in memory. */
+/**
+ * Returns the name of a process if it belongs to a sandbox such as gVisor or Kata, and otherwise undefined. It reads
+ * /proc synchronously, because the runtime is waiting and /proc is in memory.
+ */
 export function sandboxProgram(pid: number): string | undefined {
   if (pid <= 0) return undefined;
   const names = [
@@ -61,7 +72,10 @@ export function sandboxProgram(pid: number): string | undefined {
   return undefined;
 }
 
-/** Classifies runtime handlers by their containers, because handler names are arbitrary. */
+/**
+ * Remembers which runtime handlers start containers on a separate kernel. The agent learns that from each handler's
+ * containers, because a handler can have any name.
+ */
 export function createHandlerKinds(log: Logger) {
   const kinds = new Map<string, boolean>();
   const logged = new Set<string>();
@@ -69,18 +83,25 @@ export function createHandlerKinds(log: Logger) {
     if (kinds.size < HANDLERS_MAX || kinds.has(handler)) kinds.set(handler, isSandboxed);
   };
   return {
-    /** Decides by the sandbox process if it is visible, otherwise by the handler's earlier containers. */
+    /**
+     * Returns an error if a pod runs on a separate kernel. The pod's process shows that if it is visible on the node.
+     * Otherwise the earlier containers of the same runtime handler decide.
+     */
     sandboxError: ({ runtimeHandler, pid }: Pick<NriPodSandbox, 'runtimeHandler' | 'pid'>) => {
       const program = sandboxProgram(pid);
       if (program !== undefined) return new SandboxedRuntimeError(runtimeHandler, program);
       const isKnown = !isProcessPresent(pid) && kinds.get(runtimeHandler) === true;
       return isKnown ? new SandboxedRuntimeError(runtimeHandler, undefined) : undefined;
     },
-    /** Whether a container without any process may be one with a kernel of its own. */
+    /**
+     * Whether this handler may start containers on a separate kernel. That is assumed until it has started an ordinary
+     * one.
+     */
     mayBeSandboxed: (handler: string): boolean => kinds.get(handler) !== false,
     noteNative: (handler: string): void => note(handler, false),
     noteSandboxed({ handler, program, message }: SandboxedRuntimeError, phase: 'starting' | 'running'): void {
-      // A missing process proves nothing about the handler: a tenant can have it killed before the start.
+      // Remember the handler only if a sandbox program was really seen. A missing process proves nothing, because a
+      // tenant can have its process killed before the start.
       if (phase === 'starting' && program !== undefined) note(handler, true);
       const text = `containers of a runtime handler are neither learned nor enforced: ${message}`;
       if (!logged.has(handler)) log.warn({ runtimeHandler: handler }, text);

@@ -1,5 +1,6 @@
-// Encodes and decodes the entries of a container in the BPF maps. A container has one slot for each of its policies.
-// The program finds the first slot, and follows the links to the further ones.
+// Encodes and decodes the entries of a container in the BPF maps. A "slot" is one entry of the `containers` map, and a
+// container has one slot for each of its policies. The eBPF program finds the first slot, and follows links from there
+// to the others.
 
 import type { PolicyRole } from '@runtime-enforcer/api/policy/applied-policies';
 import type { Writable } from '@runtime-enforcer/api/base/writable';
@@ -16,7 +17,7 @@ import type { KernelMaps } from '../kernel/maps.ts';
 import type { MapEntries } from '../kernel/native.ts';
 import type { MountFacts } from '../kernel/writable-mounts.ts';
 
-/** Policy id of refused containers. It is outside the `policies` map, so the program denies every exec. */
+/** The policy ID of refused containers. It lies outside the `policies` map, so the eBPF program denies every exec. */
 export const REFUSED_POLICY_ID = 0xffff_ffff;
 
 const ROLE_FLAGS = new Map<PolicyRole | undefined, number>([
@@ -33,40 +34,49 @@ const SWITCHES = [
   ['hasFixedDirectories', ContainerFlag.CONTAINER_FIXED_DIRECTORIES],
 ] as const;
 
-/** One policy of a container, before it has a slot number. */
+/** One policy of a container, before it has been given an index in the `containers` map. */
 export interface WantedPolicySlot {
-  /** 0: no policy. */
+  /** The index of the rules in the `policies` map, or 0 if the container has no policy. */
   readonly policyId: number;
-  /** Its pod asks for monitor mode. */
+  /** Whether the container's pod has the label that asks for monitor mode. */
   readonly canary?: boolean;
-  /** Absent: `named`. */
+  /** Why the policy applies to the container. If this is absent, the pod names the policy in its label. */
   readonly role?: PolicyRole;
 }
 
-/** What the agent wants the kernel to hold for a container. Binding it yields a {@link Slot}. */
+/** What the agent wants the BPF maps to hold for a container. Writing it to the maps yields a {@link Slot}. */
 export interface WantedSlot extends WantedPolicySlot {
-  /** 0: not known. Then the container is found by its mount namespace only. */
+  /**
+   * The ID of the container's cgroup. If it is unknown (0), the kernel finds the container only by its mount namespace.
+   */
   readonly cgroupId: bigint;
-  /** Inode number; 0: not known, then it is not compared. */
+  /** The inode number of the container's mount namespace. If it is unknown (0), the kernel does not compare it. */
   readonly mountNamespace: number;
   readonly learn: boolean;
-  /** Learning records the arguments of `PROGRAM -c TEXT`. */
+  /** Whether learning also records the arguments of an exec such as `sh -c COMMAND`. */
   readonly learnCommands?: boolean;
-  /** First process in the host's pid namespace; 0: not known. */
+  /** The ID of the container's first process in the host's PID namespace, or 0 if it is unknown. */
   readonly initPid: number;
-  /** The policies that apply in addition. At most three. */
+  /** The container's other policies, of which there are at most three. */
   readonly further?: readonly WantedPolicySlot[];
 }
 
-/** What the agent reads about a container's first process when it binds it. */
+/**
+ * The facts about mounts and root file system that the agent reads from a container's first process when it binds it.
+ */
 export interface SlotIdentity extends MountFacts {
-  /** Identifies the mount namespace also after its inode number is reused; 0: not known. */
+  /**
+   * A number that identifies the mount namespace even after its inode number has been reused, or 0 if it is unknown.
+   */
   readonly namespaceSerial: number;
-  /** The device of its root file system; 0: not known, or no overlay. */
+  /** The device number of the container's root file system. It is 0 if that is unknown, or is not an overlay. */
   readonly rootDevice: number;
 }
 
-/** Records and counters name a policy of a container by these numbers. */
+/**
+ * One policy of a container, with the index and the generation of its map entry. The kernel's records and counters name
+ * the container and the policy by these two numbers.
+ */
 export interface PolicySlot extends WantedPolicySlot {
   readonly slot: number;
   readonly generation: number;
@@ -83,14 +93,14 @@ type SlotMaps = Pick<KernelMaps, 'containers' | 'containerExtensions'>;
 const { offsets: OFFSETS, size: SIZE } = CONTAINER_LAYOUT;
 const EXTENSION = CONTAINER_EXTENSION_LAYOUT.offsets;
 
-/** The slot of each policy of a container. */
+/** Returns one item for each policy of a container: the first map entry, followed by the further ones. */
 export function slotsOf<P extends WantedPolicySlot = PolicySlot>(
   slot: NoInfer<P> & { readonly further?: readonly P[] },
 ): readonly P[] {
   return [slot, ...(slot.further ?? [])];
 }
 
-/** The map entries of each policy of a container. */
+/** Encodes a container as the bytes of its map entries, with one entry for each of its policies. */
 export function encodeSlot(slot: Slot): readonly [EncodedSlot, ...EncodedSlot[]] {
   if (slot.further === undefined || slot.further.length === 0) return [encodeOne(slot, undefined)];
   const { further, canary: _canary, role: _role, writableMounts: _mounts, ...shared } = slot;
@@ -117,7 +127,10 @@ function encodeOne(slot: Slot, next: PolicySlot | undefined): EncodedSlot {
   return { key: u32(slot.slot), container, extension };
 }
 
-/** An overlay's device has the major number 0 and a minor number of 20 bits. */
+/**
+ * Encodes the `flags` field of a map entry. Its upper bits hold the root device, which fits because the device of an
+ * overlay has the major number 0 and a minor number of 20 bits.
+ */
 function flagsOf(slot: Slot): number {
   if (slot.policyId === REFUSED_POLICY_ID) return ContainerFlag.CONTAINER_REFUSED;
   let flags = ROLE_FLAGS.get(slot.role) ?? 0;
@@ -126,7 +139,10 @@ function flagsOf(slot: Slot): number {
   return flags | (slot.rootDevice << CONTAINER_DEVICE_SHIFT);
 }
 
-/** Follows the links to the further slots as the program does. */
+/**
+ * Reads a container from the BPF maps by its index, and follows the links to its further policies as the eBPF program
+ * does.
+ */
 export function readSlot(maps: SlotMaps, slot: number, left = POLICIES_PER_CONTAINER): Slot | undefined {
   const container = maps.containers.lookup(u32(slot));
   return container && decodeSlot(maps, slot, container, left);
@@ -160,7 +176,7 @@ function decodeSlot(maps: SlotMaps, slot: number, container: Uint8Array, left: n
   return decoded;
 }
 
-/** Reads the slots that were ever written, by number. */
+/** Decodes all entries of the `containers` map that were ever written, and returns them by their index. */
 export function readSlots({ keys, values }: MapEntries, maps: SlotMaps): ReadonlyMap<number, Slot> {
   const slots = usedIndexes(values, SIZE).map((i) =>
     decodeSlot(maps, readU32(keys, i * 4), values.subarray(i * SIZE), POLICIES_PER_CONTAINER),

@@ -7,20 +7,24 @@ import { createMuxDecoder, encodeMuxFrames } from './mux.ts';
 import { createTtrpcClient, type TtrpcClient } from './ttrpc-client.ts';
 import { createTtrpcServer, type TtrpcCall } from './ttrpc-server.ts';
 
-/** Reading pauses above this backlog of replies. Outgoing calls never pause it, because both ends could deadlock. */
+/**
+ * The agent stops reading from the socket while more than this many bytes of its replies wait to be sent. Its own calls
+ * never stop the reading, because both ends could then wait for each other.
+ */
 const REPLY_BACKLOG_MAX_BYTES = 1_048_576;
 
 export interface NriConnection {
   readonly client: Pick<TtrpcClient, 'call'>;
   /** Resolves with the reason when the socket closes. Never rejects. */
   readonly closed: Promise<Error>;
-  /** The first reason is passed to `closed` and to pending calls. */
+  /** Closes the socket. Only the first reason counts: `closed` resolves with it, and pending calls reject with it. */
   close(reason: Error): void;
 }
 
 /**
- * Serves calls on the logical connection `servedId` and sends calls on `calledId`. Other frames are dropped. Invalid
- * input is reported to `onMalformed` and never throws. A corrupt stream also closes the socket.
+ * Wraps an NRI socket. Incoming calls are served on the logical connection `servedId`, outgoing calls use `calledId`,
+ * and frames of other connections are dropped. Invalid input is reported to `onMalformed` and never throws. If the byte
+ * stream itself is corrupt, the socket is also closed.
  */
 export function createNriConnection(options: {
   socket: Socket;
@@ -28,7 +32,7 @@ export function createNriConnection(options: {
   calledId: number;
   handle: (call: TtrpcCall) => Promise<Uint8Array>;
   onMalformed: (reason: string) => void;
-  /** The size of a message's frames after the first. */
+  /** The largest size of each frame after the first, when an outgoing message is split into several frames. */
   laterFrameBytes?: number;
 }): NriConnection {
   const { socket, servedId, calledId, onMalformed } = options;
@@ -69,7 +73,8 @@ export function createNriConnection(options: {
   });
   socket.on('drain', () => socket.resume());
   socket.on('error', (error) => (reason ??= error));
-  // A peer that stops reading before it disconnects would otherwise keep the socket open.
+  // Close the socket when the peer hangs up. If the peer has stopped reading, unsent replies would otherwise keep it
+  // open.
   socket.on('end', () => close(new Error('the peer closed the NRI connection')));
   socket.on('close', () => {
     reason ??= new Error('the NRI connection was closed');

@@ -1,16 +1,26 @@
-/** Share of the request timeout available for a reply. A runtime may drop a late plugin and start the container. */
+// The container runtime waits only a limited time for each reply of a plugin, which is called the request timeout. This
+// file computes how much of that time the agent allows itself.
+
+/**
+ * The share of the runtime's request timeout within which the agent replies. The rest is a margin, because a runtime
+ * may disconnect a plugin that replies late, and then start the container unchecked.
+ */
 const BUDGET_SHARE = 0.75;
 
 /**
- * Share of the request timeout for all parts of Synchronize. The runtime needs some of the rest to encode them. A late reply
- * leaves every new container unchecked, and an early one only makes container events wait.
+ * The share of the request timeout within which the agent answers all parts of Synchronize. It is smaller because the
+ * runtime needs some of the time to encode the parts. After a late reply, new containers would start unchecked, whereas
+ * an early reply only makes container events wait.
  */
 const SYNCHRONIZE_SHARE = 0.4;
 
-/** Share of the budget in which a handler that has run out of time decides what happens to its container. */
+/**
+ * The share of the time for a reply that is kept in reserve. In that reserve, a handler that could not bind a container
+ * in time decides whether to refuse it.
+ */
 const DECISION_SHARE = 0.15;
 
-/** Runtimes before NRI 0.8 use this timeout and do not send it in Configure. */
+/** The request timeout of runtimes before NRI 0.8, which do not send their timeout in Configure. */
 export const DEFAULT_REQUEST_TIMEOUT_MS = 2_000;
 
 const MAX_REQUEST_TIMEOUT_MS = 600_000;
@@ -19,7 +29,7 @@ export function acceptRequestTimeout(configuredMs: number): number {
   return configuredMs > 0 ? Math.min(configuredMs, MAX_REQUEST_TIMEOUT_MS) : DEFAULT_REQUEST_TIMEOUT_MS;
 }
 
-/** Milliseconds available for a reply, at least 1. */
+/** Returns the number of milliseconds within which the agent must reply to a call. The result is at least 1. */
 export function answerBudget(requestTimeoutMs: number, callTimeoutMs: number | undefined): number {
   return Math.max(
     1,
@@ -27,7 +37,10 @@ export function answerBudget(requestTimeoutMs: number, callTimeoutMs: number | u
   );
 }
 
-/** Milliseconds available for the reply to the last part of Synchronize, `elapsedMs` after its first part. */
+/**
+ * Returns the number of milliseconds that remain for the reply to the last part of Synchronize.
+ * @param elapsedMs the time since the first part arrived
+ */
 export function synchronizeBudget(
   requestTimeoutMs: number,
   callTimeoutMs: number | undefined,
@@ -46,8 +59,8 @@ export class DeadlineExceededError extends Error {
 }
 
 /**
- * Runs `work` and rejects with a {@link DeadlineExceededError} if it has not ended after `budgetMs`. The signal aborts
- * `reserveMs` earlier, so that the work can still choose its own result.
+ * Runs `work`, and rejects with a {@link DeadlineExceededError} if it has not ended after `budgetMs`. The signal that
+ * `work` receives aborts `reserveMs` before that, so that `work` can still end with a result of its own.
  */
 export async function withDeadline<T>(
   budgetMs: number,

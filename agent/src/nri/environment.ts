@@ -1,24 +1,25 @@
-// Reads the environment of a container from an NRI message. The kubelet adds seven variables for each Service to every
-// container, so one Synchronize can have a million variables. A buffer for each would take most of the runtime's deadline.
+// Reads the environment variables of a container from an NRI message, without creating an object for each variable. The
+// kubelet adds seven variables for each Service to every container, so one Synchronize can hold a million variables.
+// Creating a buffer for each of them would take most of the time that the runtime allows for the reply.
 
 import { CredentialCandidates, isSearchPath } from '@runtime-enforcer/api/credentials/credential-candidates';
 import protobuf from 'protobufjs/light.js';
 
-/** Field 8 of Container, with a length. */
+/** The protobuf tag that precedes each variable: field 8 of `Container`, with the wire type "length-delimited". */
 const ENV_TAG = 0x42;
 const PATH_PREFIX = 'PATH=';
 const MAX_PATH_VARIABLE_BYTES = 4_096;
 
 /**
- * Decodes consecutive variables as one element of `Container.env`, for {@link readEnvironment}. It suits only messages
- * that have no other field of the type `bytes`.
+ * A protobuf reader that decodes a whole sequence of variables as one element of `Container.env`, which
+ * {@link readEnvironment} then takes apart. Use it only for messages in which no other field has the type `bytes`.
  */
 export class EnvironmentReader extends protobuf.BufferReader {
-  /** Returns each variable after its length, with a tag between two variables. */
+  /** Returns the raw bytes of all consecutive variables: length, variable, tag, length, variable, and so on. */
   override bytes(): Buffer {
     const start = this.pos;
     this.skip(this.uint32());
-    // The decoder sets `len` to the end of the container.
+    // The decoder sets `len` to the end of the current `Container` message, so this loop cannot run into the next one.
     while (this.pos < this.len && this.buf[this.pos] === ENV_TAG) {
       this.pos++;
       this.skip(this.uint32());
@@ -27,13 +28,19 @@ export class EnvironmentReader extends protobuf.BufferReader {
   }
 }
 
-/** What the agent keeps of an environment. It shares no memory with the message. */
+/**
+ * What the agent keeps of a container's environment. It refers to no memory of the message, so the message can be
+ * freed.
+ */
 interface KeptEnvironment {
   readonly searchPath: string | undefined;
   readonly credentials: ReturnType<CredentialCandidates['toCredentials']>;
 }
 
-/** @param runs `Container.env`, as an {@link EnvironmentReader} has decoded it */
+/**
+ * Extracts `PATH` and the possible credentials from a container's environment.
+ * @param runs the field `Container.env`, as an {@link EnvironmentReader} has decoded it
+ */
 export function readEnvironment(runs: readonly Uint8Array[]): KeptEnvironment {
   const candidates = new CredentialCandidates();
   let path: { readonly run: Uint8Array; readonly start: number; readonly end: number } | undefined;
@@ -46,7 +53,7 @@ export function readEnvironment(runs: readonly Uint8Array[]): KeptEnvironment {
       if (isSearchPath(run, start, end))
         path = length <= MAX_PATH_VARIABLE_BYTES ? { run, start, end } : undefined;
       candidates.add(run, start, end);
-      // This also skips the tag of the next variable.
+      // The extra byte is the protobuf tag of the next variable.
       reader.pos = end + 1;
     }
   }

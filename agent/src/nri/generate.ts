@@ -1,3 +1,6 @@
+// Generates `gen/descriptor.ts` from the protobuf definitions of NRI and ttrpc. With `--check`, it only verifies that
+// file.
+
 import { readFileSync, writeFileSync } from 'node:fs';
 import { pathToFileURL } from 'node:url';
 import protobuf from 'protobufjs';

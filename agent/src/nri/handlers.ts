@@ -6,41 +6,58 @@ export interface NriRuntime {
   requestTimeoutMs: number;
 }
 
-/** Refuses a container. The handler reports the refusal; the plugin logs the kubelet's retries at debug level. */
+/**
+ * The error that a handler throws to refuse a container. The handler reports the refusal itself, so the NRI plugin logs
+ * this error only at debug level, and the kubelet's retries do not fill the log.
+ */
 export class ContainerRefusedError extends Error {
   override readonly name = 'ContainerRefusedError';
 }
 
-/** Calls may overlap. */
+/** The functions that the NRI plugin calls for the events of the container runtime. Several calls can run at once. */
 export interface NriHandlers {
-  /** Receives the full state on each connection. Starts, stops and removals wait for it. If it rejects, the plugin reconnects. */
+  /**
+   * Receives all pods and containers of the node, once for each connection. Starts, stops and removals of containers
+   * wait until it has ended. If it rejects, the plugin connects again.
+   */
   synchronize(
     pods: readonly NriPodSandbox[],
     containers: readonly NriContainer[],
     runtime: NriRuntime,
   ): Promise<void>;
-  /** The pod's sandbox has started. Must not block. Without it, the plugin does not subscribe to the event. */
+  /**
+   * Called when a pod's sandbox has started. It must not block. If it is absent, the plugin does not subscribe to the
+   * event.
+   */
   runPod?(pod: NriPodSandbox): void;
-  /** Throws or rejects to refuse the container. The user sees the message, and the kubelet retries. Must end within `budgetMs`. */
+  /**
+   * Called when the runtime creates a container, and must end within `budgetMs`. To refuse the container, it throws or
+   * rejects. The user then sees the error's message, and the kubelet tries again.
+   */
   createContainer(pod: NriPodSandbox, container: NriContainer, budgetMs: number): Promise<void> | void;
   /**
-   * Called when the first process exists but has not executed the entrypoint. A rejection refuses the container. CRI-O
-   * starts a refused container anyway, so the handler must deny its executables first.
+   * Called when the container's first process exists, but has not executed the entrypoint yet. To refuse the container,
+   * it rejects. CRI-O starts a refused container anyway, so the handler must first deny the container's execs.
    *
    * When `deadline` aborts, the handler must at once let the container start or refuse it. If the handler does neither,
    * the container is refused shortly afterwards.
    */
   startContainer(pod: NriPodSandbox, container: NriContainer, deadline: AbortSignal): Promise<void>;
-  /** Every plugin has seen the start, and the entrypoint runs. Must not block. Without it, the plugin does not subscribe to the event. */
+  /**
+   * Called when every plugin has seen the start of a container, and its entrypoint runs. It must not block. If it is
+   * absent, the plugin does not subscribe to the event.
+   */
   readonly postStartContainer?: ((container: NriContainer) => void) | undefined;
-  /** The first process has exited or has been signalled. Must not block. */
+  /** Called when the container's first process has exited or has been sent a signal. It must not block. */
   stopContainer(container: NriContainer): void;
-  /** Errors are logged and not returned to the runtime. */
+  /**
+   * Called when the runtime removes a container. If it rejects, the error is logged and not returned to the runtime.
+   */
   removeContainer(pod: NriPodSandbox, container: NriContainer): Promise<void>;
-  /** Synchronize has succeeded. */
+  /** Called when a connection is established and `synchronize` has succeeded. */
   connected?(): void;
-  /** A connection has ended before a Synchronize succeeded. */
+  /** Called when a connection has ended before `synchronize` succeeded. */
   unsynchronized?(): void;
-  /** A synchronized connection has ended. */
+  /** Called when a connection has ended on which `synchronize` had succeeded. */
   disconnected?(reason: Error): void;
 }

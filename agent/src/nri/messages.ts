@@ -6,7 +6,7 @@ import protobuf from 'protobufjs/light.js';
 import { EnvironmentReader, readEnvironment, toBuffer } from './environment.ts';
 import { descriptor, type Messages } from './gen/descriptor.ts';
 
-/** A pod as the runtime describes it; labels are those the sandbox was created with. */
+/** A pod as the runtime describes it. Its labels are those that the pod had when its sandbox was created. */
 export interface NriPodSandbox {
   id: string;
   name: string;
@@ -14,12 +14,14 @@ export interface NriPodSandbox {
   namespace: string;
   labels: ReadonlyMap<string, string>;
   annotations: ReadonlyMap<string, string>;
-  /** Parent of the pod's cgroups, in the form of the runtime's cgroup driver. */
+  /** The parent of the pod's cgroups, as a systemd slice or as a path, depending on the runtime's cgroup driver. */
   cgroupParent: string;
   runtimeHandler: string;
-  /** containerd shows this on the pod, CRI-O on its containers. */
+  /**
+   * Set if the pod uses the host's network. Only containerd shows this on the pod; CRI-O shows it on the containers.
+   */
   hostNetwork?: true;
-  /** Process id of the sandbox; 0 if the runtime does not report it. */
+  /** The process ID of the pod's sandbox, or 0 if the runtime does not report it. */
   pid: number;
 }
 
@@ -32,16 +34,21 @@ export interface NriContainer {
   labels: ReadonlyMap<string, string>;
   annotations: ReadonlyMap<string, string>;
   args: readonly string[];
-  /** The variable `PATH`. Of the other variables, only those that can hold a credential are kept. */
+  /** The value of the container's environment variable `PATH`. */
   searchPath?: string;
-  /** Undefined if it has none. `unknown` for a container that a scan has found, or whose environment is too large. */
+  /**
+   * The environment variables that can hold a credential, or undefined if there are none. The value is `unknown` if the
+   * environment is too large, or if the agent found the container in the cgroup tree and not through the runtime.
+   */
   credentials?: ContainerCredentials | 'unknown' | undefined;
-  /** `slice:prefix:name` (systemd driver) or an absolute path (cgroupfs driver). */
+  /**
+   * The container's cgroup: `slice:prefix:name` with the systemd driver, or an absolute path with the cgroupfs driver.
+   */
   cgroupsPath: string;
   hostNetwork?: true;
-  /** Process id of the container's first process; 0 before it exists. */
+  /** The ID of the container's first process, or 0 before that process exists. */
   pid: number;
-  /** Image reference; empty if the runtime reports none. */
+  /** The name of the container's image. It is empty if the runtime reports none. */
   image: string;
 }
 
@@ -57,21 +64,21 @@ export const EVENT_POST_START_CONTAINER = 7;
 export const EVENT_STOP_CONTAINER = 10;
 export const EVENT_REMOVE_CONTAINER = 11;
 
-/** The bit of an event in the mask a plugin subscribes with. */
+/** Returns the bit mask with which a plugin subscribes to these events. */
 export function eventMask(...events: readonly number[]): number {
   return events.reduce((mask, event) => mask | (1 << (event - 1)), 0);
 }
 
-/** Field 1 of StateChangeEvent, a varint. */
+/** The protobuf tag of the event number in a `StateChangeEvent`: field 1, with the wire type "varint". */
 const EVENT_TAG = 8;
 
 /** The fields that all container events share. */
 export type PodAndContainerMessage = Messages['StartContainerRequest'];
 
-/** Encoder and decoder of one message type. Fields that were not sent have their default value. */
+/** Encodes and decodes one type of message. After decoding, a field that was not sent has its default value. */
 export interface Codec<T> {
   encode(message: T): Uint8Array;
-  /** Throws an Error that names the message type if `bytes` are not such a message. */
+  /** Decodes a message. Throws an error that names the type of message if the bytes are not valid. */
   decode(bytes: Uint8Array): T;
 }
 
@@ -95,7 +102,8 @@ function createCodecs() {
       encode: (message) => type.encode(type.fromObject(message)).finish(),
       decode(bytes) {
         try {
-          // A message with containers needs no copy: it has no 64-bit number, and its prototype has the defaults.
+          // `toObject` copies the message, to fill in defaults and to convert 64-bit numbers. A message with containers
+          // skips that copy, because it has no 64-bit number and inherits the defaults from its prototype.
           const message: unknown = hasContainer
             ? type.decode(new EnvironmentReader(toBuffer(bytes)))
             : type.toObject(type.decode(bytes), { defaults: true, arrays: true, longs: Number });
@@ -123,13 +131,19 @@ function createCodecs() {
   };
 }
 
-/** protobufjs would generate the code of a type at its first message, while the runtime waits. */
+/**
+ * Makes protobufjs generate the encoders and decoders of all types in advance. Otherwise it would generate them at the
+ * first message of each type, while the runtime waits for the reply.
+ */
 function generateCode(item: protobuf.ReflectionObject): void {
   if (item instanceof protobuf.Type) item.setup();
   else if (item instanceof protobuf.Namespace) item.nestedArray.forEach(generateCode);
 }
 
-/** Reads the event number of a StateChange, even if the rest is invalid. Returns 0 if it is unreadable. */
+/**
+ * Reads the event number of a StateChange call, even if the rest of the message is invalid. Returns 0 if the number
+ * cannot be read.
+ */
 export function stateChangeEvent(payload: Uint8Array): number {
   const reader = protobuf.Reader.create(payload);
   try {
@@ -162,12 +176,12 @@ export function podFromMessage(message: Messages['PodSandbox']): NriPodSandbox {
 }
 
 /**
- * Where runtimes before NRI 0.12 name the image. CRI-O's comes first: it also passes on the annotations of the pod, among
- * which an author could put containerd's.
+ * The annotations in which runtimes before NRI 0.12 name a container's image. CRI-O's annotation is tried first,
+ * because CRI-O also passes on the pod's annotations, among which a tenant could forge the one of containerd.
  */
 const IMAGE_ANNOTATIONS = ['io.kubernetes.cri-o.ImageName', 'io.kubernetes.cri.image-name'];
 
-/** @param message as a codec has decoded it */
+/** Converts a container message. The message must come from one of {@link nriCodecs}, which decode `env` specially. */
 export function containerFromMessage(message: Messages['Container']): NriContainer {
   const { id, podSandboxId, name, args, pid } = message;
   const annotations = mapFromEntries(message.annotations);

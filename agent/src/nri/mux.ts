@@ -1,26 +1,30 @@
 // NRI's multiplexer, which carries several logical connections on one socket. Each frame names its connection.
 
-/** Bytes of a mux frame's header: connection id and payload length, both big-endian 32-bit. */
+/** The size of a frame's header, which holds the connection ID and the payload length as big-endian 32-bit numbers. */
 const MUX_HEADER_BYTES = 8;
 
-/** Largest payload of one mux frame: one whole ttrpc message with its header. */
+/** The largest payload of one frame, which is the largest ttrpc message together with its header. */
 export const MUX_MAX_PAYLOAD_BYTES = 4_194_314;
 
-/** The Go reader has a buffer of this size for the first frame of a message, and fails on a larger frame. */
+/**
+ * The largest size of the first frame of a message. The runtime reads that frame into a buffer of this size, and fails
+ * if the frame is larger.
+ */
 const MUX_FIRST_FRAME_BYTES = 4_096;
 
-/** Logical connections of the NRI socket. */
+/** The IDs of the two logical connections. The runtime calls the plugin on the first, and is called on the second. */
 export const PLUGIN_CONNECTION_ID = 1;
 export const RUNTIME_CONNECTION_ID = 2;
 
-/** The byte stream is corrupt and cannot be resynchronized. */
+/** Thrown if the byte stream is corrupt, so that the start of the next frame cannot be found. */
 export class NriProtocolError extends Error {
   override readonly name = 'NriProtocolError';
 }
 
 /**
- * Splits a byte stream by logical connection. A frame may arrive in several pieces, each valid only during the call.
- * The decoder throws {@link NriProtocolError} for an oversized frame and must not be used afterwards.
+ * Returns a function that takes the bytes of the socket, and passes each payload to `onPayload` with its connection ID.
+ * A payload may be passed in several pieces, and each piece is valid only during the call. For an oversized frame the
+ * function throws an {@link NriProtocolError}, and must not be used afterwards.
  */
 export function createMuxDecoder(
   onPayload: (connectionId: number, payload: Uint8Array) => void,
@@ -57,7 +61,9 @@ export function createMuxDecoder(
   };
 }
 
-/** Wraps one ttrpc message in mux frames. `laterFrameBytes` limits all frames after the first. */
+/**
+ * Splits one ttrpc message into frames with headers. `laterFrameBytes` limits the size of each frame after the first.
+ */
 export function encodeMuxFrames(
   connectionId: number,
   message: Uint8Array,

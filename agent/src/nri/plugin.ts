@@ -1,5 +1,5 @@
-// Keeps the agent registered with the container runtime as an NRI plugin. It connects again with backoff, and can
-// replace a connection without a gap.
+// Keeps the agent registered with the container runtime as an NRI plugin. The plugin reconnects with a backoff, and can
+// replace its connection by a new one without being disconnected in between.
 
 import type { Socket } from 'node:net';
 import { setTimeout as delay } from 'node:timers/promises';
@@ -10,23 +10,25 @@ import type { NriHandlers } from './handlers.ts';
 import { NriSession } from './session.ts';
 import { connectNriSocket } from './socket.ts';
 
-/** Reconnect backoff. Jitter shortens each delay by up to half. */
+/**
+ * The first and the longest delay before the plugin connects again. A random jitter shortens each delay by up to half.
+ */
 const RECONNECT_FIRST_MS = 100;
 const RECONNECT_MAX_MS = 5_000;
 
 /**
- * Backoff limit while the socket has no listener. Attempts are cheap, and containers start unchecked until one
- * succeeds.
+ * The longest delay between two attempts while nothing listens on the socket. It is short because such attempts are
+ * cheap, and containers start unchecked until an attempt succeeds.
  */
 const RECONNECT_UNREACHABLE_MAX_MS = 500;
 
 /**
- * A connection that stays synchronized this long resets the backoff. A slow attempt does not: the runtime starts no
- * container while it synchronizes a plugin.
+ * The backoff is reset when a connection has stayed synchronized for this long. The duration of a failed attempt does
+ * not count, because the runtime starts no container while it synchronizes a plugin, so quick retries would stall pods.
  */
 const BACKOFF_RESET_MS = 10_000;
 
-/** A replaced connection keeps serving until the runtime has activated the new one. */
+/** How long a replaced connection stays open. It serves events until the runtime has activated the new connection. */
 const OVERLAP_MS = 1_000;
 
 /** How long `stop` waits for pending replies. */
@@ -36,16 +38,17 @@ const FIRST_CONNECT_TIMEOUT_MS = 10_000;
 
 export interface NriPlugin {
   /**
-   * Resolves after the first Synchronize. Rejects with an {@link NriSocketError} if the socket is not reached within
-   * `firstConnectTimeoutMs`. After that, the plugin logs failures and reconnects indefinitely. Call it once.
+   * Connects to the runtime, and resolves after the first Synchronize. Rejects with an {@link NriSocketError} if the
+   * socket cannot be reached within `firstConnectTimeoutMs`. Once the socket has been reached, the plugin logs failures
+   * and reconnects indefinitely. Call it once.
    */
   start(): Promise<void>;
   /**
-   * Synchronizes on a second connection, which replaces the first without a gap. Does nothing while disconnected. If
-   * the second connection fails, it rejects and the first stays in use.
+   * Gets the runtime's list of containers again, by opening a second connection that then replaces the first. Does
+   * nothing while the plugin is disconnected. If the second connection fails, it rejects and the first stays in use.
    */
   resynchronize(): Promise<void>;
-  /** Sends pending replies and disconnects. A pending `start` rejects. */
+  /** Sends the pending replies and disconnects. If `start` has not resolved yet, it rejects. */
   stop(): Promise<void>;
   /** True between a completed Synchronize and the end of its connection. */
   readonly connected: boolean;
@@ -56,20 +59,23 @@ export interface NriPluginOptions {
   pluginName: string;
   pluginIndex: string;
   handlers: NriHandlers;
-  /** Whether a runtime with failure policies starts a container when the reply is late or lost. */
+  /**
+   * Whether the runtime should start a container if the agent's reply is late or lost. Only a runtime that supports
+   * failure policies for plugins honours this.
+   */
   failOpen: boolean;
   log: Logger;
   counters: NriCounters;
   firstConnectTimeoutMs?: number;
 }
 
-/** Throws for an invalid plugin name or index. */
+/** Creates a plugin that is not connected yet. Throws if the plugin's name or index is invalid. */
 export function createNriPlugin(options: NriPluginOptions): NriPlugin {
   const { socketPath, handlers, log, counters, firstConnectTimeoutMs = FIRST_CONNECT_TIMEOUT_MS } = options;
   checkIdentity(options.pluginName, options.pluginIndex);
   const stopping = new AbortController();
   const first = Promise.withResolvers<undefined>();
-  /** Sessions that are not yet synchronized, or already replaced. */
+  /** The connections besides the current one: a replacement that is not synchronized yet, or one that was replaced. */
   const others = new Set<NriSession>();
   let session: NriSession | undefined;
   let running: Promise<void> | undefined;

@@ -6,12 +6,15 @@ import { PLUGIN_CONNECTION_ID, RUNTIME_CONNECTION_ID } from './mux.ts';
 import { connectNriSocket } from './socket.ts';
 import { TtrpcCode, TtrpcStatusError } from './ttrpc-status.ts';
 
-/** The runtime registers one plugin at a time, and may be waiting for a container to stop. */
+/**
+ * How long to wait for the runtime, which registers one plugin at a time and may first wait for a container to stop.
+ */
 const TIMEOUT_MS = 3_000;
 const HANG_UP_MS = 500;
 
 /**
- * Reads the runtime's name and version from Configure and rejects that call, so no container start is delayed.
+ * Asks the container runtime for its name and version. It registers as a plugin, reads both values from the runtime's
+ * Configure call, and answers that call with an error, so that no container start is delayed.
  *
  * @returns undefined if the runtime does not respond in time
  * @throws NriSocketError if the socket is unreachable
@@ -50,7 +53,7 @@ export async function readRuntimeIdentity(
     return await identity;
   } finally {
     clearTimeout(timer);
-    // The runtime disconnects after it has read the error.
+    // Give the runtime a moment to read the error reply, after which it disconnects by itself.
     await Promise.race([connection.closed, delay(HANG_UP_MS, undefined, { ref: false })]);
     connection.close(new Error('the runtime identity request is complete'));
   }

@@ -40,13 +40,14 @@ import type { TtrpcCall } from './ttrpc-server.ts';
 import { TtrpcCode, TtrpcStatusError } from './ttrpc-status.ts';
 
 /**
- * Limit until the last part of Synchronize. Runtimes register plugins one at a time and wait for requests in flight.
+ * How long the agent waits, after connecting, for the last part of Synchronize. That can take long, because a runtime
+ * registers one plugin at a time and first waits for the requests that it is processing.
  */
 const HANDSHAKE_TIMEOUT_MS = 30_000;
 
 /**
- * Background work pauses for at most this time while Synchronize arrives. Each turn of the event loop reads only one socket
- * buffer, so a slice of other work in each turn would delay a large Synchronize by seconds.
+ * Background work pauses for at most this time while Synchronize arrives. Node reads only one socket buffer in each
+ * iteration of the event loop, so other work in each iteration would delay a large Synchronize by seconds.
  */
 const RECEIVE_PAUSE_MS = DEFAULT_REQUEST_TIMEOUT_MS;
 
@@ -76,7 +77,10 @@ export class NriSession {
   readonly #collect = createSynchronizeCollector();
   readonly #stateReceived = Promise.withResolvers<undefined>();
   #runtime: NriRuntime = { name: '', version: '', requestTimeoutMs: DEFAULT_REQUEST_TIMEOUT_MS };
-  /** The work of Synchronize. Events wait for it, so that its older state does not overwrite their effect. */
+  /**
+   * Resolves when the list of containers from Synchronize has been processed. Later starts, stops and removals wait for
+   * it, so that the older list cannot undo their effect.
+   */
   #synchronized: Promise<void> | undefined;
   #firstPartAtMs: number | undefined;
   #pendingCalls = 0;
@@ -144,7 +148,7 @@ export class NriSession {
     ];
     if (this.#handlers.runPod !== undefined) events.push(EVENT_RUN_POD_SANDBOX);
     if (this.#handlers.postStartContainer !== undefined) events.push(EVENT_POST_START_CONTAINER);
-    // One late reply must not disconnect the plugin: all later containers would start unchecked.
+    // Ask the runtime to keep the connection after a late reply. Otherwise all later containers would start unchecked.
     const failurePolicy = { failRequest: !this.#options.failOpen, keepConnected: true };
     return nriCodecs().configureResponse.encode({ events: eventMask(...events), failurePolicy });
   }
@@ -160,12 +164,16 @@ export class NriSession {
     const elapsedMs = performance.now() - this.#firstPartAtMs;
     const budgetMs = synchronizeBudget(this.#runtime.requestTimeoutMs, call.timeoutMs, elapsedMs);
     const watched = this.#reportIfOverdue(work, state, this.#budgetOf(call));
-    // A late reply would cause a reconnect and the same timeout again. After an early one, events wait for the work.
+    // Reply in time even if the containers are not bound yet, because after a late reply the plugin would reconnect and
+    // time out again. After an early reply, container events wait until the binding has ended.
     if (await endsWithin(budgetMs, Promise.allSettled([watched]))) await watched;
     return EMPTY;
   }
 
-  /** An early reply is usual on a full node, so only work that outlasts the budget of a whole call is reported. */
+  /**
+   * Waits for the processing of Synchronize, and logs a warning if it takes longer than `budgetMs`, the time for a
+   * whole call. Merely replying before the work has ended is usual on a full node, and is not reported.
+   */
   async #reportIfOverdue(work: Promise<void>, state: RuntimeState, budgetMs: number): Promise<void> {
     try {
       await withDeadline(
@@ -185,7 +193,8 @@ export class NriSession {
       await this.#handlers.synchronize(pods, containers, this.#runtime);
       if (!this.#options.socket.destroyed) this.#options.onSynchronized();
     } catch (cause) {
-      // Send the error reply first. If the reply was already sent, the runtime does not disconnect by itself.
+      // Close the connection, because the runtime does not if it already has a successful reply. `setImmediate` lets an
+      // error reply go out first.
       setImmediate(() =>
         this.#connection.close(new Error('failed to synchronize with the container runtime', { cause })),
       );
@@ -199,7 +208,10 @@ export class NriSession {
     return EMPTY;
   }
 
-  /** Never fails, because an error would fail the pod. The pod's containers are checked when they are created. */
+  /**
+   * Handles the start of a pod's sandbox. It only logs errors, because an error reply would fail the whole pod, and
+   * each container is checked anyway when it is created.
+   */
   #runPod(decode: () => Pick<PodAndContainerMessage, 'pod'>): Uint8Array {
     try {
       const { pod } = decode();
@@ -219,7 +231,8 @@ export class NriSession {
       const expired = once(deadline, 'abort').then(() =>
         this.#counters.increment('deadline_exceeded', nriMethodLabel(call.method)),
       );
-      // The handler also runs after the deadline, because only the handler knows whether the container may be refused.
+      // Call the handler even if the deadline passes first, because only the handler knows whether it may refuse the
+      // container.
       await Promise.race([this.#synchronized, expired]);
       await this.#handlers.startContainer(pod, container, deadline);
     };
@@ -227,7 +240,10 @@ export class NriSession {
     return EMPTY;
   }
 
-  /** A subscription lasts as long as the connection, so the event is not decoded once the handlers no longer want it. */
+  /**
+   * Handles PostStartContainer. A plugin cannot unsubscribe while it is connected, so the event keeps arriving after
+   * the handlers have stopped wanting it, and is then not even decoded.
+   */
   #postStartContainer(decode: () => PodAndContainerMessage): Uint8Array {
     const { postStartContainer } = this.#handlers;
     if (postStartContainer === undefined) return EMPTY;
@@ -236,7 +252,7 @@ export class NriSession {
     return EMPTY;
   }
 
-  /** Returning the error could prevent the runtime from stopping or removing the container. */
+  /** Logs the failure of a stop or remove event. An error reply could keep the runtime from ending the container. */
   #logEndFailure(error: unknown, names: object = {}): void {
     this.#log.warn({ ...names, err: error }, 'failed to handle an NRI stop or remove event');
   }
@@ -255,7 +271,10 @@ export class NriSession {
     return EMPTY;
   }
 
-  /** The runtime may disconnect a plugin that replies late. */
+  /**
+   * Handles RemoveContainer. It replies within the deadline in any case, because the runtime may disconnect a late
+   * plugin.
+   */
   async #removeContainer(
     call: TtrpcCall,
     decode: (payload: Uint8Array) => PodAndContainerMessage,
@@ -303,7 +322,7 @@ export class NriSession {
       case 'StartContainer':
         return this.#startContainer(call, nriCodecs().startContainer.decode(call.payload));
       case 'PostStartContainer':
-        // Its request has the same fields as that of StartContainer.
+        // The request of PostStartContainer has the same fields as that of StartContainer.
         return this.#postStartContainer(() => nriCodecs().startContainer.decode(call.payload));
       case 'StopContainer':
         return this.#stopContainer(call);
@@ -336,14 +355,14 @@ export class NriSession {
       throw error;
     } finally {
       this.#pendingCalls--;
-      // The reply is written before the immediate runs.
+      // `setImmediate` wakes the callers of `answered` only after the reply to this call has been written.
       if (this.#pendingCalls === 0)
         setImmediate(() => this.#idleWaiters.splice(0).forEach((resolve) => resolve()));
       this.#counters.answered?.(method, (performance.now() - start) / 1_000);
     }
   }
 
-  /** The time for the reply to a call, in milliseconds. */
+  /** Returns the number of milliseconds within which the agent must reply to this call. */
   #budgetOf(call: TtrpcCall): number {
     return answerBudget(this.#runtime.requestTimeoutMs, call.timeoutMs);
   }

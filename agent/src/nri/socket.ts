@@ -1,15 +1,20 @@
 import { createConnection, type Socket } from 'node:net';
 
-/** The size of `sun_path` without the terminating zero. */
+/** The longest path that a Unix socket can have: the size of `sun_path` without the terminating zero. */
 const SOCKET_PATH_MAX_BYTES = 107;
-/** More than the kernel's default socket buffer. */
+/**
+ * The size of the read buffer. It is larger than the kernel's default socket buffer, so that one read can empty that.
+ */
 const READ_BYTES = 256 * 1_024;
 
 export class NriSocketError extends Error {
   override readonly name = 'NriSocketError';
 }
 
-/** Connects to the runtime's socket, whose `data` is valid only during the event. Rejects with an {@link NriSocketError}. */
+/**
+ * Connects to the runtime's NRI socket, or rejects with an {@link NriSocketError}. All `data` events of the socket
+ * share one buffer, so a listener must copy the bytes that it wants to keep.
+ */
 export async function connectNriSocket(socketPath: string): Promise<Socket> {
   const length = Buffer.byteLength(socketPath);
   if (length === 0 || length > SOCKET_PATH_MAX_BYTES) {
@@ -18,7 +23,7 @@ export async function connectNriSocket(socketPath: string): Promise<Socket> {
     );
   }
   const { promise, resolve, reject } = Promise.withResolvers<Socket>();
-  // Node would allocate a new buffer for each 64 KiB, which slows a large Synchronize.
+  // Read into one buffer. By default, Node allocates a new buffer for every 64 KiB, which slows a large Synchronize.
   const buffer = Buffer.allocUnsafe(READ_BYTES);
   const socket: Socket = createConnection({
     path: socketPath,

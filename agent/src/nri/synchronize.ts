@@ -15,8 +15,9 @@ export interface RuntimeState {
 }
 
 /**
- * Collects the parts of a Synchronize, which a runtime splits at 4 MiB. The collector returns the state after the last
- * part. For an invalid part or an exceeded limit, it throws and discards the previous parts.
+ * Returns a function that takes the parts of a Synchronize call, which a runtime splits at 4 MiB. The function returns
+ * all pods and containers after the last part, and undefined before. If a part is invalid or a limit is exceeded, it
+ * throws and discards the previous parts.
  */
 export function createSynchronizeCollector(): (payload: Uint8Array) => RuntimeState | undefined {
   let state: RuntimeState = { pods: [], containers: [] };
@@ -30,13 +31,15 @@ export function createSynchronizeCollector(): (payload: Uint8Array) => RuntimeSt
 
   return (payload) => {
     try {
-      // Before decoding: an empty message takes two bytes on the wire and hundreds in memory.
+      // Count the pods and containers before decoding them, because an empty one takes only two bytes in the message,
+      // but hundreds in memory.
       objects += countFields(payload);
       if (objects > SYNCHRONIZE_MAX_OBJECTS) {
         throw new Error(`Synchronize names more than ${SYNCHRONIZE_MAX_OBJECTS} pods and containers`);
       }
       const part = nriCodecs().synchronize.decode(payload);
-      // Only a bounded part of the environment is kept. Counting it would let one tenant keep the agent from connecting.
+      // Environment variables do not count towards the size limit, because the agent keeps only a bounded part of them.
+      // If they counted, one tenant with large variables could keep the agent from connecting.
       const containers = part.containers.map((container) => ({ ...container, env: [] }));
       bytes += nriCodecs().synchronize.encode({ ...part, containers }).length;
       if (bytes > SYNCHRONIZE_MAX_BYTES) {

@@ -19,7 +19,7 @@ export interface TtrpcClient {
    * timeout or an oversized message, or with the reason passed to `fail`.
    */
   call(service: string, method: string, payload: Uint8Array, timeoutMs: number): Promise<Uint8Array>;
-  /** Consumes received bytes. Replies without a pending call are ignored. */
+  /** Processes bytes that arrived on the connection. A reply for which no call is waiting is ignored. */
   receive(bytes: Uint8Array): void;
   /** Rejects all pending and later calls. */
   fail(reason: Error): void;
@@ -30,7 +30,7 @@ interface PendingCall {
   reject(error: Error): void;
 }
 
-/** The calling end of one logical connection; `send` takes whole ttrpc messages. */
+/** Creates the client of one logical connection. It passes each request to `send` as one whole ttrpc message. */
 export function createTtrpcClient(send: (message: Uint8Array) => void): TtrpcClient {
   const pending = new Map<number, PendingCall>();
   let nextStreamId = 1;

@@ -1,27 +1,31 @@
 // The framing of ttrpc: each message has a header with its length, stream id and type.
 
-/** Bytes of a ttrpc header: data length, stream id (both big-endian 32-bit), type, flags. */
+/**
+ * The size of a ttrpc header. It holds the data length and the stream ID as big-endian 32-bit numbers, and then one
+ * byte each for the type and the flags.
+ */
 const TTRPC_HEADER_BYTES = 10;
 
-/** Largest data of one ttrpc message. */
+/** The largest number of data bytes in one ttrpc message. */
 export const TTRPC_MAX_DATA_BYTES = 4_194_304;
 
-/** Message types; streaming data (3) is not used by NRI and skipped like any unknown type. */
+/** The two types of ttrpc message that NRI uses. Other types, such as streaming data (3), are skipped. */
 export const TTRPC_REQUEST = 1;
 export const TTRPC_RESPONSE = 2;
 
-/** `data` is undefined for an oversized message. */
+/** One received ttrpc message. `data` is undefined if the message is larger than {@link TTRPC_MAX_DATA_BYTES}. */
 export interface TtrpcFrame {
   streamId: number;
   type: number;
-  /** Length that the header announced. */
+  /** The number of data bytes that the header announced. */
   length: number;
   data: Uint8Array | undefined;
 }
 
 /**
- * Reassembles ttrpc messages and buffers at most one. An oversized message is reported at its header, and its data is
- * skipped. Throws only if `onFrame` does.
+ * Returns a function that takes received bytes, and calls `onFrame` for each whole ttrpc message. It buffers at most
+ * one message. An oversized message is reported as soon as its header has arrived, and its data is skipped. The
+ * function throws only if `onFrame` throws.
  */
 export function createTtrpcDecoder(onFrame: (frame: TtrpcFrame) => void): (bytes: Uint8Array) => void {
   const header = Buffer.alloc(TTRPC_HEADER_BYTES);

@@ -11,14 +11,16 @@ import {
 import type { TtrpcFrame } from './ttrpc-frame.ts';
 import { toStatus, TtrpcCode, TtrpcStatusError } from './ttrpc-status.ts';
 
-/** Calls that may be in progress on one connection; the runtime itself makes them one by one. */
+/** The largest number of calls that may be in progress on one connection. A real runtime makes one call at a time. */
 export const MAX_CALLS_IN_PROGRESS = 256;
 
 export interface TtrpcCall {
   service: string;
   method: string;
   payload: Uint8Array;
-  /** The caller's remaining time when it sent the call, if it has a deadline. */
+  /**
+   * The time that remained until the caller's deadline when it sent the call. It is undefined if there is no deadline.
+   */
   timeoutMs: number | undefined;
 }
 

@@ -11,10 +11,10 @@ export const TtrpcCode = {
   unavailable: 14,
 } as const;
 
-/** With this limit an error reply fits into one mux frame. */
+/** The longest message of an error reply. With this limit, the reply fits into one frame of NRI's multiplexer. */
 export const STATUS_MESSAGE_MAX_BYTES = 3_072;
 
-/** `code` is a google.rpc code. */
+/** An error that is sent or received as the reply to a ttrpc call. `code` is a google.rpc status code. */
 export class TtrpcStatusError extends Error {
   override readonly name = 'TtrpcStatusError';
   readonly code: number;
@@ -28,7 +28,8 @@ export class TtrpcStatusError extends Error {
 /** Converts an error to a status with a message of valid UTF-8 and limited length. */
 export function toStatus(error: unknown): { code: number; message: string } {
   const code = error instanceof TtrpcStatusError ? error.code : TtrpcCode.unknown;
-  // The runtime shows the message to users. Its causes can hold unescaped names.
+  // Send only the error's own message and not its causes. The runtime shows the text to users, and the causes can hold
+  // unescaped names.
   const text = toError(error).message;
   return { code, message: truncateUtf8(text.toWellFormed(), STATUS_MESSAGE_MAX_BYTES) };
 }

@@ -1,7 +1,10 @@
-// What the agent knows of the runs of one pod's init containers. The pod gets a new sandbox after a reboot, and its init
-// containers then run again. The agent either watches a run from the start of its sandbox, or takes it from the pod's status.
-// A second run in one sandbox does not count: an attacker can cause it by ending the application, and its `chown -R`
-// would make a dropped file pass.
+// Records when the init containers of one pod ran. `initFiles: Allow` needs these times, because it allows the files
+// that were last changed while only init containers could write a volume.
+//
+// A "run" is one pass through the init containers. After a reboot, the pod gets a new sandbox and has another run. The
+// agent either follows a run through the runtime's events, or reads it from the pod's status. A second run in the same
+// sandbox does not count: an attacker can cause one by ending the application, and a `chown -R` in an init container
+// would then make the attacker's file pass.
 
 import {
   findSpan,
@@ -16,11 +19,13 @@ import {
 } from '@runtime-enforcer/api/policy/init-runs';
 import type { Pod } from './pod-reader.ts';
 
-/** Of one sandbox. Twice the init containers that a layout has. */
+/** The largest number of containers that are recorded for one sandbox. It is twice the limit on init containers. */
 const MAX_CONTAINERS = 128;
-/** The sandbox of a run from before the boot that the agent did not see. */
+/**
+ * Stands in for the sandbox ID if the init containers ran before the node's last boot, and the agent did not see them.
+ */
 const ENDED_SANDBOX = 'ended';
-/** The sandbox of a pod that the runtime has not reported. */
+/** Stands in for the sandbox ID until the runtime has reported the pod. */
 const UNKNOWN_SANDBOX = '';
 
 interface KnownRun {
@@ -29,16 +34,21 @@ interface KnownRun {
 }
 
 export class InitHistory {
-  /** Undefined until the pod has been read. */
+  /** The pod's init containers and the volumes that they fill. It is undefined until the pod has been read. */
   layout: InitLayout | undefined;
-  /** The first run and the latest one. `cp -n` keeps the files of the first, and other commands write them again. */
+  /**
+   * The first and the latest time that the init containers ran. Both are needed, because `cp -n` keeps the files of the
+   * first time, whereas other commands write the files again.
+   */
   #runs: readonly KnownRun[];
   #sandboxId = UNKNOWN_SANDBOX;
-  /** The runtime has reported every start in this sandbox. */
+  /** Whether the runtime has reported every container start in the current sandbox to this agent. */
   #isWatched = false;
-  /** The latest run is from the status, so an exact time can still shorten it. */
+  /** Whether the latest times come from the pod's status, which rounds them. An exact time can still correct them. */
   #isRounded = false;
-  /** The containers of this sandbox, each with the time at which it started, or infinity before that. */
+  /**
+   * The containers of the current sandbox by name, each with its start time, or with infinity if it has not started.
+   */
   readonly #containers = new Map<string, number>();
 
   constructor(layout?: InitLayout, runs: readonly KnownRun[] = []) {
@@ -50,12 +60,18 @@ export class InitHistory {
     return this.#runs;
   }
 
-  /** Whether the pod must be read, to decide about the files of the containers that the runtime has reported. */
+  /**
+   * Whether the agent must read the pod from the API server, because it does not know which volumes the init containers
+   * fill, or may have missed the start of a container.
+   */
   get needsRead(): boolean {
     return this.layout === undefined || (this.layout.volumes.length > 0 && !this.#isCurrent(this.layout));
   }
 
-  /** Undefined unless init containers are known to fill a volume. */
+  /**
+   * The periods in which only init containers could write each volume. It is undefined unless they are known to fill
+   * one.
+   */
   get times(): InitTimes | undefined {
     const { layout } = this;
     if (layout === undefined || layout.volumes.length === 0) return undefined;
@@ -65,25 +81,29 @@ export class InitHistory {
     return { spans: new Map(spans), isCurrent: this.#isCurrent(layout) };
   }
 
-  /** Call when a sandbox has started, before its first container. */
+  /**
+   * Records that the agent will see every container start in this sandbox. Call it before the sandbox's first
+   * container.
+   */
   watch(sandboxId: string): void {
     this.#enter(sandboxId);
     this.#isWatched = true;
   }
 
-  /** Call when an event may have been lost. */
+  /** Records that an event of the runtime may have been lost, so that the start times may be incomplete. */
   stopWatching(): void {
     this.#isWatched = false;
   }
 
   addCreation(container: string, sandboxId: string): void {
     this.#enter(sandboxId);
-    // Kubelet starts each container before it creates the next one. A restored checkpoint starts without an event.
+    // The kubelet starts each container before it creates the next one. If an earlier container has not started, the
+    // agent may have missed that start: a restored checkpoint, for example, starts without an event.
     if (this.#containers.values().some((atMs) => atMs === Infinity)) this.#isWatched = false;
     this.addContainer(container);
   }
 
-  /** Returns whether the container is new. */
+  /** Records a container of the current sandbox, and returns whether it was unknown until now. */
   addContainer(container: string): boolean {
     if (this.#containers.has(container)) return false;
     if (this.#containers.size < MAX_CONTAINERS) this.#containers.set(container, Infinity);
@@ -91,7 +111,10 @@ export class InitHistory {
     return true;
   }
 
-  /** Returns whether the runs have changed. @param readTime is called only if the time matters */
+  /**
+   * Records the first start of a container, and returns whether that has changed the stored times.
+   * @param readTime returns the start time, and is called only if the time is needed
+   */
   addStart(container: string, sandboxId: string, readTime: () => number): boolean {
     this.#enter(sandboxId);
     this.addContainer(container);
@@ -102,13 +125,17 @@ export class InitHistory {
     if (isFinal || layout?.volumes.length === 0) return false;
     const atMs = readTime();
     this.#containers.set(container, atMs);
-    // A run must not continue after a start that it may lack.
+    // If the agent may have missed a start, it must not extend the recorded period beyond its known end. The missed
+    // container could have written the volume in between.
     if (!this.#isWatched && atMs >= spanOfRun(starts).untilMs) return false;
     this.#keep({ sandboxId, starts: joinRuns(starts, [{ container, atMs }]) }, starts);
     return true;
   }
 
-  /** Takes the layout from a pod, and the run of its status unless the agent knows better. */
+  /**
+   * Takes the init containers and their volumes from a pod that was read from the API server. It also takes the start
+   * times from the pod's status, unless the agent already has complete times.
+   */
   addPod(
     { initLayout, initRun: shown, initBeginMs }: Pick<Pod, 'initLayout' | 'initRun' | 'initBeginMs'>,
     bootedAtMs: number,
@@ -121,7 +148,8 @@ export class InitHistory {
     const sandboxId = fromMs < bootedAtMs ? ENDED_SANDBOX : this.#sandboxId;
     const known = latest !== undefined && fromMs <= spanOfRun(latest.starts).untilMs ? latest : undefined;
     if (known !== undefined) {
-      // The status can still show the run of a previous sandbox.
+      // The status can still show the init containers of a previous sandbox. Those times must not be joined with the
+      // known ones.
       const isOfSandbox = known.sandboxId === sandboxId || known.sandboxId === UNKNOWN_SANDBOX;
       if (!isOfSandbox || untilMs < spanOfRun(known.starts).fromMs) return;
     }
@@ -150,7 +178,7 @@ export class InitHistory {
     return latest?.sandboxId === this.#sandboxId ? latest.starts : [];
   }
 
-  /** Whether the latest run has every init container that precedes a container of this sandbox. */
+  /** Whether the recorded start times are complete for all containers that the current sandbox has so far. */
   #isCurrent(layout: InitLayout): boolean {
     const starts = this.#currentRun();
     if (this.#isWatched || isRunOver(layout, starts)) return true;
@@ -159,13 +187,19 @@ export class InitHistory {
     return this.#containers.keys().every((container) => reached.has(container));
   }
 
-  /** The status rounds its times up. A container that is known to have started earlier ends a span earlier. */
+  /**
+   * Returns the exact start times that the agent saw before `untilMs`. The pod's status rounds its times up, so an
+   * exact time can end the period in which files are trusted earlier.
+   */
   #startsBefore(untilMs: number): ContainerStart[] {
     const starts = Array.from(this.#containers, ([container, atMs]) => ({ container, atMs }));
     return starts.filter(({ atMs }) => atMs < untilMs);
   }
 
-  /** Makes `run` the latest one, in place of the run with the starts `replaced`. A run of one start has no span. */
+  /**
+   * Stores `run` as the latest one, in place of the run whose starts are `replaced`. The first run is kept too, unless
+   * it has only one start, and so covers no period of time.
+   */
   #keep(run: KnownRun, replaced: InitRun | undefined): void {
     const first = this.#runs.find(({ starts }) => starts !== replaced && starts.length > 1);
     this.#runs = first === undefined ? [run] : [first, run];

@@ -7,13 +7,14 @@ import type { Priority } from '../base/rate-limiter.ts';
 import type { Pod, PodNames } from './pod-reader.ts';
 import type { PodIdentity } from './workload-lookup.ts';
 
-/** The containers of one pod, including those that have ended. */
+/** The largest number of containers that are remembered for one pod, including those that have ended. */
 const MAX_CONTAINERS = 128;
 
 /**
+ * How far the agent has got with reading a pod from the API server.
  * - `new`: the first read has not ended.
  * - `current`: the workload is known, or the pod does not exist.
- * - `stale`: an exception names another workload than before, and the pod is read again.
+ * - `stale`: the exceptions of a policy now name another workload than before, so the pod is read again.
  * - `failed`: the latest read failed, and is retried. Nothing waits for such a pod.
  * - `rebinding`: a stale or failed pod has been read, and its containers are being bound again.
  */
@@ -27,7 +28,10 @@ const AFTER_READ: Readonly<Record<Phase, Phase>> = {
   rebinding: 'rebinding',
 };
 
-/** The learner's lookup of the verified workload. It waits for the rate limit, and is then queued until it succeeds. */
+/**
+ * The progress of finding the workload to whose proposal the pod's programs are added. Such a lookup first waits for
+ * the rate limit, and then stays in the queue until it succeeds.
+ */
 type Lookup =
   | { readonly phase: 'waiting'; readonly priority: Priority }
   | { readonly phase: 'queued' }
@@ -35,16 +39,19 @@ type Lookup =
 
 interface KnownContainer {
   readonly name: string;
-  /** As the runtime names it; may be empty. */
+  /** The image as the runtime names it. It may be empty. */
   readonly reported: string;
-  /** Undefined until it has been compared with the spec. It never changes afterwards, although the spec can. */
+  /**
+   * The image by which exceptions select the container. It is undefined until the runtime's name has been compared with
+   * the pod's spec. After that it never changes, even if the spec does.
+   */
   image: string | undefined;
 }
 
-/** The result of a read. */
+/** What the agent has found out about a pod from the API server. */
 interface PodAnswer {
   readonly workload: PodWorkload;
-  /** By container name. */
+  /** The images in the pod's spec, by container name. */
   readonly images: ReadonlyMap<string, string>;
 }
 
@@ -55,15 +62,20 @@ export function podKey({ namespace, podName, podUid }: PodNames): string {
 export class KnownPod {
   readonly key: string;
   readonly names: PodNames;
-  /** By container id. */
+  /** The containers of the pod, by container ID. */
   readonly containers = new Map<string, KnownContainer>();
   usedAtMs = performance.now();
-  /** The latest request for the pod, which may be in progress. */
+  /** The latest request for the pod to the API server. It may still be in progress. */
   request: { readonly sentAtMs: number; readonly pod: Promise<Pod | undefined> } | undefined;
-  /** Undefined unless the learner has a container of the pod. */
+  /**
+   * The progress of finding the pod's workload for learning. It is undefined unless a container of the pod is learned.
+   */
   lookup: Lookup | undefined;
 
-  /** Each transition replaces the object, so work that began before a transition can detect it. */
+  /**
+   * The current phase. Each change replaces the object, so that asynchronous work can tell whether the phase was set
+   * again while it waited.
+   */
   #state: { readonly phase: Phase } = { phase: 'new' };
   #answer: PodAnswer | undefined;
 
@@ -76,7 +88,7 @@ export class KnownPod {
     return this.#state.phase;
   }
 
-  /** Undefined until the pod has been read, and if it does not exist. */
+  /** The pod's workload. It is undefined until the pod has been read, and also if the pod does not exist. */
   get workload(): PodWorkload | undefined {
     return this.#answer?.workload;
   }
@@ -86,18 +98,24 @@ export class KnownPod {
     return this.containers.values().some(({ image }) => image === undefined);
   }
 
-  /** Whether the workload or an image is only what the runtime shows, until a read ends. */
+  /**
+   * Whether the workload or an image is still only a guess from what the runtime shows, because the pod has not been
+   * read.
+   */
   get isProvisional(): boolean {
     if (this.workload === undefined) return this.needsRead;
     return this.containers.values().some(({ image }) => image === undefined);
   }
 
-  /** False while a container may lack an exception, or have one that is not meant for it. */
+  /**
+   * False while the pod is stale, has failed to be read, or is being bound again. One of its containers may then lack
+   * an exception, or have an exception that is not meant for it.
+   */
   get isConfirmed(): boolean {
     return this.phase === 'new' || this.phase === 'current';
   }
 
-  /** Takes over what the previous agent knew. */
+  /** Restores the workload and the containers that the previous agent had stored for this pod. */
   restore(workload: PodWorkload, containers: Iterable<KnownContainer & { readonly id: string }>): void {
     this.#answer = { workload, images: new Map() };
     for (const { id, ...container } of containers) this.containers.set(id, container);
@@ -114,10 +132,14 @@ export class KnownPod {
     this.#state = { phase: this.phase === 'failed' ? 'failed' : 'stale' };
   }
 
-  /** @param ask resolves with undefined if the pod does not exist. Its rejection is passed on. */
+  /**
+   * Reads the pod through `ask`, and records its workload and images.
+   * @param ask resolves with undefined if the pod does not exist. If it rejects, so does this method.
+   */
   async read(ask: () => Promise<PodAnswer | undefined>): Promise<void> {
     const state = this.#state;
-    // The answer may predate the spec of a container that appears during the request.
+    // Remember which containers existed before the request. The answer may be older than the spec of a container that
+    // appears during the request, so such a container must not take a different image from it.
     const asked = new Set(this.containers.values());
     let answer: PodAnswer | undefined;
     try {
@@ -134,7 +156,10 @@ export class KnownPod {
     if (this.#state === state) this.#state = { phase: AFTER_READ[state.phase] };
   }
 
-  /** Call after each read. @param bind binds the containers to what is known now, and must not reject */
+  /**
+   * Binds the pod's containers again with what is known now. Call it after each read.
+   * @param bind does the binding, and must not reject
+   */
   async rebind(bind: (containerIds: readonly string[]) => Promise<void>): Promise<void> {
     const state = this.#state;
     if (this.containers.size > 0) await bind([...this.containers.keys()]);
@@ -142,13 +167,17 @@ export class KnownPod {
       this.#state = { phase: 'current' };
   }
 
-  /** The image of a container, if that needs no request. The runtime's text is kept where it names the same repository. */
+  /**
+   * Returns the image of a container if that is possible without a request, and otherwise undefined. If the runtime and
+   * the pod's spec name the same repository, the runtime's spelling is returned.
+   */
   #findImage(name: string, reported: string): string | undefined {
     if (reported === '') return undefined;
     const written = this.#answer?.images.get(name);
     if (written === reported) return reported;
     if (written !== undefined && repositoryOf(written) === repositoryOf(reported)) return reported;
-    // A container that restarts from the same image keeps its name, also while the API server is unavailable.
+    // If the container has restarted from the same image, reuse the name that was found for its predecessor. That works
+    // even while the API server is unavailable.
     const earlier = [...this.containers.values()].findLast(
       (each) => each.name === name && each.reported === reported && each.image !== undefined,
     );

@@ -1,4 +1,4 @@
-// The kinds of objects that own pods, and how each shows that a pod belongs to it.
+// Describes the kinds of objects that own pods, and how to check for each kind that a pod really belongs to its owner.
 
 import { type Controller, readController } from '@runtime-enforcer/api/resources/pod-workload';
 import {
@@ -9,18 +9,18 @@ import {
 import { isJsonObject, type KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { toLabelSelector, LabelSelectorError, matchesLabels } from '@runtime-enforcer/kube/label-selector';
 
-/** A verified workload, with the fields of an owner reference. */
+/** A workload that was verified to own a pod. It has the fields that an owner reference needs. */
 export interface OwnedWorkload extends Controller {
   readonly namespace: string;
-  /** May be too long for an object name. */
+  /** The name of the workload's proposal, such as `deploy-web`. It may be too long to be a valid object name. */
   readonly proposalName: string;
 }
 
-/** What the agent needs of an object that owns pods. All of it is tenant input. */
+/** The fields that the agent needs from an object that owns pods. Tenants control all of them. */
 export interface Owner {
   readonly uid: string | undefined;
   readonly controller: Controller | undefined;
-  /** `spec.selector` */
+  /** The object's `spec.selector`, not yet validated. */
   readonly selector: unknown;
   /** The labels in the pod template of a CronJob. */
   readonly jobLabels: unknown;
@@ -31,7 +31,10 @@ export interface OwnerKind {
   readonly kind: string;
   readonly apiVersion: string;
   readonly resource: WorkloadType;
-  /** The kind that can control this owner, and is then the pod's workload. */
+  /**
+   * The kind of object that can own this kind in turn, and is then the workload. For a ReplicaSet, that is a
+   * Deployment.
+   */
   readonly owner?: OwnerKind;
   readonly selects: (owner: Owner, podLabels: ReadonlyMap<string, string>) => boolean;
 }
@@ -40,7 +43,9 @@ function createOwnerKind(resource: WorkloadType, selects = isSelected): OwnerKin
   return { kind: resource.kind, apiVersion: `${resource.group}/${resource.version}`, resource, selects };
 }
 
-/** Kubernetes' own controllers of pods. A pod never belongs to a Deployment or CronJob directly. */
+/**
+ * The built-in kinds that own pods directly. A Deployment or a CronJob owns pods only through a ReplicaSet or a Job.
+ */
 const POD_OWNERS: readonly OwnerKind[] = [
   { ...createOwnerKind(builtInType('ReplicaSet')), owner: createOwnerKind(builtInType('Deployment')) },
   createOwnerKind(builtInType('StatefulSet')),
@@ -51,12 +56,12 @@ const POD_OWNERS: readonly OwnerKind[] = [
   },
 ];
 
-/** Returns undefined for an unsupported kind of controller. */
+/** Returns the built-in kind of a pod's owner reference, or undefined if the owner is of no such kind. */
 export function podOwnerKind(claim: Controller): OwnerKind | undefined {
   return POD_OWNERS.find((known) => isOfKind(claim, known));
 }
 
-/** Returns undefined unless the user has listed the controller's kind. */
+/** Returns the custom kind of an owner reference, or undefined if the user has not listed that kind as a workload. */
 export function customOwnerKind(claim: Controller, listed: readonly WorkloadType[]): OwnerKind | undefined {
   const type = findWorkloadType(listed, claim);
   return (
@@ -88,7 +93,7 @@ function fieldAt(json: unknown, path: readonly string[]): unknown {
   return node;
 }
 
-/** The resources of many operators have none. */
+/** Whether the owner has a label selector. The custom resources of many operators have none. */
 function hasLabelSelector({ selector }: Owner): boolean {
   return isJsonObject(selector) && ('matchLabels' in selector || 'matchExpressions' in selector);
 }
@@ -103,7 +108,9 @@ function isSelected(owner: Owner, podLabels: ReadonlyMap<string, string>): boole
   }
 }
 
-/** A CronJob has no selector; its Jobs' pods carry the labels of its template. */
+/**
+ * Whether a pod has all labels of a CronJob's pod template. This replaces the selector, which a CronJob does not have.
+ */
 function hasTemplateLabels({ jobLabels }: Owner, podLabels: ReadonlyMap<string, string>): boolean {
   if (!isJsonObject(jobLabels)) return true;
   return Object.entries(jobLabels).every(([key, value]) => podLabels.get(key) === value);

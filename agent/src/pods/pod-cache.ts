@@ -1,8 +1,8 @@
-// The pods of this node, as the API server describes them. One cache and one retry queue serve two kinds of work:
+// Caches the pods of this node as the API server describes them. One cache and one retry queue serve two kinds of work:
 //
-// - A read finds the workload and the images by which exceptions select containers. Every pod is read, at once.
-// - A lookup finds the verified workload whose proposal a pod may add to. The learner asks for it, and it is rate
-//   limited. It uses the pod of a recent read. Its failure has no effect on enforcement.
+// - A "read" finds the workload and the images, by which exceptions select containers. Every pod is read without delay.
+// - A "lookup" finds and verifies the workload to whose proposal a pod's programs are added. It happens only for
+//   learning, is rate limited, and reuses the pod of a recent read. A failed lookup has no effect on enforcement.
 
 import { EventEmitter, setMaxListeners } from 'node:events';
 import { setNewest } from '@runtime-enforcer/api/base/bounded-map';
@@ -14,21 +14,25 @@ import { KnownPod, podKey } from './known-pod.ts';
 import { type Pod, type PodNames, PodReader, type RequestLimits } from './pod-reader.ts';
 import { lookUpWorkload, type PodIdentity } from './workload-lookup.ts';
 
-/** A node runs a few hundred pods. */
+/** The largest number of cached pods. It is far above the few hundred pods that a node runs. */
 const MAX_PODS = 4_096;
 const QUEUE = { concurrency: 8, slowMs: 500, backOff: { baseMs: 500, maxMs: 30_000, jitter: 1 } };
-/** A starting agent looks up all pods of its node at once. */
+/**
+ * The rate limit for finding the workloads of learned pods. An agent that starts needs this for all its pods at once.
+ */
 const LOOKUP_RATE = { perSecond: 5, burst: 50 };
-/** No container waits for a lookup, so it can wait for a busy API server. */
+/** The timeout of a request that is made for learning. It is long, because no container waits for the answer. */
 const LOOKUP_TIMEOUT_MS = 10_000;
-/** A pod can lose or gain its owner, so a lookup requests an older pod again. */
+/** For learning, a cached pod that is older than this is requested again, because a pod can lose or gain its owner. */
 const FRESH_MS = 60_000;
 
-/** The prefixes of the queue's keys. The rest is the {@link podKey}. */
+/** The prefixes that give the kind of work in a key of the queue. The rest of the key is the {@link podKey}. */
 const READ = 'read ';
 const LOOK_UP = 'look up ';
 
-/** Failed work is retried, unless the pod is deleted from the cache. Listeners must not throw. */
+/**
+ * The events of the cache. Failed work is retried until the pod is deleted from the cache. Listeners must not throw.
+ */
 interface PodEvents {
   read: [pod: KnownPod];
   readFailed: [pod: KnownPod, error: unknown];
@@ -40,9 +44,9 @@ export class PodCache extends EventEmitter<PodEvents> {
   readonly reader: PodReader;
 
   readonly #customWorkloads: readonly WorkloadType[];
-  /** By {@link podKey}, from the least recently used. */
+  /** The cached pods by {@link podKey}, with the least recently used pod first. */
   readonly #pods = new Map<string, KnownPod>();
-  /** It runs from the start. */
+  /** The queue of requests for pods. The constructor starts it. */
   readonly #queue: WorkQueue;
   readonly #limiter = createRateLimiter(LOOKUP_RATE);
   readonly #stopping = new AbortController();
@@ -52,7 +56,8 @@ export class PodCache extends EventEmitter<PodEvents> {
     super();
     this.reader = new PodReader(client);
     this.#customWorkloads = customWorkloads;
-    // Each waiting lookup listens to the signal.
+    // Every lookup that waits for the rate limit listens to this signal, so turn off Node's warning about many
+    // listeners.
     setMaxListeners(0, this.#stopping.signal);
     this.#queue = createWorkQueue({
       ...QUEUE,
@@ -67,13 +72,13 @@ export class PodCache extends EventEmitter<PodEvents> {
     this.#queue.start();
   }
 
-  /** The results of finished work stay available. */
+  /** Stops all requests. The results of finished requests stay available. */
   async stop(): Promise<void> {
     this.#stopping.abort();
     await this.#queue.stop();
   }
 
-  /** Finds or creates the entry of a pod. Sends no request. */
+  /** Returns the cache entry of a pod, and creates the entry if necessary. It sends no request. */
   use(names: PodNames): KnownPod {
     const pod = this.#pods.get(podKey(names)) ?? new KnownPod(names);
     pod.usedAtMs = performance.now();
@@ -89,17 +94,20 @@ export class PodCache extends EventEmitter<PodEvents> {
     this.#pods.delete(pod.key);
   }
 
-  /** Reads the pod in the background, if it still needs that after the read in progress. */
+  /** Queues a request for the pod, if the cached facts are incomplete or outdated. It does not wait for the answer. */
   read(pod: KnownPod): void {
     if (pod.needsRead) this.#queue.add(READ + pod.key);
   }
 
-  /** Starts a queued read now. Resolves when it has ended, with or without success. */
+  /** Sends the queued request for the pod at once. Resolves when that request has ended, with or without success. */
   async flush(pod: KnownPod): Promise<void> {
     await this.#queue.flush(READ + pod.key);
   }
 
-  /** The pod, or undefined if it does not exist. `any` takes the answer of an earlier read. Rejects if the request fails. */
+  /**
+   * Returns the pod from the API server, or undefined if it does not exist. Rejects if the request fails.
+   * @param age with `any`, the answer to an earlier request is good enough, whereas `new` always sends a request
+   */
   async get(names: PodNames, age: 'any' | 'new', limits: RequestLimits): Promise<Pod | undefined> {
     const known = this.use(names);
     if (age === 'new') return await this.#request(known, limits);
@@ -109,7 +117,10 @@ export class PodCache extends EventEmitter<PodEvents> {
     return earlier ?? (await this.#request(known, limits));
   }
 
-  /** Undefined until the lookup has ended. `urgent` is for a pod that may be deleted soon. */
+  /**
+   * Returns the workload for which a pod is learned, or the reason why it is not learned. If that is not known yet, it
+   * starts the lookup and returns undefined. Use the priority `urgent` for a pod that may be deleted soon.
+   */
   lookUp(names: PodNames, priority: Priority): PodIdentity | undefined {
     const pod = this.use(names);
     const { lookup } = pod;
@@ -119,12 +130,15 @@ export class PodCache extends EventEmitter<PodEvents> {
     return undefined;
   }
 
-  /** Forgets the lookups of all other pods, by {@link podKey}. */
+  /** Forgets the workloads that were looked up for learning, except for the pods whose {@link podKey} is in `keys`. */
   retainLookups(keys: ReadonlySet<string>): void {
     for (const pod of this.#pods.values()) if (!keys.has(pod.key)) pod.lookup = undefined;
   }
 
-  /** A lookup waits for the rate limit outside of the queue, where it would hold up reads. */
+  /**
+   * Waits for the rate limit, and then queues the lookup of the pod's workload. Waiting inside the queue would hold up
+   * the requests that enforcement needs.
+   */
   #queueLookup(pod: KnownPod, priority: Priority): void {
     pod.lookup = { phase: 'waiting', priority };
     const enqueue = (): void => {
@@ -133,7 +147,7 @@ export class PodCache extends EventEmitter<PodEvents> {
       this.#queue.add(LOOK_UP + pod.key);
       if (priority === 'urgent') void this.#queue.flush(LOOK_UP + pod.key);
     };
-    // The wait rejects only when the cache stops.
+    // The rejection can be ignored, because `wait` rejects only when the cache stops.
     this.#limiter.wait(this.#stopping.signal, priority).then(enqueue, () => undefined);
   }
 

@@ -1,5 +1,5 @@
-// Gets single pods and their owners from the API server, for what the container runtime does not know. Agents have no
-// permission to list them. Owners are cached briefly, because replicas start together.
+// Gets single pods and their owners from the API server, to learn what the container runtime does not know. Agents have
+// no permission to list these objects. Owners are cached briefly, because the replicas of a workload start together.
 
 import { deleteExpired, setNewest } from '@runtime-enforcer/api/base/bounded-map';
 import { hookCommands } from '@runtime-enforcer/api/learning/hook-command';
@@ -33,10 +33,16 @@ import { labelsOf, toOwner, type Owner } from './owner-chain.ts';
 const TIMEOUT_MS = 2_000;
 /** After a connection error, requests for pods fail immediately for this long. */
 const UNREACHABLE_MS = 1_000;
-/** Annotation of a mirror pod: the UID of the static pod in the kubelet and the runtime. */
+/**
+ * The annotation in which the mirror pod of a static pod holds the UID that the kubelet and the runtime use for the
+ * pod.
+ */
 const CONFIG_HASH = 'kubernetes.io/config.hash';
 const MAX_OWNERS = 1_024;
-/** An owner can lose its own controller, as with `kubectl delete --cascade=orphan`. */
+/**
+ * How long an owner stays cached. The time is short because an owner can lose its own owner, for example through
+ * `kubectl delete --cascade=orphan`.
+ */
 const OWNER_FRESH_MS = 10_000;
 
 /** A pod as the container runtime names it. */
@@ -44,18 +50,21 @@ export type PodNames = Pick<IdentifiedContainer, 'namespace' | 'podName' | 'podU
 
 export type RequestLimits = Pick<ApiRequest, 'signal' | 'timeoutMs'>;
 
-/** What the agent needs of a pod. All of it is tenant input. */
+/** The fields that the agent needs from a pod. Tenants control all of them. */
 export interface Pod extends OwnedPod {
   readonly namespace: string;
   readonly isTerminating: boolean;
-  /** By container name. */
+  /** The images in the pod's spec, by container name. */
   readonly images: ReadonlyMap<string, string>;
-  /** See `hookCommands`. Undefined if the pod names a policy, and so is not learned. */
+  /**
+   * The programs that each container's exec probes and lifecycle hooks start. It is undefined if the pod names a
+   * policy, because such a pod is not learned.
+   */
   readonly commands: ReadonlyMap<string, readonly string[]> | undefined;
   readonly initLayout: InitLayout;
-  /** The latest run of its init containers, as its status shows it. */
+  /** The times at which the init containers last started, according to the pod's status. */
   readonly initRun: InitRun;
-  /** See `readEarliestBegin`. */
+  /** The earliest time at which those init containers may have written a file, if the pod's status shows it. */
   readonly initBeginMs?: number | undefined;
 }
 
@@ -64,10 +73,13 @@ interface CachedOwner {
   readonly owner: Promise<Owner | undefined>;
 }
 
-/** Each method rejects with an ApiError or a ConnectionError if a request fails. */
+/** Reads pods and their owners. Each method rejects with an ApiError or a ConnectionError if a request fails. */
 export class PodReader {
   readonly #client: Pick<ApiClient, 'request'>;
-  /** The key includes the claimed UID, so that the pods of a replaced owner do not get its predecessor. */
+  /**
+   * The cached owners. The key includes the UID from the owner reference, so that after an owner was deleted and
+   * created again, its new pods do not get the old object.
+   */
   readonly #owners = new Map<string, CachedOwner>();
   #unreachable: { readonly error: unknown; readonly untilMs: number } | undefined;
 
@@ -75,7 +87,7 @@ export class PodReader {
     this.#client = client;
   }
 
-  /** Undefined if the pod does not exist. */
+  /** Reads a pod from the API server. Returns undefined if the pod does not exist. */
   async readPod({ namespace, podName, podUid }: PodNames, limits: RequestLimits): Promise<Pod | undefined> {
     const unreachable = this.#unreachable;
     if (unreachable !== undefined && performance.now() < unreachable.untilMs) throw unreachable.error;
@@ -89,19 +101,24 @@ export class PodReader {
     }
     if (object === undefined) return undefined;
     const { uid, annotations } = object.metadata;
-    // The pod may have been replaced by one with the same name.
+    // A different UID means that the pod was replaced by another pod with the same name.
     if (uid !== podUid && annotations?.[CONFIG_HASH] !== podUid) return undefined;
     return toPod(namespace, object);
   }
 
-  /** The workload by which exceptions select the pod. Reads its ReplicaSet or Job if the workload depends on that. */
+  /**
+   * Returns the workload by which exceptions select the pod. If necessary, it reads the pod's ReplicaSet or Job for
+   * that.
+   */
   async readWorkload(pod: Pod, limits: RequestLimits): Promise<PodWorkload> {
     const wanted = findOwnerToRead(pod);
     const owner = wanted && (await this.readOwner(pod.namespace, wanted, limits));
     return workloadOfPod(pod, owner);
   }
 
-  /** The object of that name, which can have another UID than the wanted one. Undefined if there is none. */
+  /**
+   * Reads an owner by its name, and returns undefined if there is none. The result can have another UID than `wanted`.
+   */
   async readOwner(namespace: string, wanted: OwnerToRead, limits: RequestLimits): Promise<Owner | undefined> {
     const { resource, name, uid } = wanted;
     const key = JSON.stringify([namespace, resource.group, resource.plural, name, uid]);
@@ -127,7 +144,7 @@ export class PodReader {
     name: string,
     limits: RequestLimits,
   ): Promise<KubeObject | undefined> {
-    // No object has such a name, and a request could reach another path.
+    // No object can have an invalid name, and such a name could turn the request into one for another API path.
     if (!isDnsLabel(namespace) || !isDnsSubdomain(name)) return undefined;
     const path = objectPath({ resource, namespace, name });
     return await readObject(this.#client, { path, timeoutMs: TIMEOUT_MS, ...limits });

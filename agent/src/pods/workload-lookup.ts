@@ -1,7 +1,8 @@
-// Finds the workload whose proposal a pod may add to. Tenants choose names, labels and owner references, so each
-// reference is verified against the owner that it names.
+// Finds the workload to whose proposal a pod's programs may be added. Tenants choose names, labels and owner references
+// freely, so each owner reference is verified against the object that it names.
 //
-// `runtime_enforcer_learned_containers_lost_total` counts the containers whose pod was deleted first.
+// If a pod is deleted before its workload is found, its containers are not learned, and are counted in
+// `runtime_enforcer_learned_containers_lost_total`.
 
 import {
   type Controller,
@@ -24,7 +25,7 @@ export type PodIdentity =
   | {
       readonly kind: 'workload';
       readonly workload: OwnedWorkload;
-      /** See `hookCommands`. */
+      /** The programs that each container's exec probes and lifecycle hooks start, by container name. */
       readonly commands: ReadonlyMap<string, readonly string[]>;
     }
   | Rejection;
@@ -32,12 +33,13 @@ export type PodIdentity =
 interface Rejection {
   readonly kind: 'rejected';
   /**
+   * Why the pod is not learned.
    * - `bare`: the pod has no controller, or is a static pod.
-   * - `bound`: it names a policy.
-   * - `deleted`: it no longer exists.
-   * - `unsupported`: its kind of controller has no proposals.
-   * - `forged`: its owner does not exist or does not select it.
-   * - `orphaned`: its ReplicaSet has lost its Deployment.
+   * - `bound`: the pod names a policy.
+   * - `deleted`: the pod no longer exists.
+   * - `unsupported`: there are no proposals for the kind of the pod's controller.
+   * - `forged`: the owner that the pod names does not exist, or does not select the pod.
+   * - `orphaned`: the pod's ReplicaSet has lost its Deployment.
    */
   readonly reason: 'bare' | 'bound' | 'deleted' | 'unsupported' | 'forged' | 'orphaned';
   readonly detail: string;
@@ -45,7 +47,7 @@ interface Rejection {
 
 interface Lookup {
   readonly names: PodNames;
-  /** The pod as it was read a moment ago, if it was. */
+  /** The pod from a recent request, if there was one. Using it saves a request. */
   readonly recentPod: Pod | undefined;
   readonly readPod: () => Promise<Pod | undefined>;
   readonly readOwner: (wanted: OwnerToRead) => Promise<Owner | undefined>;
@@ -58,11 +60,12 @@ interface Verified {
   readonly workload: OwnedWorkload;
 }
 
-/** Rejects if a request fails. */
+/** Returns the verified workload of a pod, or the reason why the pod is not learned. Rejects if a request fails. */
 export async function lookUpWorkload(lookup: Lookup): Promise<PodIdentity> {
   if (lookup.recentPod !== undefined) {
     const identity = await identify(lookup, lookup.recentPod);
-    // The pod may have changed its owner since it was read, so only the current pod counts as forged.
+    // The cached pod may have changed its owner since it was read. So read the pod again before calling its owner
+    // forged.
     if (identity.kind === 'workload' || identity.reason !== 'forged') return identity;
   }
   const pod = await lookup.readPod();
@@ -114,15 +117,16 @@ async function verify(
       return { kind: 'verified', owner, workload: toOwnedWorkload(kind, pod.namespace, name, uid) };
     return createRejection('forged', `${claimText}, which does not select its labels`);
   }
-  // Kubernetes deletes a pod after its owner.
+  // The owner is gone. That is normal while a workload is deleted, because Kubernetes deletes the pods after their
+  // owner.
   const current = pod.isTerminating ? pod : await lookup.readPod();
   if (current === undefined || current.isTerminating) return deleted(lookup.names);
   return createRejection('forged', `${claimText} with the uid ${uid}, which does not exist`);
 }
 
 /**
- * The pods of an orphaned ReplicaSet still belong to the Deployment after which it is named. A proposal needs an owner
- * that exists, so they are learned only if there is such a Deployment, and it selects them.
+ * Finds the Deployment for the pods of a ReplicaSet that has no owner, by the name of the ReplicaSet. A proposal needs
+ * an owner that exists, so these pods are learned only if such a Deployment exists and selects them.
  */
 async function findAdopter(
   lookup: Lookup,
