@@ -15,12 +15,18 @@ import { loadPageFiles } from './server/page-files.ts';
 import { parseRoute } from './server/route.ts';
 import { toFrame, toWorkloadList } from './server/views.ts';
 
-/** How long a request waits for a change. All tabs of a browser share six connections, so none may keep one. */
+/**
+ * The longest time for which a request of the page waits for a change. All tabs of a browser share six connections to
+ * the server, so long waits would block the requests of other tabs.
+ */
 const POLL_MS = 2_000;
 const MAX_IDLE_MS = 7 * 86_400_000;
 const MAX_PORT = 65_535;
 
-/** `ui`: serves the page until Ctrl-C, or until some time after the last page was closed. */
+/**
+ * Runs the command `ui`. It serves the page until the user presses Ctrl-C, or until no tab is open for
+ * `--idle-timeout`.
+ */
 export async function serveUi(
   { terminal, flags, connect, interruption }: CommandContext,
   _operands: readonly string[],
@@ -84,7 +90,10 @@ function readOptions(options: CommandOptions): { readonly port: number; readonly
   return { port: Number(port), idleMs };
 }
 
-/** The namespace to show; undefined for all. Throws if the user cannot list its policies. */
+/**
+ * Returns the namespace to which the page is limited. Returns undefined, for all namespaces, if the user gave no
+ * `--namespace` and may list policies across the cluster. Throws if the user cannot list the namespace's policies.
+ */
 async function findScope({ client, namespace }: Connection, flags: KubeFlags): Promise<string | undefined> {
   const list = async (scope?: string) =>
     await client.request({ path: collectionPath(POLICIES, scope), query: { limit: 1 } });

@@ -31,7 +31,7 @@ export function App() {
   const place = JSON.stringify([frame?.view.kind, shown?.namespace, shown?.name]);
   const heading = () => main.current?.querySelector('h1');
 
-  // Screen readers announce the focused heading, as they would a new page.
+  // When another view is shown, focus its heading, so that screen readers announce the view like a new page.
   useLayoutEffect(() => {
     scrollTo(0, 0);
     heading()?.focus({ preventScroll: true });
@@ -50,7 +50,7 @@ export function App() {
     if (document.activeElement?.closest('main') === null) heading()?.focus();
   }
 
-  /** The fragment of the address holds the route, so the link must not change it. */
+  /** Handles the link "Skip to content". Following the link would overwrite the URL fragment, which holds the route. */
   function skip(event: Event): void {
     event.preventDefault();
     heading()?.focus();
@@ -120,7 +120,10 @@ function TopBar({ frame, route, isLive }: { frame: Frame | undefined; route: Rou
   );
 }
 
-/** @param namespace that of the view, which arrives later than its route */
+/**
+ * Renders the view that the plugin sent. If the proposal that is shown has been promoted, opens its policy.
+ * @param namespace the namespace of `view`. Until the next view arrives, the URL may already name another namespace.
+ */
 function CurrentView({ view, namespace }: { view: View; namespace: string }) {
   const promotedTo =
     view.kind === 'missing' && currentRoute().view === 'proposal' ? view.promotedTo : undefined;
@@ -154,9 +157,9 @@ function CurrentView({ view, namespace }: { view: View; namespace: string }) {
 }
 
 /**
- * `/` focuses the search of the view. From a view without one, it goes to the search for violations.
- *
- * @param place changes when another view is shown
+ * Makes the key `/` focus the search field. If the current view has no search field, the key opens the list of
+ * violations and focuses the search field there.
+ * @param place a value that changes whenever another view is shown
  */
 function useSearchKey(place: string): void {
   const isPending = useRef(false);

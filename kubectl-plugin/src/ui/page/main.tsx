@@ -3,6 +3,7 @@ import { App } from './app.tsx';
 import { takeToken } from './plugin-client.ts';
 
 takeToken();
-// Pasting the address into an open page changes only the fragment.
+// If the user pastes the plugin's URL into a tab that already shows this page, only the fragment changes and the
+// browser does not reload. The new token must be picked up then too.
 addEventListener('hashchange', takeToken);
 render(<App />, document.body);

@@ -1,5 +1,6 @@
-// The page's side of its protocol with the plugin. Each request carries the token from the address. The page polls for
-// the frame that follows the revision it has, and previews an action before it applies the action.
+// The browser page's client for the HTTP server of the plugin's `ui` command. Each request carries the token from the
+// URL that the command printed. The page long-polls for the data of the current view, which is called a frame. It
+// requests a preview of each action before it applies the action.
 import { describeError } from '@runtime-enforcer/api/base/errors';
 import { useEffect, useState } from 'preact/hooks';
 import type { Action, Outcome, Permission, Progress } from '../server/actions.ts';
@@ -14,7 +15,7 @@ const PROGRESS_MS = 1_000;
 const VIEW_TIMEOUT_MS = 20_000;
 const PERMISSION_LIFETIME_MS = 30_000;
 
-/** Moves the token from the address bar to the storage of this origin, where other tabs find it. */
+/** Moves the access token from the URL to `localStorage`, where other tabs of this page find it too. */
 export function takeToken(): void {
   const token = new URLSearchParams(location.hash.slice(1)).get(TOKEN);
   if (token === null) return;
@@ -43,12 +44,15 @@ async function post<Result>(path: string, body: object): Promise<Result> {
   return await request(path, { method: 'POST', body: JSON.stringify(body) });
 }
 
-/** All workloads that the filters of a route let through. */
+/** Fetches all workloads that match the filters of a route, not only those on the current page of the table. */
 export async function fetchWorkloads(route: Route): Promise<WorkloadList> {
   return await request(`workloads?${toQuery(route)}`, {});
 }
 
-/** Previews an action, or applies the changes of its preview. Never rejects. */
+/**
+ * Asks the plugin to preview an action, or to apply the previewed changes. A failure is returned in `error`, not
+ * thrown.
+ */
 export async function sendAction(
   step: 'preview' | 'apply',
   action: Action,
@@ -61,7 +65,10 @@ export async function sendAction(
   }
 }
 
-/** The latest output of the run with this id. If the plugin fails, the run itself reports it. */
+/**
+ * Polls for the latest line of output of the running action `id`. Failed polls are ignored, because the request that
+ * applies the action reports a failure of the plugin.
+ */
 export function useProgress(id: string | undefined): string {
   const [line, setLine] = useState('');
   useEffect(() => {
@@ -74,20 +81,25 @@ export function useProgress(id: string | undefined): string {
   return line;
 }
 
-/** The run then ends with an error. */
+/** Asks the plugin to stop the running action `id`. The request that applies the action then returns an error. */
 export function stopRun(id: string): void {
   void post('stop', { id }).catch(() => undefined);
 }
 
 export interface LiveFrame {
   readonly frame?: Frame;
-  /** The route that the frame belongs to. */
+  /**
+   * The route for which `frame` was fetched. After a navigation, it lags behind the URL until the next frame arrives.
+   */
   readonly shown?: Route;
-  /** Why the plugin returns no frames. */
+  /** The error of the last request to the plugin, if that request failed. */
   readonly error?: string;
 }
 
-/** Follows a route. The previous frame stays until the next one arrives. */
+/**
+ * Keeps polling the plugin for the data that the page shows for a route, and retries after errors. When the route
+ * changes, the previous data is returned until the new data arrives.
+ */
 export function useFrame(route: Route): LiveFrame {
   const [live, setLive] = useState<LiveFrame>({});
   const query = toQuery(route);
@@ -115,12 +127,15 @@ export function useFrame(route: Route): LiveFrame {
   return live;
 }
 
-/** The fields of an action on which its permission depends. */
+/** The fields of an action that decide which permissions it needs. They form the key of the cache below. */
 const REVIEWED_FIELDS = ['kind', 'namespace', 'name', 'workload', 'workloads', 'mode', 'policies'];
 
 const permissions = new Map<string, Promise<Permission>>();
 
-/** Why the user may not take an action. If the review fails, the action is offered and its preview decides. */
+/**
+ * Returns a sentence that names the permission which the user lacks for an action, or undefined if none is missing. If
+ * the check itself fails, also returns undefined, and the action's preview will reveal a missing permission.
+ */
 export function useDenial(action: Action): string | undefined {
   const [permission, setPermission] = useState<Permission>({});
   const key = JSON.stringify(action, REVIEWED_FIELDS);

@@ -9,7 +9,9 @@ export function currentRoute(): Route {
   return parseRoute(location.hash.slice(1));
 }
 
-/** Changes the current route without a new history entry. A changed filter returns to the first page. */
+/**
+ * Changes fields of the current route without adding a history entry. Goes to the first page unless `page` is given.
+ */
 export function amendRoute(changes: Partial<Route>): void {
   location.replace(toHref({ ...currentRoute(), page: 0, ...changes }));
 }

@@ -1,4 +1,5 @@
-// The changes that the page asks the plugin for, and their results.
+// Defines the actions that the browser page can ask the plugin to perform, such as promoting a proposal, and the
+// plugin's responses.
 import { OTHER_CONTAINERS } from '@runtime-enforcer/api/policy/changes/rule-changes';
 import { LIST_NAMES } from '@runtime-enforcer/api/resources/rule-settings';
 import { POLICY_MODES } from '@runtime-enforcer/api/resources/container-rules';
@@ -20,11 +21,13 @@ import {
 import { UsageError } from '../../base/plugin-error.ts';
 import { recordOf } from '../../base/kube-types.ts';
 
-/** The pods of a workload can have different policies of their own. */
+/**
+ * The most policies that one `allow` action may change. The pods of one workload can be bound to different policies.
+ */
 const MAX_POLICIES = 100;
 const MAX_SELECTED_ROWS = 1_000;
 
-/** The plans validate these texts. */
+/** Checks only the length of a free-text field. The code that plans the action validates the content. */
 const argument = text({ max: MAX_PATH_TEXT_CHARACTERS });
 const mode = oneOf(POLICY_MODES);
 const place = { namespace: dnsLabel, name: objectName() };
@@ -37,10 +40,12 @@ const ids = list(wholeNumber({ min: 0 }), { max: MAX_VIOLATION_RECORDS });
 const allowingPolicy = object(
   {
     name: objectName(),
-    /** Other violations of the path can have other callers or commands. */
+    /**
+     * The IDs of the violations to allow. The path is not enough, as its violations can differ in caller or command.
+     */
     ids,
     addContainer: flag,
-    /** The change is an exception in its cluster policy. */
+    /** Whether the policy is a cluster policy's copy. The change then becomes an exception in the cluster policy. */
     isManaged: flag,
   },
   {},
@@ -49,17 +54,20 @@ const allowing = list(allowingPolicy, { max: MAX_POLICIES });
 const workloads = list(object({ ...place, kind: workloadKind }, {}), { max: MAX_SELECTED_ROWS });
 const violations = list(object({ ...place, ids }, {}), { max: MAX_SELECTED_ROWS });
 
-/** The fields of each kind of action. `name` is that of the proposal or policy. */
+/** The validator of each kind of action. The field `name` names the proposal or policy that the action concerns. */
 const CHECKS = {
   editProposal: object({ ...entry, verb: oneOf(['allow', 'deny']), isPattern: flag }, {}),
   allow: object({ namespace: dnsLabel, container: dnsLabel, executable: argument, policies: allowing }, {}),
   removeEntry: object({ ...entry, container: rulesName, list: oneOf(LIST_NAMES) }, {}),
-  /** Without a namespace, `name` is that of a cluster policy. */
+  /** Removes an exception from the policy `name`. Without a namespace, `name` refers to a cluster policy. */
   withdrawException: object(
     { name: objectName(), key: text({ max: 64 }) },
     { namespace: dnsLabel, trial: flag },
   ),
-  /** Without a workload, the opening is that of the namespace. `isManaged`: a cluster policy has an entry of it. */
+  /**
+   * Ends the temporary monitor mode of a workload, or of the whole namespace if `workload` is absent. `isManaged` says
+   * that one of the exceptions to be removed is in a cluster policy.
+   */
   closeOpening: object(
     { namespace: dnsLabel, isManaged: flag },
     { workload: object({ kind: workloadKind, name: objectName() }, {}) },
@@ -75,10 +83,10 @@ const CHECKS = {
 };
 type Kind = keyof typeof CHECKS;
 
-/** A change of the cluster. */
+/** A change to the cluster that the user requests on the page, such as `{ kind: 'setMode', namespace, name, mode }`. */
 export type Action = { [K in Kind]: { readonly kind: K } & ValueOf<(typeof CHECKS)[K]> }[Kind];
 
-/** Validates an action that the page sent. Throws a UsageError. */
+/** Validates an action that the page sent, and throws a UsageError if the action is invalid. */
 export function parseAction(json: unknown): Action {
   const { kind, ...fields } = recordOf(json);
   const [, check] = Object.entries<Check<object>>(CHECKS).find(([each]) => each === kind) ?? [];
@@ -111,33 +119,36 @@ export interface Plan {
     readonly remarks: readonly string[];
   })[];
   readonly leftOut: readonly (WorkloadPlace & { readonly reason: string })[];
-  /** How many workloads have nothing to do. */
+  /** The number of selected workloads that need no change. */
   readonly unchanged: number;
 }
 
 /** The result of `POST /api/preview` and `POST /api/apply`. */
 export interface Outcome {
   readonly plan?: Plan | undefined;
-  /** The lines that a terminal would show on standard output and standard error. */
+  /** The lines that the action would print on standard output in a terminal. `notes` has those for standard error. */
   readonly output: readonly string[];
   readonly notes: readonly string[];
-  /** Not among `notes`. The lines of each warning stay apart, because the server escapes a line break. */
+  /**
+   * The warnings, which are not repeated in `notes`. Each warning is an array of lines, because the server would escape
+   * a line break inside a string.
+   */
   readonly warnings: readonly (readonly string[])[];
   readonly diff: readonly DiffLine[];
-  /** Digests of the changes. `apply` makes only those that it is given. */
+  /** A digest of each write. The page sends the preview's digests to `/api/apply`, which refuses any other write. */
   readonly changes: readonly string[];
-  /** Empty on success. */
+  /** The lines of the error message, or an empty array if the action succeeded. */
   readonly error: readonly string[];
 }
 
 /** The result of `POST /api/progress`. */
 export interface Progress {
-  /** The latest output of an action that is being applied. */
+  /** The latest line of output of an action that is being applied. */
   readonly line: string;
 }
 
 /** The result of `POST /api/permission`. */
 export interface Permission {
-  /** Why the user may not take the action. */
+  /** A sentence that names the permission which the user lacks. It is absent if the user may take the action. */
   readonly denial?: string | undefined;
 }

@@ -4,11 +4,10 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 
 /**
- * Opens an address in the user's browser. Other users can read the process list, so the browser gets a private file that
- * redirects to the address.
- *
+ * Opens a URL in the user's browser. The URL contains the access token, and other users can read command lines in the
+ * process list. The browser therefore gets the path of a private file that redirects to the URL.
  * @param onFailure called if no browser can be started
- * @returns a function that removes the file
+ * @returns a function that removes the file, or undefined if no file was written
  */
 export async function openBrowser(
   url: string,
@@ -24,11 +23,11 @@ export async function openBrowser(
   await writeFile(file, `<!doctype html><meta http-equiv="refresh" content="0;url=${url}">\n`, {
     mode: 0o600,
   });
-  // Detached, so that Ctrl-C does not end the browser.
+  // Detach the browser, so that pressing Ctrl-C to stop the plugin does not end the browser too.
   spawn(program, [file], { stdio: 'ignore', detached: true })
     .on('error', onFailure)
     .on('exit', (code) => {
-      // Explorer exits with 1 on success.
+      // Windows Explorer exits with 1 even on success, so the exit code is ignored on Windows.
       if (code !== 0 && process.platform !== 'win32') onFailure();
     })
     .unref();

@@ -1,5 +1,6 @@
-// The state behind the browser page. Watches keep the objects in memory, and each change raises a revision for which the
-// page waits. The model of a namespace is computed when the page asks for it.
+// Caches the cluster's objects for the browser page. Watches keep the objects in memory. Each change increases a
+// revision number, which wakes the page's pending requests. What the views derive from the objects of a namespace (its
+// NamespaceModel) is computed only when the page asks for it.
 import { EventEmitter, once } from 'node:events';
 import { isDeepStrictEqual } from 'node:util';
 import type { ClusterWorkloadPolicy } from '@runtime-enforcer/api/resources/cluster-workload-policy';
@@ -25,35 +26,41 @@ import { WORKLOADS } from '../../cluster/workloads.ts';
 import { type NamespaceModel, toNamespaceModel } from './namespace-model.ts';
 import { createResourceWatch } from './resource-watch.ts';
 
-/** Changes within this time make one revision. */
+/** Changes that arrive within this time are combined into one update of the page. */
 const DEBOUNCE_MS = 150;
-/** A canary window ends without an event, so models are computed again after this time. */
+/**
+ * How long a computed NamespaceModel is reused. Some states change without a watch event, for example when the time for
+ * which canary pods run in monitor mode expires.
+ */
 const MODEL_LIFETIME_MS = 10_000;
 
 export interface ClusterSnapshot {
   readonly revision: number;
-  /** Sorted by name. Undefined until all lists are read. */
+  /** The model of each namespace, sorted by name. It is undefined until every watch has loaded its initial list. */
   readonly namespaces: readonly NamespaceModel[] | undefined;
-  /** Empty if the user may not watch them. A policy that cannot be parsed is an error. */
+  /** The cluster policies, with an Error for each that cannot be parsed. It is empty if the user may not watch them. */
   readonly clusterPolicies: readonly (ClusterWorkloadPolicy | Error)[];
-  /** Why the statuses of all policies may be out of date. */
+  /** The reason why the statuses of all policies may be out of date, or undefined if no such reason is known. */
   readonly outage: string | undefined;
-  /** The resources that the user may not watch. */
+  /** The plural names of the namespaced resources that the user may not watch, such as `pods`. */
   readonly forbidden: readonly string[];
   readonly failure: string | undefined;
 }
 
-/** Watches one namespace, or all if `scope` is undefined. A change recomputes only the model of its namespace. */
+/**
+ * Caches the objects of the namespace `scope`, or of all namespaces if `scope` is undefined. When an object changes,
+ * only the model of its namespace is computed again.
+ */
 export class ClusterCache {
   readonly #watches: ReturnType<typeof createWatches>;
-  /** Emits `next` for each revision. */
+  /** Emits the event `next` whenever the revision number increases. */
   readonly #revisions = new EventEmitter().setMaxListeners(0);
   #revision = 1;
   #debounce: NodeJS.Timeout | undefined;
-  /** By namespace. Undefined for a namespace that has changed. */
+  /** The computed model of each namespace. The value is undefined if the namespace has changed since then. */
   readonly #models = new Map<string, NamespaceModel | undefined>();
   #modelsExpireAtMs = 0;
-  /** The facts about agents from which the models were computed. */
+  /** What was known about the agents when the models were computed. If that changes, all models are computed again. */
   #agents = toAgentFacts(undefined);
 
   constructor(client: ApiClient, scope: string | undefined) {
@@ -81,7 +88,7 @@ export class ClusterCache {
     };
   }
 
-  /** Resolves when the revision differs from the given one, or when the signal aborts. */
+  /** Waits until the cache's revision number differs from `known`, or until the signal aborts. Never rejects. */
   async changedSince(known: number, signal: AbortSignal): Promise<void> {
     if (known === this.#revision) await once(this.#revisions, 'next', { signal }).catch(() => undefined);
   }
@@ -121,7 +128,8 @@ export class ClusterCache {
 
   #createModel(name: string): NamespaceModel {
     const { policies, proposals, pods, workloads, events, webhooks, clusterPolicies } = this.#watches;
-    // A user of one namespace sees only the agents that run in it.
+    // A user who may not list pods across the cluster cannot find out where Runtime Enforcer is installed. In that
+    // case, look for its pods in this namespace.
     const own = toAgentFacts(toComponents(pods.values(name), webhooks.values()));
     const contents = {
       name,
@@ -136,17 +144,21 @@ export class ClusterCache {
     };
     return toNamespaceModel(contents, {
       clusterPolicies: clusterPolicies.values().filter(isParsed),
-      // As in the commands, a verdict does without Events.
+      // Readiness for protect mode can be checked without Events, so ignore that permission, as the commands do.
       forbidden: this.#listForbidden().filter((plural) => plural !== EVENTS.plural),
     });
   }
 }
 
-/** @param onChange gets the namespace whose model is out of date, if there is one */
+/**
+ * Creates the watches for all resources that the page shows, without starting them.
+ * @param onChange called after each change, with the namespace of the changed object if only one namespace is affected
+ */
 function createWatches(client: ApiClient, scope: string | undefined, onChange: (namespace?: string) => void) {
   const common = { client, transform: (object: KubeObject) => object };
   const scoped = scope === undefined ? { ...common, onChange } : { ...common, onChange, namespace: scope };
-  // If a transform threw, the store would keep the previous version, which the page must not show as current.
+  // Store a parse error in place of the object. If `transform` threw, the store would keep the object's previous
+  // version, and the page would show that version as current.
   const policies = createResourceWatch({
     ...scoped,
     resource: POLICIES,

@@ -29,29 +29,31 @@ import type { DiffLine, Outcome } from './actions.ts';
 import { clusterPolicyOf, policyOf, proposalOf } from '../../cluster/objects.ts';
 import { recordOf, textOf, textsOf, uncheckedPolicy } from '../../base/kube-types.ts';
 
-/** Unchanged lines that are shown next to a change. */
+/** The number of unchanged lines that a diff shows before and after each change. */
 const CONTEXT_LINES = 8;
 
-/** `changes` are the digests from the preview that the user confirmed. */
+/**
+ * Says whether an action is previewed or applied. `changes` holds the digests of the writes that the user confirmed.
+ */
 export type ActionPhase =
   | { readonly kind: 'preview' }
   | { readonly kind: 'apply'; readonly changes: readonly unknown[] };
 
 /**
- * In a preview, turns each write into a dry run. Otherwise, refuses each write that the preview did not show. Refuses
- * every request after the signal aborts.
+ * Wraps the API client for one action. During a preview, it turns each write into a dry run. When the action is
+ * applied, it refuses each write that the preview did not show. After the signal aborts, it refuses every request.
  */
 export class WriteGuard {
-  /** The client for the plans. */
+  /** The guarded client, through which the action must send all its requests. */
   readonly client: ApiClient;
   readonly #inner: ApiClient;
   readonly #phase: ActionPhase;
   readonly #signal: AbortSignal;
-  /** By digest, because a write is repeated after a conflict. */
+  /** The diff of each write. The key is the write's digest, so that a write retried after a conflict appears once. */
   readonly #diffs = new Map<string, { readonly path: string; readonly lines: readonly DiffLine[] }>();
-  /** By path: the version that a write replaces. */
+  /** The object that was last read from each API path. A write to that path is compared with this object. */
   readonly #lastRead = new Map<string, unknown>();
-  /** By path: what a dry run would have stored. A later plan of the preview reads it. */
+  /** The result of each dry-run update, by API path. Later reads in the same preview get it, as if it were stored. */
   readonly #previewResults = new Map<string, unknown>();
   readonly #confirmedPaths = new Set<string>();
 
@@ -62,7 +64,7 @@ export class WriteGuard {
     this.#signal = signal;
   }
 
-  /** The writes that were requested so far. If there are several, each begins with its path. */
+  /** Returns the diff and the digests of the writes so far. With several writes, each diff starts with its API path. */
   writes(): Pick<Outcome, 'diff' | 'changes'> {
     const diff = [...this.#diffs.values()].flatMap(({ path, lines }): readonly DiffLine[] => {
       if (this.#diffs.size === 1) return lines;
@@ -76,7 +78,8 @@ export class WriteGuard {
     if (this.#signal.aborted)
       throw new PluginError('the action was stopped on request', 'take the same action again to continue');
     if (method === 'GET') return await this.#read(request);
-    // `unprotect` deletes a policy after its update. Admission refuses a dry run of that deletion, so no preview has it.
+    // `unprotect` first updates a policy and then deletes it. Admission refuses a dry run of that deletion, so no
+    // preview contains it. Accept the deletion if the user confirmed the update of the same object.
     if (method === 'DELETE' && this.#confirmedPaths.has(path)) return await this.#inner.request(request);
     if (this.#isHandover(request))
       return this.#phase.kind === 'preview' ? request.body : await this.#inner.request(request);
@@ -85,7 +88,8 @@ export class WriteGuard {
     const digest = hash('sha256', JSON.stringify([method, path, lines.filter(isChanged)]));
     this.#diffs.set(digest, { path, lines });
     if (this.#phase.kind === 'preview') return await this.#preview(request);
-    // For example, a proposal can learn a path while the user reads the preview of its promotion.
+    // The preview did not show this write, so the object has changed since. For example, a proposal can learn a path
+    // while the user reads the preview of its promotion.
     if (!this.#phase.changes.includes(digest))
       throw new PluginError(
         'the object has changed since the preview',
@@ -95,7 +99,10 @@ export class WriteGuard {
     return await this.#inner.request(request);
   }
 
-  /** Whether the request follows a write, and only passes its fields to another field manager. */
+  /**
+   * Returns whether a request changes nothing but the `managedFields` of an object that this action has already
+   * written. Such a request only passes fields to another field manager, and needs no confirmation.
+   */
   #isHandover({ path, body }: ApiRequest): boolean {
     const before = this.#lastRead.get(path);
     if (!this.#confirmedPaths.has(path) && !this.#previewResults.has(path)) return false;
@@ -117,8 +124,8 @@ export class WriteGuard {
 }
 
 /**
- * What a write changes, as lines of YAML. For a promotion, the policy that the controller will create.
- *
+ * Returns what a write changes, as a diff of YAML lines. For a write that promotes a proposal, the diff shows the
+ * policy that the controller will create.
  * @param before the version of the object that the write replaces
  */
 function diffOfWrite({ method, body }: ApiRequest, before: unknown): readonly DiffLine[] {
@@ -134,14 +141,14 @@ export function isChanged({ change }: DiffLine): boolean {
   return change === 'added' || change === 'removed';
 }
 
-/** The annotations that a write sets, such as an acknowledgement. */
+/** Returns the YAML lines of the annotations that a write adds or changes, for example to acknowledge a violation. */
 function annotationLines(before: unknown, after: unknown): string[] {
   const annotationsOf = (json: unknown) => textsOf(uncheckedPolicy(json).metadata?.annotations);
   const added = [...annotationsOf(after)].filter(([key, value]) => annotationsOf(before).get(key) !== value);
   return added.length === 0 ? [] : toLines({ metadata: { annotations: Object.fromEntries(added) } });
 }
 
-/** The YAML of a policy's name and spec. */
+/** Returns the YAML lines of a policy for a diff. Of the metadata, only the name and the namespace are included. */
 function policyLines({ metadata, spec }: WorkloadPolicy): string[] {
   const { name, namespace } = metadata;
   const object = { ...workloadPolicyObject({ metadata, spec }), metadata: { name, namespace } };
@@ -153,7 +160,10 @@ function clusterPolicyLines(policy: ClusterWorkloadPolicy): string[] {
   return [...toLines(object), ...temporaryLines(policy.spec.exceptions)];
 }
 
-/** The annotation is one line of JSON, which no diff can show well. */
+/**
+ * Returns a policy's temporary exceptions as YAML lines. They are stored in an annotation as one line of JSON, which
+ * would be unreadable in a diff.
+ */
 function temporaryLines(exceptions: readonly PolicyException[] = []): string[] {
   const entries = exceptions.filter(isTemporary).map(({ temporary: _mark, ...entry }) => entry);
   return entries.length === 0 ? [] : toLines({ [TEMPORARY_EXCEPTIONS_KEY]: entries });

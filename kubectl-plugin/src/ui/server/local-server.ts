@@ -1,5 +1,5 @@
-// The HTTP server of `ui`. It listens only on the loopback interface, and answers API requests only if they have the
-// token of this run.
+// The HTTP server of the `ui` command. It listens only on the loopback interface, and answers an API request only if
+// the request has the random token that the server generated at its start.
 import { hash, randomBytes, timingSafeEqual } from 'node:crypto';
 import { once } from 'node:events';
 import { createServer, type IncomingMessage } from 'node:http';
@@ -32,23 +32,23 @@ const HEADERS = {
 };
 
 export interface PageFile {
-  /** The media type. */
+  /** The media type of the file, such as `text/html`. */
   readonly type: string;
   readonly text: string;
 }
 
 export interface LocalServerOptions {
-  /** 0 for a free port. */
+  /** The port to listen on, or 0 to pick any free port. */
   readonly port: number;
-  /** By path. Served without the token, so they must hold no data. */
+  /** The static files by URL path. They are served without the token, so they must hold no data from the cluster. */
   readonly files: Readonly<Record<string, PageFile>>;
-  /** By method and path, such as `GET /api/view`. They return JSON data, or a promise of it. */
+  /** The API handlers by method and path, such as `GET /api/view`. A handler returns JSON data, or a promise of it. */
   readonly handlers: Readonly<Record<string, (request: { query: string; body: unknown }) => unknown>>;
 }
 
 export interface LocalServer {
   readonly port: number;
-  /** The address of the page. Its fragment has the token, which browsers never send. */
+  /** The URL of the page. The token is in the URL's fragment, which browsers do not send to servers. */
   readonly url: string;
   stop(): Promise<void>;
 }
@@ -69,7 +69,8 @@ export async function startLocalServer(options: LocalServerOptions): Promise<Loc
   async function reply(request: IncomingMessage): Promise<Reply> {
     const { method = '', url = '', headers } = request;
     const { host = '', origin = `http://${host}`, authorization = '' } = headers;
-    // Another site can make its own name resolve to this address, or send requests from the user's browser.
+    // Refuse requests from other websites. A site could make its own host name resolve to 127.0.0.1 (DNS rebinding), or
+    // send cross-origin requests from the user's browser.
     if (!hosts.includes(host) || origin !== `http://${host}`)
       return refusal(403, 'unexpected Host or Origin');
     const { pathname, search } = new URL(url, origin);
@@ -114,7 +115,10 @@ async function readBody(request: IncomingMessage): Promise<unknown> {
   });
 }
 
-/** A tenant could disguise a name with invisible or right-to-left characters. Valid paths and object names have none. */
+/**
+ * Escapes invisible and right-to-left characters in every string of a JSON response, because a tenant could use them to
+ * disguise a name. Valid policy paths and object names contain no such characters, so they stay unchanged.
+ */
 function toPrintable(_key: string, value: unknown): unknown {
   return typeof value === 'string' ? escapeUnprintable(value) : value;
 }

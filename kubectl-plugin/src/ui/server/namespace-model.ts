@@ -36,18 +36,18 @@ export interface NodeRow {
 }
 
 export interface ShownWorkload extends ListedWorkload {
-  /** The name of the cluster policy that applies to its namespace. */
+  /** The name of the cluster policy that applies to the workload's namespace, if there is one. */
   readonly managedBy: string | undefined;
-  /** Those of the workload and of its namespace that cover it now. */
+  /** The temporary monitor modes that cover the workload now, whether set for the workload or for its namespace. */
   readonly openings: readonly ShownOpening[];
 }
 
-/** An opening, which has an entry in each policy that denied. */
+/** A temporary monitor mode from `unprotect --for`. It is stored as an exception in each policy that it suspends. */
 export interface ShownOpening {
   readonly namespace: string;
-  /** Absent if the whole namespace is open. */
+  /** The workload that is in monitor mode. It is absent if the whole namespace is in monitor mode. */
   readonly workload?: NonNullable<PolicyException['workload']>;
-  /** A cluster policy has one of the entries. */
+  /** Whether one of the exceptions is in a cluster policy. */
   readonly isManaged: boolean;
 }
 
@@ -56,11 +56,11 @@ export interface NamespaceContents extends WorkloadFacts {
   readonly unreadable: readonly Error[];
 }
 
-/** The objects of a namespace, and what the views derive from them. */
+/** The objects of a namespace, and what the page derives from them, such as workload states and grouped violations. */
 export type NamespaceModel = Readonly<ReturnType<typeof toNamespaceModel>>;
 
 export function toNamespaceModel(stored: NamespaceContents, context: ReadinessContext) {
-  // Only the verdicts need the finished pods.
+  // The check of readiness for protect mode needs finished pods too. Everything after it ignores those pods.
   const verdicts = withSteps(stored, listReadiness(stored, context));
   const contents = { ...stored, pods: stored.pods?.filter((pod) => !isFinished(pod)) };
   const { policies, pods = [], agentNodes } = contents;
@@ -74,7 +74,8 @@ export function toNamespaceModel(stored: NamespaceContents, context: ReadinessCo
     }),
   );
   const judged = judgeInNamespace(contents, pods);
-  // A node without the pod of an agent can be an excluded one. Only the status of a policy shows which it is.
+  // Find the nodes that run pods but have no ready agent. A node may have been excluded from the agent's DaemonSet on
+  // purpose, so report it only if it has an agent pod, or if a pod's enforcement there is not confirmed.
   const withoutAgent = judged
     .filter(
       ({ nodeName, enforcementProblem }) =>
@@ -89,11 +90,14 @@ export function toNamespaceModel(stored: NamespaceContents, context: ReadinessCo
     rows,
     absentWaiting: describeAbsentWaiting(verdicts, rows),
     counts: countStates(rows),
-    /** The policies that apply without being named, the widest first. */
+    /** The policies that apply to pods without a label: the cluster's, the namespace's, and the namespace's default. */
     implicit: [clusterWide, namespaceWide, namespaceDefault].filter((each) => each !== undefined),
-    /** Undefined if the user may not see pods. */
+    /** The number of pods that use each policy, or undefined if the user may not see pods. */
     podCounts: contents.pods && countPodsByPolicy(judged),
-    /** Computed on first use, because only exceptions need it. Undefined if the user may not see pods. */
+    /**
+     * Returns the containers that policies check, or undefined if the user may not see pods. The list is computed on
+     * first use, because it is needed only to count the containers that an exception covers.
+     */
     checkedContainers: () => {
       if (contents.pods === undefined) return undefined;
       checked ??= listCheckedContainers({ ...contents, pods, owners: ownersIn(contents) });
@@ -123,7 +127,7 @@ function findOpenings(policies: readonly WorkloadPolicy[], row: WorkloadRow): Sh
   return [...byScope.values()];
 }
 
-/** Whether `unprotect --for` wrote it, for a whole workload or namespace. */
+/** Returns whether an exception is a temporary monitor mode (`unprotect --for`) for a whole workload or namespace. */
 export function isWholeOpening(exception: PolicyException): boolean {
   return (
     isOpening(exception) && isTemporary(exception) && (exception.container ?? exception.image) === undefined
@@ -137,12 +141,12 @@ export function countStates(rows: readonly WorkloadRow[]): StateCounts {
   );
 }
 
-/** Keeps the last row of each node. */
+/** Removes duplicates from a list of node problems. If a node appears several times, its last problem is kept. */
 export function distinctNodes(rows: readonly NodeRow[]): NodeRow[] {
   return [...new Map(rows.map((row) => [row.name, row])).values()];
 }
 
-/** The nodes on which a policy has failed or is degraded. */
+/** Returns the node problems in a policy's status. A `Degraded` condition is listed under the name "Some nodes". */
 export function reportedProblems({ status }: WorkloadPolicy): readonly NodeRow[] {
   if (status === undefined) return [];
   const degraded = status.conditions.filter((each) => each.type === 'Degraded' && each.status === 'True');

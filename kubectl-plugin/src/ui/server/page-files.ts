@@ -10,10 +10,12 @@ const MEDIA_TYPES: Readonly<Record<string, string>> = {
   '.svg': 'image/svg+xml',
 };
 
-/** By URL path. */
+/** The static files of the browser page, by URL path. */
 export type PageFiles = Readonly<Record<string, PageFile>>;
 
-/** Builds the page from its sources. Packaging replaces this module with one that returns the built files. */
+/**
+ * Builds the page from its sources. In a packaged plugin, this module is replaced by one that returns prebuilt files.
+ */
 export async function loadPageFiles(): Promise<PageFiles> {
   return (await bundlePage()).files;
 }

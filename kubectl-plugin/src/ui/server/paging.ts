@@ -8,14 +8,16 @@ export interface Paged<Row> {
   readonly pages: number;
 }
 
-/** One page of the rows; the last one if `wanted` is beyond it. */
+/** Returns the page `wanted` of a list, counted from 0. If the list has fewer pages, returns its last page. */
 export function toPaged<Row>(all: readonly Row[], wanted: number, size = PAGE_ROWS): Paged<Row> {
   const pages = Math.max(1, Math.ceil(all.length / size));
   const page = Math.min(wanted, pages - 1);
   return { rows: all.slice(page * size, (page + 1) * size), total: all.length, page, pages };
 }
 
-/** The rows whose texts contain every word of `search`, in any case. */
+/**
+ * Returns the rows that contain every word of `search`, ignoring case. `textsOf` gives the searchable texts of a row.
+ */
 export function matching<Row>(
   rows: readonly Row[],
   search: string,

@@ -10,7 +10,7 @@ interface Write {
   readonly verb: 'create' | 'update' | 'patch' | 'delete';
   readonly resource: Resource;
   readonly name?: string;
-  /** By default that of the action. */
+  /** The namespace of the written object. It is needed only for actions that have no `namespace` field themselves. */
   readonly namespace?: string;
 }
 
@@ -38,7 +38,8 @@ function writesOf(action: Action): readonly Write[] {
     case 'editProposal':
       return [{ verb: 'update', resource: PROPOSALS, name: action.name }];
     case 'promote':
-      // Admission accepts the promote label only from users who may create policies.
+      // The controller creates the policy, but admission accepts the promote label on a proposal only from users who
+      // may create policies.
       return [
         { verb: 'update', resource: PROPOSALS, name: action.name },
         { verb: 'create', resource: POLICIES },
@@ -52,7 +53,8 @@ function writesOf(action: Action): readonly Write[] {
     case 'acknowledge':
       return action.policies.map((place) => ({ verb: 'update', resource: POLICIES, ...place }));
     case 'protectWorkloads': {
-      // A selection can be large. The preview finds what is missing for the other workloads.
+      // The user may have selected many workloads, so check only the first. The preview of the action reveals
+      // permissions that are missing for the others.
       const [first] = action.workloads;
       if (first === undefined) return [];
       if (action.mode === 'protect')

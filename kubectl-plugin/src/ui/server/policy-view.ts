@@ -42,18 +42,21 @@ function describeUnreported(): string {
   return `No node has reported this policy yet. If this message stays, run ${pluginPrefix()} doctor.`;
 }
 
-/** A cluster policy has no namespace, and the sums of its managed policies. */
+/**
+ * The summary of a policy that tables and headings show. For a cluster policy, `namespace` is empty and the counts are
+ * summed over its copies in the namespaces.
+ */
 export interface PolicyRow extends Place {
   readonly mode: PolicyMode;
   readonly role: PolicyRole;
   readonly rollout: ReturnType<typeof rolloutOf>;
-  /** Such as `on 2 of 3 nodes`. */
+  /** A phrase that says how widely the policy is loaded, such as `on 2 of 3 nodes`. It is empty if that is unknown. */
   readonly reach: string;
-  /** The pods that use it; undefined if the user may not see pods. */
+  /** The number of pods that use the policy, or undefined if the user may not see pods. */
   readonly pods: number | undefined;
-  /** The name of its ClusterWorkloadPolicy. */
+  /** The name of the cluster policy, if this policy is a cluster policy or its copy in a namespace. */
   readonly managedBy: string | undefined;
-  /** Null if its status cannot be read. */
+  /** The number of active violations, or null if the policy's status cannot be read. */
   readonly violations: number | null;
 }
 
@@ -92,7 +95,10 @@ function listOwnExceptions(policy: WorkloadPolicy, model: NamespaceModel): Excep
   });
 }
 
-/** Counts as `policy exceptions` does. Undefined if the user may not see pods. */
+/**
+ * Counts the containers that an exception covers, in the same way as the command `policy exceptions`. Returns undefined
+ * if the user may not see pods.
+ */
 function countCovered(
   models: readonly NamespaceModel[],
   holder: ExceptionHolder,
@@ -108,7 +114,10 @@ function countCovered(
   return count;
 }
 
-/** Whether it names a workload that exists without a pod, or only an image, as the exception for a Job does. */
+/**
+ * Returns whether an exception that covers no running container may cover a future pod. That is so if it names a
+ * workload that still exists, such as a CronJob, or if it names an image and no workload, as exceptions for Jobs do.
+ */
 function mayCoverNextRun(
   models: readonly NamespaceModel[],
   { namespace, workload, image, container }: ListedException,
@@ -120,10 +129,10 @@ function mayCoverNextRun(
     .some(({ template }) => container === undefined || containerNames(template).includes(container));
 }
 
-/** The rules of a container as they are written. */
+/** The rules of a container as the page shows them. They are shown as written, without merging in the default rules. */
 export type ContainerRulesView = ReturnType<typeof toRulesView>;
 
-/** @param container `*` for the default rules */
+/** Prepares the rules of a container for display. For the policy's default rules, `container` is `*`. */
 function toRulesView(container: string, rules: ContainerRules) {
   const { executables, ...own } = rules;
   const settings = [
@@ -133,12 +142,12 @@ function toRulesView(container: string, rules: ContainerRules) {
   return {
     container,
     title: container === OTHER_CONTAINERS ? 'Default rules' : `Rules of container ${container}`,
-    /** Such as `drift: Deny`. */
+    /** The settings that the rules have, each as text such as `drift: Deny`. */
     settings: settings.flatMap(([name, value]) =>
-      // The parser fills in this default.
+      // Hide `otherMountNamespaces: deny`, because the parser fills in this default if the field is absent.
       value === undefined || (name === 'otherMountNamespaces' && value === 'deny') ? [] : `${name}: ${value}`,
     ),
-    /** What the settings do, as clauses. */
+    /** Explanations of the settings, such as "a shell that the application starts is a violation". */
     effects: describeEffects(rules),
     lists: LIST_NAMES.map((list) => ({ list, entries: entriesOf(executables, list).toSorted() })).filter(
       ({ entries }) => entries.length > 0,
@@ -175,14 +184,19 @@ function roleOf(policy: WorkloadPolicy): PolicyRow['role'] {
   return isTrial(policy) ? 'trial' : 'cluster';
 }
 
-/** A cluster policy as the page knows it. A user who may not read it still sees its managed policies. */
+/**
+ * A cluster policy (`source`) with its copies in the namespaces (`managed`) and their combined summary (`row`). If the
+ * user may not read cluster policies, `source` is undefined and the summary comes from the copies alone.
+ */
 export interface FoldedPolicy {
   readonly row: PolicyRow;
   readonly source: ClusterWorkloadPolicy | undefined;
   readonly managed: readonly PolicyRow[];
 }
 
-/** One entry for each cluster policy, sorted by name, with the managed policies among `rows`. */
+/**
+ * Combines each cluster policy with those of `rows` that are its copies in namespaces. The result is sorted by name.
+ */
 export function foldManaged(
   sources: readonly ClusterWorkloadPolicy[],
   rows: readonly PolicyRow[],
@@ -195,7 +209,8 @@ export function foldManaged(
     const source = sources.find(({ metadata }) => metadata.name === name);
     const managed = rows.filter(({ managedBy, role }) => managedBy === name && role !== 'trial');
     const ready = managed.filter(({ rollout }) => rollout === 'ready').length;
-    // Its managed policies are ready with the previous rules until the controller has copied a change.
+    // After an edit of the cluster policy, its copies still report that they are ready, but with the previous rules.
+    // Their state counts only once the controller has copied the edit.
     const isCopied = source?.status?.observedGeneration === source?.metadata.generation;
     const failed = source?.status?.failedNamespaces ?? 0;
     const hasFailed = managed.some(({ rollout }) => rollout === 'failed');
@@ -221,7 +236,10 @@ export function foldManaged(
   });
 }
 
-/** @param scope the only namespace that is watched; empty for all */
+/**
+ * Returns the data for the view of a cluster policy.
+ * @param scope the namespace to which the page is limited, or an empty string if the page shows all namespaces
+ */
 export function toClusterPolicyView(
   folded: FoldedPolicy,
   models: readonly NamespaceModel[],
@@ -237,7 +255,7 @@ export function toClusterPolicyView(
     policy: row,
     warnings,
     lastChange: source && lastChangeOf(source.metadata),
-    /** Undefined if the user may not read cluster policies. */
+    /** The rules of the cluster policy, or undefined if the user may not read cluster policies. */
     rules: source && toRulesView(OTHER_CONTAINERS, withExecutables(undefined, source.spec.executables)),
     trial: source?.spec.trial && toTrialView(row.name, source.spec.trial.executables, models, route),
     exceptions: listClusterExceptions(folded, models, scope),
@@ -245,7 +263,7 @@ export function toClusterPolicyView(
   };
 }
 
-/** The rules that a cluster policy has on trial, and their first violations. */
+/** Returns the rules of a cluster policy's trial, and the first page of the trial's violations. */
 function toTrialView(name: string, added: Settings, models: readonly NamespaceModel[], route: Route) {
   const groups: ViolationGroup[] = [];
   let isReporting = false;
@@ -260,19 +278,27 @@ function toTrialView(name: string, added: Settings, models: readonly NamespaceMo
   const rules = toRulesView(OTHER_CONTAINERS, withExecutables(undefined, added));
   return {
     rules: { ...rules, effects: describeSwitches(added) },
-    /** Only the first page, because the page number in the address belongs to the list of namespaces. */
+    /**
+     * The first page of violations. There is no paging, because the URL's page number is for the list of namespaces.
+     */
     violations: { ...toViolationPage(groups, { ...route, page: 0 }), pages: 1 },
-    /** Undefined while no namespace has the trial. */
+    /** Says whether the list of violations is complete. It is undefined while no namespace has the trial. */
     reporting: isReporting ? reportingOf(models) : undefined,
-    /** The name of its managed policies. */
+    /** The name of the WorkloadPolicy that holds the trial in each namespace. */
     policyName: TRIAL_POLICY_NAME,
   };
 }
 
-/** `hasEffect` is false if the cluster policy does not apply to its namespace. */
+/**
+ * An exception as the page shows it. `hasEffect` is false if the exception names a namespace that the cluster policy
+ * does not apply to.
+ */
 export type ExceptionRow = ReturnType<typeof toExceptionRow>;
 
-/** In the order in which they are written. @param only a namespace; empty for all */
+/**
+ * Returns the exceptions of a cluster policy, in the order in which they are written.
+ * @param only if not empty, leaves out the exceptions that name another namespace
+ */
 export function listClusterExceptions(
   { source, managed }: FoldedPolicy,
   models: readonly NamespaceModel[],
@@ -304,12 +330,13 @@ function toExceptionRow(
     ...shellCommands.map((entry) => `allowedShellCommands: ${entry}`),
   ];
   const ends = target.until === undefined ? undefined : formatRelative(target.until, clusterNowMs());
-  // The copy in a managed policy is withdrawn in its cluster policy.
+  // `isCopy` starts as false. The caller sets it for an exception in a cluster policy's copy in a namespace, because
+  // such an exception can be withdrawn only in the cluster policy.
   return {
     ...target,
     changes,
     hasEffect,
-    /** How many it covers now; undefined if that is not known. */
+    /** The number of containers that the exception covers now, or undefined if the user may not see pods. */
     containers,
     isBetweenRuns: containers === 0 && mayCoverNextRun(models, exception),
     ends,

@@ -40,7 +40,7 @@ export interface LearnedEntry {
 
 export type LearnedContainer = ReturnType<typeof toProposalView>['containers'][number];
 
-/** The findings of `proposal review`, by container. */
+/** Returns the data for the view of a proposal: what `proposal review` reports, grouped by container. */
 export function toProposalView(proposal: WorkloadPolicyProposal, { workloads }: NamespaceModel) {
   const { metadata, spec } = proposal;
   const workload = workloadKeyOf(proposal);
@@ -70,14 +70,20 @@ export function toProposalView(proposal: WorkloadPolicyProposal, { workloads }: 
         isEditable: spec.rulesByContainer.has(name),
         coverage: describeCoverage(coverage),
         gaps: describeGaps(coverage),
-        /** Apart from the gaps, because the preview of a promotion has them already. */
+        /**
+         * Warnings that learning may be incomplete because of a persistent volume. They are kept apart from `gaps`,
+         * which the dialog for promotion adds to its preview, because that preview already has these warnings.
+         */
         volumeGaps: volumeGaps([coverage]).map(
           (gap) =>
             `${gap}: ${pluginPrefix()} proposal review ${metadata.name} -n ${metadata.namespace} --add-draft`,
         ),
-        /** Empty if no callers were learned. */
+        /** The tree that shows which program starts which. It is empty if no callers were learned. */
         tree: tree.some(({ programs }) => programs.length > 0) ? tree : [],
-        /** What promotion with conditions closes. Undefined if the container gets none. */
+        /**
+         * A clause that says what promoting with `--restrict` would deny, or undefined if it would not restrict this
+         * container.
+         */
         closed: own && describeClosed(own),
         conditionWarnings: own ? conditionWarnings(own) : [],
         ...groupEntries(paths.filter(isOwn), patterns.filter(isOwn)),
@@ -100,9 +106,9 @@ function groupEntries(paths: readonly ReviewedPath[], patterns: readonly Reviewe
   );
   const groups = Map.groupBy(entries, ({ executable }) => suggestions.get(executable));
   return {
-    /** The entries that belong to no group. Entries with warnings come first. */
+    /** The paths and patterns that no suggested pattern would replace. Those with the most warnings come first. */
     entries: groups.get(undefined) ?? [],
-    /** Similar paths, and the pattern that can replace them. */
+    /** The suggested patterns, each with the similar paths that it would replace. */
     groups: [...groups].flatMap(([suggestion, similar]) =>
       suggestion === undefined
         ? []
@@ -127,25 +133,34 @@ function toPatternEntry(reviewed: ReviewedPattern): LearnedEntry {
   return { executable: reviewed.pattern, isPattern: true, warnings: risksOf(reviewed), remarks: ['pattern'] };
 }
 
-/** Only these views need the reviews, so they are not part of the model. */
+/**
+ * Returns the summaries of a namespace's proposals, and caches them for each NamespaceModel. They are computed here on
+ * demand because only the views about proposals need them.
+ */
 const rowsOf = memoize(listProposals, new WeakMap());
 
 export type ProposalRow = ReturnType<typeof listProposals>[number];
 
-/** Sorted by namespace and name, so that an edit does not change which proposal is the next. */
+/**
+ * Returns the data for the list of proposals. The list is sorted by namespace and name, so that editing a proposal does
+ * not change which proposal comes next.
+ */
 export function toProposalsView(models: readonly NamespaceModel[], route: Route) {
   const found = findProposals(models, route.search);
   const toReview = found.filter(needsLook);
   return {
     kind: 'proposals' as const,
     proposals: toPaged(route.only === 'review' ? toReview : found, route.page),
-    /** The numbers of proposals that match the search, and of those with concerns. */
+    /** The number of proposals that match the search. `toReview` counts those of them that have concerns. */
     total: found.length,
     toReview: toReview.length,
   };
 }
 
-/** The proposal that follows the place of the route in the filtered list. That place need not be in the list. */
+/**
+ * Returns the first proposal of the filtered list that sorts after the route's namespace and name. The route need not
+ * name a listed proposal, so this also works after that proposal was promoted.
+ */
 export function findNextProposal(models: readonly NamespaceModel[], route: Route): Place | undefined {
   const next = findProposals(models, route.search).find(
     (row) => comparePlaces(row, route) > 0 && (route.only !== 'review' || needsLook(row)),
@@ -178,7 +193,7 @@ function listProposals(model: NamespaceModel) {
       name,
       workload: { namespace, kind, name: workload },
       programs: lists.flat().length,
-      /** Why it needs a look. */
+      /** The reasons to review this proposal before promoting it, such as incomplete learning. */
       concerns: [...gaps, ...concerns],
     };
   });

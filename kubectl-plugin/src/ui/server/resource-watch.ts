@@ -1,5 +1,5 @@
-// One watch of the page's cache: the objects of a resource by namespace, and whether they are loading, forbidden or out
-// of date.
+// Watches one kind of resource for the browser page. The watch keeps the objects by namespace, and shows whether they
+// are still loading, forbidden to the user, or out of date.
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { ApiError, isGone } from '@runtime-enforcer/kube/api-error';
 import { type KubeObject, withoutManagedFields } from '@runtime-enforcer/kube/kube-object';
@@ -9,7 +9,9 @@ import type { Resource } from '@runtime-enforcer/kube/resource-path';
 import { isMissingKind } from '../../cluster/objects.ts';
 import { reportError } from '../../base/error-text.ts';
 
-/** Shorter than the default, because a user waits for the reconnection. */
+/**
+ * The delays between attempts to reconnect. They are shorter than the default, because a user is waiting at the page.
+ */
 const BACK_OFF = { baseMs: 500, maxMs: 4_000, jitter: 1 };
 
 export interface ResourceWatchOptions<Value> {
@@ -19,11 +21,17 @@ export interface ResourceWatchOptions<Value> {
   readonly labelSelector?: string;
   readonly fieldSelector?: string;
   readonly transform: (object: KubeObject) => Value;
-  /** Called with the namespace of a changed object, and without one if the status changed. */
+  /**
+   * Called with the namespace of an object that changed, or without an argument when the watch loads, fails or
+   * recovers.
+   */
   readonly onChange: (namespace?: string) => void;
 }
 
-/** Caches the objects of a resource. One that is forbidden or not served at the start stays empty. Other errors are retried. */
+/**
+ * Creates a watch that caches the objects of a resource. If the initial list is forbidden, or the cluster does not
+ * serve the resource, the watch stops and stays empty. All other errors are retried.
+ */
 export function createResourceWatch<Value>(options: ResourceWatchOptions<Value>) {
   const { client, transform, onChange, ...selection } = options;
   let phase: 'loading' | 'loaded' | 'forbidden' = 'loading';
@@ -70,10 +78,10 @@ export function createResourceWatch<Value>(options: ResourceWatchOptions<Value>)
       });
     },
     stop: async () => await reflector.stop(),
-    /** True until the first list was read or forbidden. */
+    /** Returns true until the initial list has been read, or has turned out to be forbidden or not served. */
     isLoading: () => phase === 'loading',
     isForbidden: () => phase === 'forbidden',
-    /** Why the cache is out of date. */
+    /** Returns the error because of which the cache is out of date, or undefined while the watch works. */
     failure: () => failure,
     values: (namespace?: string): Value[] =>
       Array.from(

@@ -16,20 +16,23 @@ const VIEWS = [
 const PARTS = ['denied', 'reported', 'review', ...ALLOW_LIST_STAGES, ...VERDICTS] as const;
 const ORDERS = ['count', 'executable', 'workload', 'origin', 'caller', 'user', 'lastSeen'] as const;
 
-/** A view and its filters. Empty text means no filter. */
+/** The view that the page shows, and its filters, as stored in the URL. An empty string means that a filter is off. */
 export interface Route {
   readonly view: (typeof VIEWS)[number];
   readonly namespace: string;
-  /** Of a policy, a cluster policy or a proposal; `Kind/name` of a workload. */
+  /** The name of the policy, cluster policy or proposal to show. For a workload, it has the form `Kind/name`. */
   readonly name: string;
   readonly search: string;
   readonly state: WorkloadState | '';
-  /** A part of the violations or of the proposals, or the workloads with a verdict or a stage of their allow-lists. */
+  /**
+   * The filter button that is pressed. It selects violations (`denied`, `reported`), proposals (`review`), or workloads
+   * by their readiness for protect mode (such as `ready`) or the stage of their allow-list (such as `learning`).
+   */
   readonly only: (typeof PARTS)[number] | '';
-  /** The order of violations; by default their rank. */
+  /** The column by which violations are sorted. If it is empty, the most serious violations come first. */
   readonly sort: (typeof ORDERS)[number] | '';
   readonly direction: 'reverse' | '';
-  /** Counted from 0. */
+  /** The page of the table, counted from 0. */
   readonly page: number;
 }
 

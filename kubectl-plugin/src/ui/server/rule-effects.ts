@@ -1,4 +1,5 @@
-// What the switches of a container do, in words. Many policies list no path, and consist only of switches.
+// Explains the settings of a container's rules, such as `drift: Deny`, in words. Many policies list no path and consist
+// only of such settings.
 import type { ContainerRules } from '@runtime-enforcer/api/resources/container-rules';
 import {
   isEnabled,
@@ -8,7 +9,7 @@ import {
   type SwitchName,
 } from '@runtime-enforcer/api/resources/rule-settings';
 
-/** What each switch does while it is on. */
+/** The explanation of each setting, for the case that the setting is switched on. */
 const EFFECTS: Readonly<Record<SwitchName, string>> = {
   otherMountNamespaces: SWITCHES.otherMountNamespaces.opens,
   foreignRoot: SWITCHES.foreignRoot.opens,
@@ -33,7 +34,10 @@ const ALLOWING = [
   'foreignRoot',
 ] as const;
 
-/** One clause for each switch that is written and on, and for each restriction that is switched off. */
+/**
+ * Returns an explanation for each setting that is explicitly switched on, and for each restriction that is explicitly
+ * switched off, such as `drift: Allow`.
+ */
 export function describeSwitches(settings: Settings): string[] {
   const clauses: string[] = [];
   for (const name of SWITCH_NAMES) {
@@ -44,7 +48,10 @@ export function describeSwitches(settings: Settings): string[] {
   return clauses;
 }
 
-/** As {@link describeSwitches}, for the complete entry of a container. */
+/**
+ * Explains the settings of a container like {@link describeSwitches}. Also says if the policy's default rules apply in
+ * addition, or if the container's rules allow no program at all.
+ */
 export function describeEffects({ executables, extendsDefault }: ContainerRules): string[] {
   const clauses = describeSwitches(executables);
   if (extendsDefault === true) return ['the default rules apply too', ...clauses];

@@ -1,5 +1,6 @@
-// Runs the actions of the page with the plans of the commands: first as a preview, then for real. It keeps the running
-// actions, so that the page can follow and stop them.
+// Runs the actions that the browser page requests, first as a preview and then for real. Each action uses the same
+// planning code as the corresponding command. Running actions are tracked, so that the page can show their progress and
+// stop them.
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import type { PolicyMode } from '@runtime-enforcer/api/resources/container-rules';
 import { toPlainText, toVerbatimLines } from '../../base/line.ts';
@@ -45,16 +46,21 @@ import { listPolicies } from '../../views/protection-facts.ts';
 
 interface ActionTarget {
   readonly client: ApiClient;
-  /** Stops the action before its next request. */
+  /** When this signal aborts, the action stops before its next request to the API server. */
   readonly signal: AbortSignal;
   /** Receives each line that reports progress or a result. */
   readonly onOutput?: (line: string) => void;
 }
 
-/** `table` is for the page, which shows it in place of the summary. */
+/**
+ * A plan with an optional `table` of the affected workloads, which the page shows instead of the plan's text summary.
+ */
 type PagePlan = Plan & { readonly table?: Outcome['plan'] };
 
-/** Applies the plans of an action; a preview as a dry run on the server. Never throws. */
+/**
+ * Runs an action, and returns its output and its changes. A preview runs as a server-side dry run. This function does
+ * not throw, but returns a failure in the field `error`.
+ */
 export async function runAction(
   { client, signal, onOutput }: ActionTarget,
   action: Action,
@@ -81,7 +87,7 @@ export async function runAction(
   const namespace = 'namespace' in action ? action.namespace : '';
   const plain = { client: guarded.client, namespace, close: () => Promise.resolve() };
   const connection = withGitWarnings(plain, terminal, phase.kind === 'preview');
-  // The page shows the progress of the nodes itself.
+  // Most actions do not wait for the nodes to load a change, because the page shows that progress live.
   const waits = action.kind === 'promote' || action.kind === 'protectWorkloads';
   const options = {
     ...PROTECTING,
@@ -94,9 +100,10 @@ export async function runAction(
   try {
     for await (const plan of makePlans(connection, action, terminal)) {
       ({ table } = plan);
-      // A failure is shown with the notes of its own plan.
+      // An action can consist of several plans. Drop the notes of earlier plans, so that a failure is shown only with
+      // the notes of the plan that failed.
       if (phase.kind === 'apply') notes.length = 0;
-      // The table of a preview already says what would change.
+      // In a preview with a table, suppress the printed lines, because they would repeat the table.
       const isSilent = table !== undefined && phase.kind === 'preview';
       await applyPlan(isSilent ? { ...terminal, print: () => undefined } : terminal, plan, options);
     }
@@ -106,7 +113,10 @@ export async function runAction(
   return { plan: table, output, notes, warnings, ...guarded.writes(), error };
 }
 
-/** Each plan is made after the previous one was applied. */
+/**
+ * Yields the plans of an action, one for each policy if the action changes several policies. Each plan is made only
+ * after the caller has applied the previous plan.
+ */
 async function* makePlans(
   connection: Connection,
   action: Action,
@@ -176,7 +186,10 @@ async function makePlan(
   }
 }
 
-/** As `unprotect --for 0`. The controller updates the managed policy, because no preview can show that write. */
+/**
+ * Plans the end of a temporary monitor mode, like `unprotect --for 0`. Unlike that command, it leaves the update of a
+ * cluster policy's copy in the namespace to the controller, because a preview cannot show that write.
+ */
 async function planClosing(
   connection: Connection,
   { namespace, workload }: Extract<Action, { kind: 'closeOpening' }>,
@@ -233,10 +246,15 @@ async function planSelection(
   return { ...plan, table };
 }
 
-/** The page names a run with an `id`, by which it follows and stops it. */
+/**
+ * Reads the fields of a request body without validating them. The page chooses an `id` for each action that it applies,
+ * and uses that ID to poll for progress and to stop the action.
+ */
 const fieldsOf = unchecked<{ action: Action; changes: string[]; id: string }>;
 
-/** The requests with which the page checks, previews and applies actions. */
+/**
+ * Returns the HTTP handlers with which the page checks permissions, and previews, applies, follows and stops actions.
+ */
 export function createActionHandlers(target: ActionTarget): LocalServerOptions['handlers'] {
   const runs = new Map<string, { line: string; readonly stop: AbortController }>();
   const actionIn = (body: unknown) => parseAction(fieldsOf(body).action);

@@ -1,4 +1,4 @@
-// The views that the plugin sends to its page. The plugin decides; the page only displays.
+// Computes the data for each view of the browser page. All decisions are made here, and the page only displays them.
 import { countKeys } from '@runtime-enforcer/api/base/counts';
 import { compareText } from '@runtime-enforcer/api/base/text-order';
 import { PROMOTED_FROM_LABEL } from '@runtime-enforcer/api/resources/api-names';
@@ -31,41 +31,46 @@ import { CSV_COLUMNS, STATES } from '../../output/workload-row.ts';
 import { describeRecentlyDisplaced } from '../../views/displaced-violations.ts';
 import { currentClusterOptions, pluginPrefix } from '../../base/programs.ts';
 
-/** The violations on the overview. */
+/** The number of violations that the overview shows. */
 const SUMMARY_ROWS = 8;
 const SHOWN_NODES = 50;
 const SHOWN_ERRORS = 3;
 
-/** The body of `GET /api/view`. Pass its `revision` as `after` to wait for the next change. */
+/** The response to `GET /api/view`. To wait for the next change, pass its `revision` as the query parameter `after`. */
 export type Frame = ReturnType<typeof toFrame>;
 export type View = ReturnType<typeof toView>;
 export type ViewOf<Kind extends View['kind']> = Extract<View, { kind: Kind }>;
 
 interface Session {
   readonly context: string;
-  /** The only namespace that is watched; empty for all. */
+  /** The namespace to which the page is limited, or an empty string if the page shows all namespaces. */
   readonly scope: string;
 }
 
-/** Everything that the page shows for a route. Lists are paged, so the size does not grow with the cluster. */
+/**
+ * Returns everything that the page shows for a route. Long lists are paged, to keep the response small in large
+ * clusters.
+ */
 export function toFrame(snapshot: ClusterSnapshot, route: Route, session: Session) {
   const { revision, failure, namespaces = [] } = snapshot;
   return {
     ...session,
-    /** For the commands that the page itself words. */
+    /**
+     * The options that select the cluster, such as `--context`. The page adds them to the commands that it suggests.
+     */
     clusterOptions: currentClusterOptions(),
     revision,
     failure,
-    /** What the view lacks, such as resources that the user may not read. */
+    /** Messages that say why the view may be incomplete, for example because the user may not read a resource. */
     notices: [...noticesOf(snapshot), ...noticesOfDisplaced(selectNamespaces(snapshot, route))],
-    /** The number of lines that `violations` prints. */
+    /** The number of active violations, counted as the command `violations` lists them. */
     violations: namespaces.reduce((sum, { violations }) => sum + countViolations(violations), 0),
     proposals: namespaces.reduce((sum, { proposals }) => sum + proposals.length, 0),
     view: toView(snapshot, route, session.scope),
   };
 }
 
-/** The namespace that a route names, or else all. */
+/** Returns the model of the namespace that a route names, or of all namespaces if the route names none. */
 function selectNamespaces({ namespaces = [] }: ClusterSnapshot, route: Route): readonly NamespaceModel[] {
   return namespaces.filter(({ name }) => route.namespace === '' || name === route.namespace);
 }
@@ -136,7 +141,10 @@ function notFound(subject: string) {
   return missing(`${subject} was not found.`);
 }
 
-/** For one namespace: the policies that apply without being named, and its exceptions from the cluster policy. */
+/**
+ * Returns the policies that apply to a namespace's pods without a label, and the cluster policy's exceptions for that
+ * namespace. Both lists are empty if `model` is undefined.
+ */
 function toCommonPolicies(
   model: NamespaceModel | undefined,
   models: readonly NamespaceModel[],
@@ -149,7 +157,9 @@ function toCommonPolicies(
   return { common, exceptions };
 }
 
-/** A cluster policy is one row, which stands for all its managed policies. */
+/**
+ * Returns the data for the list of policies. A cluster policy is listed once, instead of its copy in each namespace.
+ */
 function toPolicyList(
   models: readonly NamespaceModel[],
   clusterPolicies: readonly ClusterWorkloadPolicy[],
@@ -181,11 +191,14 @@ function findPolicyView(
   if (model === undefined || policy === undefined) return notFound(named('WorkloadPolicy', route));
   if (policy.unreadable !== undefined) return missing(`${policy.unreadable.cause}.`);
   const view = toPolicyView(policy, model, route.page);
-  // A review continues from a policy that was promoted and is not bound yet.
+  // After a promotion, the page shows the new policy, which is not bound yet. Link to the next proposal there, so that
+  // the user can continue the review.
   return { ...view, next: view.unbound.length > 0 ? findNextProposal(namespaces, route) : undefined };
 }
 
-/** For a proposal that was promoted, the view points to its policy. */
+/**
+ * Returns the view of the proposal that a route names. If the proposal was promoted, the result points to its policy.
+ */
 function findProposalView(
   model: NamespaceModel | undefined,
   namespaces: readonly NamespaceModel[],
@@ -218,14 +231,20 @@ function toOverview(models: readonly NamespaceModel[], route: Route) {
   return {
     kind: 'overview' as const,
     counts: countStates(rows),
-    /** Undefined without a policy of a namespace or the cluster, because the states then show the same. */
+    /**
+     * The number of workloads at each stage of getting their own allow-list. It is undefined if there is no policy for
+     * a whole namespace or the cluster, because `counts` then gives the same information.
+     */
     allowLists: models.some(({ implicit }) => implicit.length > 0)
       ? countKeys(
           eligible.map(({ allowList }) => allowList),
           ALLOW_LIST_STAGES,
         )
       : undefined,
-    /** Undefined unless a policy for all pods monitors a workload. */
+    /**
+     * The number of workloads that are ready for protect mode, need a change, or cannot be checked. It is undefined
+     * unless a policy for all pods monitors at least one workload.
+     */
     verdicts:
       judged.length === 0
         ? undefined
@@ -253,7 +272,10 @@ function byName(one: { readonly name: string }, other: { readonly name: string }
   return compareText(one.name, other.name);
 }
 
-/** The workloads that the filters of a route let through. The least protected come first, and among them a possible intruder. */
+/**
+ * Returns the workloads that match the filters of a route, the least protected first. Among workloads in the same
+ * state, those with a suspected attack come first.
+ */
 function findWorkloads(
   models: readonly NamespaceModel[],
   { search, state, only }: Route,
@@ -277,19 +299,21 @@ function findWorkloads(
   return (state === '' ? STATES : [state]).flatMap((each) => found.filter((row) => row.state === each));
 }
 
-/** The body of `GET /api/workloads`. */
+/** The response to `GET /api/workloads`, which has all matching workloads without paging. */
 export type WorkloadList = ReturnType<typeof toWorkloadList>;
 
 export function toWorkloadList(snapshot: ClusterSnapshot, route: Route) {
   const rows = findWorkloads(selectNamespaces(snapshot, route), route);
   return {
     workloads: rows.map(({ namespace, kind, name }) => ({ namespace, kind, name })),
-    /** The lines of `workloads -o csv`. */
+    /** The same workloads as lines of CSV, as `workloads -o csv` prints them. */
     csv: formatCsv(rows, CSV_COLUMNS, { headers: true }).split('\n'),
   };
 }
 
-/** Undefined if the namespace has no workload with the name of the route. */
+/**
+ * Returns the data for the view of the workload that a route names, or undefined if the namespace has no such workload.
+ */
 function toWorkloadView(model: NamespaceModel, route: Route) {
   const workload = model.rows.find(({ kind, name }) => `${kind}/${name}` === route.name);
   if (workload === undefined) return undefined;

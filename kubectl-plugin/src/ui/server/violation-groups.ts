@@ -33,7 +33,10 @@ import { findBlockedWorkload } from '@runtime-enforcer/api/advice/unprepared-rel
 export type ViolationGroup = ReturnType<typeof toGroup>;
 type Row = ReturnType<typeof distinctViolations>[number];
 
-/** Merges the active violations of a namespace that differ only in their pod, or in the policy that objects. Ranks them. */
+/**
+ * Groups the active violations of a namespace that differ only in their pod, and sorts the most serious group first. If
+ * one exec violates several policies, it appears in only one group.
+ */
 export function groupViolations(
   policies: readonly WorkloadPolicy[],
   pods?: NamespacePods,
@@ -87,7 +90,8 @@ function toGroup(
     .filter(({ isAllowed }) => !isAllowed);
   const evidence = stored.find(rows.map(({ record }) => record));
   const need = adviseOnNeed(open, 'page', listAllowCommands(open, 'page'));
-  // The page does not watch the revisions of workloads.
+  // The page does not watch the earlier revisions of workloads, so it cannot know whether a new release caused the
+  // denials. It refers to the command `explain` instead.
   const blocked = open.find((step) => findBlockedWorkload(step) !== undefined);
   if (blocked !== undefined)
     need.push({
@@ -110,43 +114,48 @@ function toGroup(
   return {
     key,
     namespace,
-    /** Each policy that objects; first the one that denied the exec. */
+    /**
+     * The policies that the exec violates, with the IDs of the violations. The policy that denied the exec comes first.
+     */
     policies: objections.map(({ policy, ids }) => ({
       namespace,
       name: policy.metadata.name,
-      // A trial is shown under its own name.
+      // Leave `managedBy` unset for a trial, so that the page links to the trial and not to its cluster policy.
       managedBy: isTrial(policy) ? undefined : managerOf(policy),
       ids,
     })),
     workload: workloadOfViolation(merged),
     record: merged,
-    /** The strictest mode of the policies that object. */
+    /** The strictest mode among the violated policies. */
     mode: modes.find((mode) => mode === 'protect') ?? ('monitor' as const),
-    /** How many lines of `violations` it joins. */
+    /** The number of lines in the output of the command `violations` that this group combines. */
     size: rows.length,
     executable: executable || 'further executables',
     /** The arguments of the latest exec, quoted for a shell, if the policy records them. */
     command: recorded.arguments && formatArguments(recorded),
     signs: findAlarmSigns(merged),
     fileFacts: nameFileFacts(merged),
-    /** What else its containers tried at that time. */
+    /** One line for each other violation that occurred in the same containers at about the same time. */
     nearby: describeNearby(evidence?.nearby ?? []),
-    /** What to do if it is an attack, and if the workload needs it. Empty if the policies allow it now. */
+    /**
+     * Advice on what to do if the exec is an attack, and if the workload needs it. It is empty if the exec is now
+     * allowed.
+     */
     branches:
       evidence === undefined || open.length === 0 ? [] : toBranches(evidence, steps.flat(), need, pods),
     danger: dangerOf(executable)?.why,
-    /** The Kubernetes users whose sessions match. */
+    /** The Kubernetes users who ran `kubectl exec` or `kubectl debug` in the container at the time of the violation. */
     users: distinct('matchedUsers'),
     nodes: distinct('nodeName'),
     parents: distinct('parentName'),
     pods: distinct('podName'),
     images: distinct('image'),
-    /** Where the text of a shell leaves its entry of `allowedShellCommands`. */
+    /** For a violation by a shell, explains why its command matches nothing in `allowedShellCommands`. */
     shellMismatch: open.map(({ policy, record }) => findShellMismatch(policy, record)).find(Boolean),
     allow: { kind: 'allow', namespace, container, executable, policies: allowing } satisfies Action,
-    /** Whom `allow` reaches, as one sentence for each policy. */
+    /** One sentence for each policy that says which containers the action `allow` would affect. */
     reach: open.map(describeReach),
-    /** Why `allow` would not resolve it. */
+    /** The reason why the Allow button is disabled, or undefined if the page can allow the exec. */
     notAllowable:
       open.length === 0
         ? `${isConfirmed ? '' : 'Not all nodes have confirmed the current rules yet. '}The policy now allows this exec.`
@@ -159,12 +168,15 @@ function findShellMismatch(policy: WorkloadPolicy, record: ViolationRecord): str
   return describeShellMismatch(rulesFor(policy, record).executables, record);
 }
 
-/** The worst comes first. */
+/** Compares two groups of violations so that the more serious group sorts first. */
 export function compareGroups(one: ViolationGroup, other: ViolationGroup): number {
   return compareViolations(one, other) || compareText(one.key, other.key);
 }
 
-/** The rows of the overview: one for each executable of a workload. No workload gets a second row before all have one. */
+/**
+ * Selects up to `count` of the most serious violations for the overview, at most one for each executable of a workload.
+ * A workload gets a second violation in the list only if every workload with violations has one.
+ */
 export function selectWorst(groups: readonly ViolationGroup[], count: number): Paged<ViolationGroup> {
   const sorted = groups.toSorted(compareGroups);
   const firstBy = (keyOf: (group: ViolationGroup) => string): ViolationGroup[] =>
@@ -181,7 +193,10 @@ export function selectWorst(groups: readonly ViolationGroup[], count: number): P
   };
 }
 
-/** Whom `allow` reaches. Only the preview can name the workload or image of an exception, because the plan chooses it. */
+/**
+ * Returns a sentence that says which containers are affected if the user allows a violation. For an exception, the
+ * sentence refers to the preview, because the exception's workload or image is chosen only when the change is planned.
+ */
 function describeReach({ policy, exec, scope }: Advice): string {
   const manager = managerOf(policy);
   const name = manager ?? policy.metadata.name;

@@ -5,7 +5,10 @@ import { matching, type Paged, toPaged } from './paging.ts';
 import { compareGroups, type ViolationGroup } from './violation-groups.ts';
 import type { Route } from './route.ts';
 
-/** What an empty list of violations means. */
+/**
+ * The reason why a list of violations can be empty: there are none (`complete`), no policy applies that could
+ * report any (`noPolicy`), or some objects could not be parsed (`unreadable`).
+ */
 export type Reporting = 'complete' | 'noPolicy' | 'unreadable';
 
 type Order = (one: ViolationGroup, other: ViolationGroup) => number;
@@ -22,7 +25,10 @@ const ORDERS: Readonly<Record<Route['sort'], Order>> = {
   user: byText(({ users }) => users[0]),
 };
 
-/** The violations of all namespaces, or of the policy that the route names. */
+/**
+ * Returns the data for the list of violations. If the route has a `name`, only the violations of that policy are
+ * listed.
+ */
 export function toViolationsView(models: readonly NamespaceModel[], route: Route) {
   const { name, search, only } = route;
   const all = models
@@ -39,14 +45,17 @@ export function toViolationsView(models: readonly NamespaceModel[], route: Route
   return {
     kind: 'violations' as const,
     groups: toViolationPage(shown, route),
-    /** The numbers of violations that match the search. */
+    /** The number of denied violations that match the search. `reported` counts those that were only reported. */
     denied: countViolations(denied),
     reported: countViolations(reported),
     reporting: reportingOf(models),
   };
 }
 
-/** Rows that are equal in the chosen column keep their rank. */
+/**
+ * Sorts violations by the route's column, and returns the route's page. In a tie, the more serious violation comes
+ * first.
+ */
 export function toViolationPage(
   groups: readonly ViolationGroup[],
   { sort, direction, page }: Route,
@@ -58,7 +67,7 @@ export function toViolationPage(
   );
 }
 
-/** Counts as the commands do: a violation of each pod. */
+/** Counts the violations in the groups as the commands do, where the same violation in two pods counts twice. */
 export function countViolations(groups: readonly ViolationGroup[]): number {
   return groups.reduce((sum, { size }) => sum + size, 0);
 }
@@ -68,7 +77,7 @@ export function reportingOf(models: readonly NamespaceModel[]): Reporting {
   return models.some(({ policies }) => policies.length > 0) ? 'complete' : 'noPolicy';
 }
 
-/** Everything that a row or its details show. */
+/** Returns the texts in which the search looks for a violation, taken from its table row and from its details. */
 function textsOf(group: ViolationGroup): readonly string[] {
   const { namespace, workload, record } = group;
   const { containerName, origin, caller, reason, fileState, loadedAs, occurrences } = record;
@@ -87,7 +96,7 @@ function textsOf(group: ViolationGroup): readonly string[] {
   ].flatMap((texts) => texts.filter((text) => text !== undefined));
 }
 
-/** Rows without the text come last. */
+/** Returns a comparator that sorts violations by a text column. Violations without a value in that column come last. */
 function byText(textOf: (group: ViolationGroup) => string | undefined): Order {
   return (one, other) => {
     const [first, second] = [textOf(one), textOf(other)];

@@ -6,21 +6,27 @@ import type { Intent } from './action-dialog.tsx';
 export const Actions = createContext<{
   readonly open?: (intent: Intent) => void;
   readonly isOffline: boolean;
-  /** Counts the actions that were applied. */
+  /**
+   * The number of actions that were applied since the page was loaded. Tables clear their selection when it changes.
+   */
   readonly applied: number;
 }>({ isOffline: true, applied: 0 });
 
 interface ActionButtonProps extends Intent {
   readonly look?: 'primary' | 'quiet';
-  /** Why the action does not apply. */
+  /** A sentence that says why the action is not possible here. If it is set, the button is disabled. */
   readonly obstacle?: string | undefined;
 }
 
-/** Opens the preview of an action. A disabled button shows the reason, and stays focusable for screen readers. */
+/**
+ * Renders a button that opens the confirmation dialog of an action. A disabled button shows why it is disabled, and
+ * stays focusable so that screen readers can announce that reason.
+ */
 export function ActionButton({ look, obstacle, ...intent }: ActionButtonProps) {
   const { open, isOffline } = useContext(Actions);
   const denial = useDenial(intent.action);
-  // Both reasons are shown: the command that an obstacle suggests needs the missing permission too.
+  // If the user lacks a permission and the action also has an obstacle, show both reasons. A command that the obstacle
+  // suggests would need the missing permission too.
   const reasons = [denial, obstacle].filter((each) => each !== undefined);
   if (reasons.length === 0 && isOffline)
     reasons.push('This action is unavailable until the connection is restored.');

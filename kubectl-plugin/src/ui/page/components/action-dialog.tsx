@@ -10,26 +10,29 @@ const DEBOUNCE_MS = 250;
 
 /** An action that the user is about to confirm. */
 export interface Intent {
-  /** Names the action on its buttons. */
+  /** The name of the action on its buttons, such as "Allow". */
   readonly label: string;
-  /** The object or path that it applies to. */
+  /** The object or path that the action applies to. The title of the dialog shows it after the label. */
   readonly subject: string;
   readonly explanation: string;
   readonly details?: ComponentChildren;
   readonly action: Action;
-  /** A sentence says what the action does, so its YAML is shown only on request. */
+  /** Whether the dialog collapses the YAML diff, because `explanation` already says what the action does. */
   readonly isPreviewFolded?: boolean;
-  /** A field of the action that the user types. */
+  /** A text box in the dialog. What the user types there becomes the value of the action's field `field`. */
   readonly input?: {
     readonly field: 'executable' | 'reason';
     readonly label: string;
     readonly initial?: string;
   };
-  /** A field of the action that the user can switch on. */
+  /** A checkbox in the dialog. Its state becomes the value of the action's field `field`. */
   readonly option?: { readonly field: 'restrict'; readonly label: string } | undefined;
 }
 
-/** Shows the preview of an action, and applies it on confirmation. `onClose` gets the outcome if it was applied. */
+/**
+ * Shows the preview of an action, and applies the action when the user confirms it. `onClose` receives the outcome if
+ * the action was applied, and nothing if the user cancelled.
+ */
 export function ActionDialog({ intent, onClose }: { intent: Intent; onClose: (outcome?: Outcome) => void }) {
   const { label, subject, explanation, details, input, option } = intent;
   const dialog = useRef<HTMLDialogElement>(null);
@@ -64,7 +67,7 @@ export function ActionDialog({ intent, onClose }: { intent: Intent; onClose: (ou
     }
   }
 
-  /** The dialog stays until the outcome of a running command is known. */
+  /** Handles the closing of the dialog. While the action still runs, reopens the dialog so that the outcome is seen. */
   function closed(): void {
     if (isApplying && applied.current === undefined) dialog.current?.showModal();
     else onClose(applied.current);
@@ -118,8 +121,10 @@ export function ActionDialog({ intent, onClose }: { intent: Intent; onClose: (ou
 }
 
 /**
- * The latest preview, which is not current while a newer one is loading. Nothing is loaded without an action.
- * @param failed the last failed run. Each failure repeats the preview, because the object may have changed.
+ * Requests the preview of an action from the plugin, and returns the latest preview that has arrived. `isCurrent` is
+ * false while a newer preview is loading. Nothing is requested while `action` is undefined.
+ * @param failed the last failed attempt to apply the action. Each failure triggers a new preview, because the object
+ * may have changed.
  */
 function usePreview(action: Action | undefined, failed: Outcome | undefined, delayMs: number) {
   const [loaded, setLoaded] = useState<{ key: string; failed: Outcome | undefined; outcome: Outcome }>();
@@ -140,18 +145,24 @@ function usePreview(action: Action | undefined, failed: Outcome | undefined, del
   return loaded && { outcome: loaded.outcome, isCurrent: loaded.key === key && loaded.failed === failed };
 }
 
-/** False for a preview that failed, and for a plan without steps. */
+/**
+ * Returns whether the user may confirm a preview. A preview that failed, or whose plan has no steps, cannot be
+ * confirmed.
+ */
 function isApplicable({ error, plan }: Outcome): boolean {
   return error.length === 0 && plan?.steps.length !== 0;
 }
 
-/** The output of a plan repeats its tables, so only its notes are shown. */
+/**
+ * Returns the lines to show for a failed action: what the action printed, and then the error. If the action has a plan,
+ * its notes replace its output, because the output only repeats the tables that the dialog shows.
+ */
 function failureLines({ plan, notes, output, error }: Outcome): readonly string[] {
   const context = plan ? notes : output;
   return [...context, ...error];
 }
 
-/** The warnings and the changes of an action. */
+/** Shows the result of an action's dry run: its errors, warnings and notes, and what it would change. */
 function Preview({ outcome, isFolded }: { outcome: Outcome; isFolded: boolean }) {
   const { error, notes, warnings, output, diff, changes, plan } = outcome;
   const remarks = diff.length === 0 ? [...notes, ...output] : notes;

@@ -18,14 +18,14 @@ export function Badges({ tone, texts }: { tone: Tone; texts: readonly string[] }
 interface HeadingProps {
   readonly title: string;
   readonly above?: ComponentChildren;
-  /** Follows `above`, as a link. */
+  /** A namespace that is linked after the text of `above`, as in "Policy in shop". */
   readonly namespace?: string;
   readonly lead?: ComponentChildren;
-  /** The actions of the view. */
+  /** The buttons and other controls that are shown beside the heading. */
   readonly children?: ComponentChildren;
 }
 
-/** The heading of a view, which also names the browser tab. */
+/** Renders the heading of a view, and sets the title of the browser tab. */
 export function Heading({ title, above, namespace, lead, children }: HeadingProps) {
   useEffect(() => {
     document.title = `${title} · Runtime Enforcer`;
@@ -89,7 +89,10 @@ export function Ago({ time }: { time: string }) {
   );
 }
 
-/** A long path wraps before its file name: cut at the end of a line, `python3.13` would read as `python3.1`. */
+/**
+ * Renders a file path so that a long path wraps before its file name. A line break inside the name would mislead:
+ * `python3.13` could be read as `python3.1`.
+ */
 export function Path({ path }: { path: string }) {
   const nameStart = path.lastIndexOf('/') + 1;
   return (
@@ -101,7 +104,9 @@ export function Path({ path }: { path: string }) {
   );
 }
 
-/** An item of a list with the class `rows`. Its children stand at its end. */
+/**
+ * Renders an item of a `<ul class="rows">`. The title and the note come first, and the children at the end of the line.
+ */
 export function Item(props: { title: ComponentChildren; note?: string; children?: ComponentChildren }) {
   return (
     <li>
@@ -113,7 +118,7 @@ export function Item(props: { title: ComponentChildren; note?: string; children?
   );
 }
 
-/** Labelled values in a row. Those without a value are left out. */
+/** Renders labelled values side by side. A label whose value is empty is left out. */
 export function Facts({ facts }: { facts: Readonly<Record<string, ComponentChildren>> }) {
   return (
     <dl class="facts">
@@ -129,7 +134,7 @@ export function Facts({ facts }: { facts: Readonly<Record<string, ComponentChild
   );
 }
 
-/** The first name, and the others on request. */
+/** Shows the first of several names, as in "web-1 and 2 more". A click reveals the other names. */
 export function Names({ names: [first = 'unknown', ...others] }: { names: readonly string[] }) {
   if (others.length === 0) return <>{first}</>;
   return (
@@ -146,7 +151,7 @@ export function NamespaceLink({ namespace }: { namespace: string }) {
   return <a href={toHref({ view: 'namespace', namespace })}>{namespace}</a>;
 }
 
-/** @param workload `Kind/name` */
+/** Renders a link to the view of a workload. `workload` has the form `Kind/name`, such as `Deployment/web`. */
 export function WorkloadLink(props: { namespace: string; workload: string; children?: ComponentChildren }) {
   const { namespace, workload, children } = props;
   return (
@@ -156,7 +161,9 @@ export function WorkloadLink(props: { namespace: string; workload: string; child
   );
 }
 
-/** A managed policy is shown as its cluster policy. */
+/**
+ * Renders a link to a policy. For a cluster policy's copy in a namespace, links to the cluster policy (`managedBy`).
+ */
 export function PolicyLink({ namespace, name, managedBy }: Place & { managedBy?: string | undefined }) {
   const route = managedBy
     ? ({ view: 'cluster', name: managedBy } as const)
@@ -168,7 +175,10 @@ export function capitalize(text: string): string {
   return text.charAt(0).toUpperCase() + text.slice(1);
 }
 
-/** The messages of commands start in lower case. CSS would also capitalize a leading path. */
+/**
+ * Capitalizes the first word of a message, because the plugin's messages start in lower case. A leading path is left as
+ * it is, which CSS could not do.
+ */
 export function toSentence(text: string): string {
   return text.replace(/^[a-z]+ /, capitalize);
 }

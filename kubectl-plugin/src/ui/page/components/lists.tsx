@@ -5,7 +5,7 @@ import type { Route } from '../../server/route.ts';
 import { amendRoute, currentRoute } from '../routing.ts';
 import { PageCheckbox, RowCheckbox, type Selector } from './selection.tsx';
 
-/** The state of a row that can show details. */
+/** Says whether the details of a table row are expanded, and lets a cell expand or collapse them. */
 export interface Disclosure {
   readonly isOpen: boolean;
   readonly toggle: () => void;
@@ -15,13 +15,13 @@ type Cell<Row> = (row: Row, disclosure: Disclosure) => ComponentChildren;
 
 interface TableProps<Row> {
   readonly paged: Paged<Row>;
-  /** The cell of each column, by its title. A column without a cell is left out. */
+  /** Maps the title of each column to the function that renders its cells. An undefined function hides the column. */
   readonly columns: Readonly<Record<string, Cell<Row> | undefined>>;
   readonly keyOf: (row: Row) => string;
-  /** Shown in place of a table without rows. It names the next step. */
+  /** The content that replaces the table if there are no rows. It should say what to do next. */
   readonly empty: ComponentChildren;
   readonly class?: string;
-  /** The order that a click on a title selects. */
+  /** Maps the title of each sortable column to the sort order that a click on the title selects. */
   readonly orders?: Readonly<Record<string, Route['sort']>> | undefined;
   readonly selection?: Selector<Row> | undefined;
   readonly details?: (row: Row) => ComponentChildren;
@@ -30,7 +30,8 @@ interface TableProps<Row> {
 export function Table<Row>(props: TableProps<Row>) {
   const { paged, columns, keyOf, empty, orders, selection, details } = props;
   const [opened, setOpened] = useState<ReadonlyMap<string, boolean>>(new Map());
-  // The only row of a list opens by itself, and stays open when others arrive.
+  // If the table has only one row, expand its details. Store that state, so that the row does not collapse when further
+  // rows arrive.
   const [onlyKey] = details && paged.total === 1 ? paged.rows.map(keyOf) : [];
   useEffect(() => {
     if (onlyKey !== undefined) setOpened((known) => new Map([[onlyKey, true], ...known]));
@@ -88,7 +89,7 @@ export function Table<Row>(props: TableProps<Row>) {
 function ColumnTitle({ title, order }: { title: string; order: Route['sort'] | undefined }) {
   const { sort, direction } = currentRoute();
   const isCurrent = order === sort;
-  // The worst, the most frequent and the most recent come first; texts start with A.
+  // By default, severity (the empty order), count and time sort in descending order, and text columns from A to Z.
   const isDescending = ['', 'count', 'lastSeen'].includes(sort) === (direction === '');
   const state = isDescending ? 'descending' : 'ascending';
   return (
@@ -104,13 +105,13 @@ function ColumnTitle({ title, order }: { title: string; order: Route['sort'] | u
   );
 }
 
-/** The current order is reversed. */
+/** Sorts the table by `order`. If the table is already sorted that way, reverses the direction. */
 function sortBy(order: Route['sort']): void {
   const { sort, direction } = currentRoute();
   amendRoute({ sort: order, direction: order === sort && direction === '' ? 'reverse' : '' });
 }
 
-/** If filters hide the rows, the next step is to clear them. */
+/** Renders the message for a table without rows. If a filter or a search is active, offers to clear it instead. */
 function Empty({ children }: { children: ComponentChildren }) {
   const { search, state, only } = currentRoute();
   if (search + state + only === '') return <p class="empty">{children}</p>;
@@ -139,14 +140,17 @@ function Pager({ paged: { page, pages, total } }: { paged: Paged<unknown> }) {
   );
 }
 
-/** Counts the rows that a shortened list leaves out, and links to all of them. */
+/** Shows "and 12 more" below a shortened list. With `href`, that text links to the complete list. */
 export function More({ paged: { rows, total }, href }: { paged: Paged<unknown>; href?: string }) {
   if (total <= rows.length) return null;
   const text = `and ${(total - rows.length).toLocaleString('en')} more`;
   return <p class="more muted">{href === undefined ? text : <a href={href}>{text}</a>}</p>;
 }
 
-/** Reads its value from the address, which changes with each key press. The route of a render can be out of date. */
+/**
+ * Renders a search field whose text is stored in the URL. The field reads the URL directly, because a route that was
+ * passed down from an earlier render could lag behind the user's typing.
+ */
 export function Search({ label }: { label: string }) {
   return (
     <span class="search">
@@ -165,7 +169,7 @@ export function Search({ label }: { label: string }) {
 
 type Part = readonly [only: Route['only'], label: string, rows: number];
 
-/** Buttons that show only a part of a list. A second click releases one. */
+/** Renders buttons that each filter a list, such as "Denied" and "Reported". A second click removes the filter. */
 export function Filters({ title, parts }: { title?: string; parts: readonly Part[] }) {
   return (
     <div class="filters" role="group" aria-label={title ?? 'Filter'}>

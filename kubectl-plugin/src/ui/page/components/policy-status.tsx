@@ -27,7 +27,7 @@ function Rollout({ rollout, reach }: Pick<PolicyRow, 'rollout' | 'reach'>) {
   );
 }
 
-/** The line below the name of a policy. */
+/** Renders the line below a policy's name: its mode, whether the nodes have loaded it, its pods and its last change. */
 export function PolicyFacts({ policy, lastChange }: Pick<ViewOf<'policy'>, 'policy' | 'lastChange'>) {
   return (
     <>
@@ -42,7 +42,7 @@ export function PolicyFacts({ policy, lastChange }: Pick<ViewOf<'policy'>, 'poli
   );
 }
 
-/** The columns of a table of policies that follow their names. */
+/** The columns that every table of policies shows after the columns that identify the policy. */
 export const POLICY_COLUMNS = {
   Mode,
   Pods: Usage,
@@ -55,7 +55,10 @@ export const POLICY_COLUMNS = {
     ),
 };
 
-/** The nodes that are not ready. An agent that is missing or restarts has not failed. */
+/**
+ * Lists the nodes that have a problem with a policy. A node whose agent is missing or restarting is labelled "not
+ * confirmed" rather than "failed".
+ */
 export function NodeProblems({
   nodes,
   children,
@@ -80,13 +83,16 @@ export function NodeProblems({
   );
 }
 
-/** A policy for all pods is not unused where none runs. */
+/**
+ * Shows how many pods use a policy. Only a policy that pods must name in a label is marked as unused when it has no
+ * pod, because other policies apply to future pods automatically.
+ */
 function Usage({ pods, role }: PolicyRow) {
   if (pods === undefined) return <span class="muted">Unknown</span>;
   return pods === 0 && role === 'named' ? <Badge tone="amber">Unused</Badge> : <>{counted(pods, 'pod')}</>;
 }
 
-/** The preview lists what protect mode denies. */
+/** Renders the button that switches a policy to the other mode. For a cluster policy, it switches all namespaces. */
 export function ModeSwitch({ namespace, name, mode: current, managedBy }: PolicyRow) {
   const mode = current === 'protect' ? 'monitor' : 'protect';
   const effect =
@@ -112,7 +118,10 @@ export function ModeSwitch({ namespace, name, mode: current, managedBy }: Policy
   );
 }
 
-/** A policy that applies in a namespace without being named. A cluster policy is changed only in its own view. */
+/**
+ * Renders the card of a policy that applies to a namespace's pods without a label. The card of a cluster policy has no
+ * buttons, because a cluster policy is changed only in its own view.
+ */
 export function CommonPolicy(policy: PolicyRow) {
   const { namespace, name, role } = policy;
   return (
@@ -140,7 +149,7 @@ export function CommonPolicy(policy: PolicyRow) {
   );
 }
 
-/** Without a namespace, it offers to protect the cluster. */
+/** Suggests a policy that allows only the files of each image: for `namespace`, or else for the whole cluster. */
 export function Offer({ namespace }: { namespace?: string }) {
   const scope = namespace === undefined ? 'cluster' : 'namespace';
   const actionOf = (mode: 'monitor' | 'protect') =>

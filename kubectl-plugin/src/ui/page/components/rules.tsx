@@ -8,7 +8,10 @@ import { Badge, Badges, capitalize, Card, Item, Path } from './elements.tsx';
 const NARROWS =
   'After you remove this rule, whatever it allowed is a violation, unless another rule allows that too. No pod restarts.';
 
-/** `removal` explains what removing an entry does. The page does not lift a denial. */
+/**
+ * The heading of each list in a container's rules. `removal` explains to the user what removing an item does. A list
+ * without `removal` has no Remove button, so the page cannot remove a denied path.
+ */
 const LISTS: Readonly<Record<ListName, { readonly title: string; readonly removal?: string }>> = {
   allowed: { title: 'Allowed paths', removal: NARROWS },
   allowedPatterns: { title: 'Allowed patterns', removal: NARROWS },
@@ -24,7 +27,7 @@ const LISTS: Readonly<Record<ListName, { readonly title: string; readonly remova
   denied: { title: 'Denied' },
 };
 
-/** The allow-list of one container, with its conditions. */
+/** Shows the rules of one container: its settings, its lists of paths, and its allowed commands and shell commands. */
 export function RulesCard({ policy, rules }: { policy: PolicyRow; rules: ContainerRulesView }) {
   const { container, title, settings, effects, lists, commands, shellCommands } = rules;
   const { namespace, name, managedBy } = policy;

@@ -2,7 +2,7 @@ import type { ComponentChildren } from 'preact';
 import { useContext, useEffect, useState } from 'preact/hooks';
 import { Actions } from './action-button.tsx';
 
-/** What the checkboxes of a table need. */
+/** The operations with which the checkboxes of a table read and change the set of selected rows. */
 export interface Selector<Row> {
   readonly nameOf: (row: Row) => string;
   readonly has: (row: Row) => boolean;
@@ -10,15 +10,16 @@ export interface Selector<Row> {
   readonly remove: (rows: readonly Row[]) => void;
 }
 
-/** The checked rows of a table. They stay checked when the page or a filter changes. */
+/**
+ * The selected rows of a table. They stay selected when the user goes to another page of the table or changes a filter.
+ */
 interface Selection<Row> extends Selector<Row> {
   readonly rows: readonly Row[];
 }
 
 /**
- * An applied action clears the selection.
- *
- * @param nameOf describes a row to screen readers
+ * Keeps track of the selected rows of a table. The selection is cleared whenever an action has been applied.
+ * @param nameOf returns the description of a row for screen readers
  */
 export function useSelection<Row>(nameOf: (row: Row) => string, keyOf = nameOf): Selection<Row> {
   const [checked, setChecked] = useState<ReadonlyMap<string, Row>>(new Map());
@@ -64,7 +65,7 @@ export function PageCheckbox<Row>({ selection, rows }: { selection: Selector<Row
   );
 }
 
-/** The actions for the selected rows. It stays at the bottom of the window. */
+/** Renders a bar at the bottom of the window with the actions for the selected rows, if any row is selected. */
 export function SelectionBar<Row>(props: { selection: Selection<Row>; children: ComponentChildren }) {
   const { rows, remove } = props.selection;
   if (rows.length === 0) return null;

@@ -14,12 +14,15 @@ const LOOKS: Readonly<Record<WorkloadState, { meaning: string; tone: Tone; isRar
   exempt: { meaning: 'Runtime Enforcer itself', tone: 'gray', isRare: true },
 };
 
-/** The workloads that can have a policy. */
+/** Returns the number of workloads that can have a policy, which excludes Runtime Enforcer's own workloads. */
 export function totalOf(counts: StateCounts): number {
   return STATES.reduce((sum, state) => sum + counts[state], 0) - counts.exempt;
 }
 
-/** Answers "what is unprotected?" in one sentence. What no node has confirmed may well be protected. */
+/**
+ * Returns the headline of the overview, such as "3 of 10 workloads are not protected". Workloads in the state "not
+ * confirmed" are counted separately, because they may well be protected.
+ */
 export function describeCounts(counts: StateCounts): string {
   const total = totalOf(counts);
   const open = total - counts.protected - counts.unknown;
@@ -34,7 +37,9 @@ export function State({ state }: { state: WorkloadState }) {
   return <Badge tone={LOOKS[state].tone}>{capitalize(STATE_NAMES[state])}</Badge>;
 }
 
-/** Only protected workloads fill the bar. Monitored ones are hatched, and all others leave it empty. */
+/**
+ * Renders a progress bar of protection. Protected workloads are solid, monitored ones hatched, and the rest is empty.
+ */
 export function StateBar({ counts }: { counts: StateCounts }) {
   const present = STATES.filter((state) => state !== 'exempt' && counts[state] > 0);
   if (present.length === 0) return null;
@@ -48,7 +53,7 @@ export function StateBar({ counts }: { counts: StateCounts }) {
   );
 }
 
-/** The number of workloads in each state. A tile filters the table. */
+/** Renders a tile with the number of workloads for each state. A click on a tile filters the table by that state. */
 export function StateTiles({ counts }: { counts: StateCounts }) {
   const { state: chosen } = currentRoute();
   const shown = STATES.filter((state) => !LOOKS[state].isRare || counts[state] > 0 || chosen === state);

@@ -37,11 +37,11 @@ const ORDERS: Readonly<Record<string, Route['sort']>> = {
 interface ViolationTableProps {
   readonly paged: Paged<ViolationGroup>;
   readonly reporting: Reporting;
-  /** All rows are of one workload, so each names its container instead. */
+  /** Whether all violations belong to one workload. The table then has a Container column instead of Workload. */
   readonly isOfOneWorkload?: boolean;
 }
 
-/** One line for each violation. A line opens to its details and actions. */
+/** Renders a table of violations. The user can expand a row to see its details, and to allow or acknowledge it. */
 export function ViolationTable({ paged, reporting, isOfOneWorkload = false }: ViolationTableProps) {
   const selection = useSelection<ViolationGroup>(
     ({ executable, namespace, workload }) => `${executable} of ${workload} in ${namespace}`,
@@ -89,7 +89,10 @@ export function Verdict({ action, count }: { action: ViolationRecord['action']; 
   );
 }
 
-/** The signs that give a violation its rank, and its reason unless that is `Unlisted`. */
+/**
+ * Renders the badges of a violation: the signs of an attack (such as "shell"), the reason for the violation, and how
+ * the file was loaded. The usual values, `Unlisted` and `Program`, get no badge.
+ */
 export function Signs({ group: { signs, record } }: { group: ViolationGroup }) {
   const { reason = 'Unlisted', loadedAs = 'Program' } = record;
   return (
@@ -230,7 +233,7 @@ function Acknowledge(props: { groups: readonly ViolationGroup[]; subject: string
   );
 }
 
-/** `alice +2` */
+/** Returns the first name and the number of further names, such as `alice +2`. */
 function firstOf([first = '', ...others]: readonly string[]): string {
   return others.length === 0 ? first : `${first} +${others.length}`;
 }

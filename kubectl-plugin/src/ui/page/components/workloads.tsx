@@ -137,20 +137,23 @@ export function Opening({ openUntil, openings }: ShownWorkload) {
   );
 }
 
-/** Whether a monitored workload is ready for protect mode, and whether it waits. */
+/** Renders a badge that says whether a monitored workload is ready for protect mode. A suspected attack is red. */
 export function Readiness({ readiness }: ShownWorkload) {
   if (readiness === undefined) return null;
   const tone = readiness.cause === 'intrusion' ? 'red' : VERDICT_TONES[readiness.verdict];
   return <Badge tone={tone}>{capitalize(describeReadiness(readiness))}</Badge>;
 }
 
-/** The reason for a workload's readiness, and its note unless that only repeats when temporary monitor mode ends. */
+/**
+ * Returns the text that explains a workload's state: why it is or is not ready for protect mode, followed by its note.
+ * A note that only says when temporary monitor mode ends is left out, because a badge already shows that.
+ */
 export function describeNote({ note, openUntil, readiness }: ShownWorkload): string {
   const isRepeat = openUntil !== undefined && note.startsWith('opened until ');
   return toSentence([readiness?.reason ?? '', isRepeat ? '' : note].filter(Boolean).join('; '));
 }
 
-/** A button that ends a temporary monitor mode in every policy that it affects. */
+/** Renders a button that ends a temporary monitor mode early, in every policy that it affects. */
 export function CloseButton({ namespace, workload, isManaged }: ShownOpening) {
   const scope = workload ? `${workload.kind} ${namespace}/${workload.name}` : `namespace ${namespace}`;
   const action = { kind: 'closeOpening', namespace, isManaged } as const;
@@ -166,7 +169,7 @@ export function CloseButton({ namespace, workload, isManaged }: ShownOpening) {
   );
 }
 
-/** The policies of the workload's namespace and of the cluster. */
+/** Lists the policies that apply to a workload without a label, which are those of its namespace and of the cluster. */
 export function CommonPolicies({ namespace, policies, managedBy }: ShownWorkload) {
   return policies
     .filter(({ role }) => role !== 'named')
@@ -199,7 +202,7 @@ export function AllowList({ namespace, state, policies, proposal, unboundPolicy,
   );
 }
 
-/** The two steps of `protect workloads`. */
+/** Renders two buttons that run `protect workloads` for the given workloads: in monitor mode, and in protect mode. */
 export function ProtectWorkloads({ workloads: rows }: { workloads: readonly WorkloadPlace[] }) {
   const workloads = rows.map(({ namespace, kind, name }) => ({ namespace, kind, name }));
   const [first] = workloads;

@@ -15,14 +15,19 @@ import { formatAge } from '../../../base/duration.ts';
 import type { ViolationGroup } from '../../server/violation-groups.ts';
 import { clusterNowMs } from '../../../base/cluster-clock.ts';
 
-/** More would push the workloads off the screen, so they follow them. Each waiting workload has one. */
+/**
+ * The most exceptions that are shown above the table of workloads. A longer list would push the workloads off the
+ * screen, so it is shown below them. Gradual protection adds an exception for each workload that is not ready.
+ */
 const MAX_LEADING_EXCEPTIONS = 5;
 const MINUTE_MS = 60_000;
-/** Lengths of the axis whose quarters are round times. */
+/**
+ * The possible lengths of the timeline's axis. The axis is labelled at each quarter, so each quarter is a round time.
+ */
 const SPANS_MS = [4, 20, 60, 4 * 60, 12 * 60, 24 * 60].map((minutes) => minutes * MINUTE_MS);
 const FOUR_DAYS_MS = 4 * 24 * 60 * MINUTE_MS;
 
-/** @param namespace empty for all */
+/** Renders the overview of one namespace, or of all namespaces if `namespace` is empty. */
 export function Overview({ view, namespace }: { view: ViewOf<'overview'>; namespace: string }) {
   const { counts, allowLists, namespaces, common, exceptions, nodes, worst, verdicts } = view;
   const hasManyExceptions = exceptions.length > MAX_LEADING_EXCEPTIONS;
@@ -105,7 +110,9 @@ function describeProgress({ waiting, allowLists, counts }: ViewOf<'overview'>): 
   return allowLists && `Own allow-lists in protect mode: ${allowLists.protect} of ${totalOf(counts)}`;
 }
 
-/** The waiting workloads that the table lacks, such as a Job that has ended. */
+/**
+ * Lists the workloads that stay in monitor mode until they are ready, but are not in the table, such as a finished Job.
+ */
 function AbsentWaiting({ lines: { rows, total } }: { lines: ViewOf<'overview'>['absentWaiting'] }) {
   if (total === 0) return null;
   return (
@@ -125,7 +132,7 @@ function AbsentWaiting({ lines: { rows, total } }: { lines: ViewOf<'overview'>['
   );
 }
 
-/** One bar per violation, from its first occurrence to its last. */
+/** Renders a timeline with one bar for each violation, from its first occurrence to its last. */
 function Timeline({ groups }: { groups: readonly ViolationGroup[] }) {
   const ageOf = (time: string) => Math.max(0, clusterNowMs() - Date.parse(time));
   const oldestMs = Math.max(...groups.map(({ record }) => ageOf(record.firstObservedTimestamp)));

@@ -91,7 +91,10 @@ export function Policy({ view }: { view: ViewOf<'policy'> }) {
   );
 }
 
-/** A managed policy is named after its cluster policy, and only that has a switch for the mode. */
+/**
+ * Renders the heading of a policy's view. A cluster policy's copy in a namespace is shown under the cluster policy's
+ * name, and has no button for the mode, because the mode can be changed only in the cluster policy.
+ */
 function PolicyHeading({ view }: { view: ViewOf<'policy'> }) {
   const { policy } = view;
   const { name, namespace, managedBy, role } = policy;
@@ -331,7 +334,7 @@ function WithdrawButton({ row }: { row: ExceptionRow }) {
     const opening = { namespace, isManaged: kind === 'ClusterWorkloadPolicy' };
     return <CloseButton {...(row.workload ? { ...opening, workload: row.workload } : opening)} />;
   }
-  // One workload can have several exceptions.
+  // One workload can have several exceptions, so the button's subject also says what this exception changes.
   const [first = 'the exception', ...others] = row.changes;
   const what = others.length === 0 ? first : `${first} and ${others.length} more`;
   const place = kind === 'WorkloadPolicy' && namespace !== undefined ? { name, namespace } : { name };

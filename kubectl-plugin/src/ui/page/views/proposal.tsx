@@ -42,7 +42,7 @@ export function Proposal({ view }: { view: ViewOf<'proposal'> }) {
   const flagged = all.filter((entry) => entry.warnings.length > 0);
   const concerns = [
     ...containers.flatMap(({ name, gaps }) => gaps.map((gap) => `container ${name}: ${gap}`)),
-    // The command warns of patterns itself.
+    // Leave out the warnings about patterns, because the preview of the promotion already includes them.
     ...flagged
       .filter(({ isPattern }) => !isPattern)
       .map((entry) => `${entry.executable}: ${entry.warnings.join('; ')}`),
@@ -183,7 +183,7 @@ function patternIntent(edit: Edit, initial: string) {
   } as const;
 }
 
-/** Who starts what in a container, and what conditions would restrict. */
+/** Shows which program starts which other programs in a container, and which programs `--restrict` would restrict. */
 function ProgramTree({ container: { tree, closed } }: { container: LearnedContainer }) {
   if (tree.length === 0) return null;
   return (
@@ -279,7 +279,7 @@ export function Proposals({ view: { proposals, total, toReview } }: { view: View
   );
 }
 
-/** Continues a review with the next proposal of the list. */
+/** Renders a link to the next proposal of the list, if there is one, so that the user can review proposals in a row. */
 export function NextProposal({ next }: { next: Place | undefined }) {
   return next === undefined ? null : (
     <a class="button" href={toProposalHref(next)}>
@@ -288,7 +288,7 @@ export function NextProposal({ next }: { next: Place | undefined }) {
   );
 }
 
-/** Keeps the filters of the list, which determine the next proposal. */
+/** Returns the link to a proposal. The link keeps the list's filters, because they determine which proposal is next. */
 function toProposalHref({ namespace, name }: Place): string {
   const { only, search } = currentRoute();
   return toHref({ view: 'proposal', namespace, name, only, search });
