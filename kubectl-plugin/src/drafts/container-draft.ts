@@ -13,27 +13,33 @@ import { formatGap, type Gap } from './exec-analysis/gap.ts';
 import type { WorkloadContainer } from './manifest-workloads.ts';
 import { readVolumeImages } from './exec-analysis/volumes.ts';
 
-/** Istio's injector replaces this image. */
+/** The image name in manifests whose real image is set later by Istio's sidecar injector. */
 const PLACEHOLDER_IMAGE = 'auto';
 
-/** What a draft allows: what the container starts, a list of the whole image, or `imageFiles: All`. */
+/**
+ * Selects what a generated policy allows: only the programs that the container starts (`starts`), every executable of
+ * the image, listed by path (`all`), or the files of the image through `imageFiles: All` (`image-files`).
+ */
 export type Extent = 'starts' | 'all' | 'image-files';
 
-/** A container's files, and what it starts. */
+/** The result of analyzing a container's image: the container's files, and the programs that it starts. */
 export interface Analysis extends Starts {
   readonly view: ContainerView;
 }
 
 export interface ContainerDraft {
-  /** The paths to allow, each with its source. */
+  /** The paths to allow, each with a note on where it was found, such as `entrypoint, /start.sh:4`. */
   readonly paths: ReadonlyMap<ExecutablePath, string>;
-  /** The places where the analysis ends, so that the draft may lack programs. */
+  /** The points that the analysis could not follow. The allow-list may lack programs that are started there. */
   readonly gaps: readonly Gap[];
-  /** The gaps as sentences, and other warnings for the reader of the draft. */
+  /** The warnings to show to the user, which include one sentence for each item of `gaps`. */
   readonly warnings: readonly string[];
 }
 
-/** @throws PluginError if the image cannot be read, or a script is nested too deeply */
+/**
+ * Reads the image of a container, and finds the programs that the container starts, without running it.
+ * @throws PluginError if the image cannot be read, or a script is nested too deeply
+ */
 export async function analyzeContainer(reader: ImageReader, source: WorkloadContainer): Promise<Analysis> {
   const remedy =
     'if an admission webhook sets the image, pass a running pod instead: kubectl get pod NAME -o yaml | kubectl runtime-enforcer … -f -';
@@ -74,15 +80,19 @@ export function draftContainer({ view, starts, failures, gaps }: Analysis, exten
   };
 }
 
-/** Whether rules allow the programs beyond a gap, whichever they are. */
+/**
+ * Returns whether a point that the analysis could not follow is harmless under `rules`, because they allow whatever may
+ * be started there. For example, `imageFiles: All` covers the unknown programs of a process supervisor.
+ */
 export function isClosed({ closedBy }: Gap, rules: Partial<ExecutableRules>, view: ContainerView): boolean {
   const isUnchecked = rules.otherMountNamespaces === 'unchecked';
   if (closedBy === 'otherMountNamespaces') return isUnchecked;
   if (closedBy === 'foreignRoot') return isUnchecked || rules.foreignRoot === 'Allow';
-  // No manifest can show what an init container leaves. Such a program starts its neighbours, or those of the image.
+  // The manifests do not show which files an init container leaves on a volume. Assume that such a program starts only
+  // other files of that volume, which needs `initFiles: Allow`, or files of the image, which are checked below.
   if (closedBy === 'initFiles' && rules.initFiles !== 'Allow') return false;
   if (closedBy === undefined || hasProgramsOnVolumes(view)) return false;
-  // An unknown program behind the gap may start a restricted program, which the conditions would deny.
+  // The unknown program might start a program of `allowedInScripts`, which the rules on callers would deny.
   if (isEnabled(rules, 'allowedInScripts')) return false;
   const allowed = new Set(rules.allowed);
   return (
@@ -98,7 +108,7 @@ function hasProgramsOnVolumes({ root, mounts }: ContainerView): boolean {
   });
 }
 
-/** Such as `entrypoint, /start.sh:4 (changed at /start.sh:2)`. */
+/** Describes where a program is started, such as `entrypoint, /start.sh:4 (changed at /start.sh:2)`. */
 function describeSources({ sources, mount, change }: Start): string {
   const text = sources.join('; ');
   if (mount) return `${text} (on a volume)`;
@@ -106,7 +116,7 @@ function describeSources({ sources, mount, change }: Start): string {
   return `${text} (${change.fileState === 'Created' ? 'created' : 'changed'} at ${change.place})`;
 }
 
-/** An error of one container, as one line. Rethrows what is not a PluginError. */
+/** Formats a PluginError and its remedy as one line. Rethrows any other error. */
 export function describeFailure(error: unknown): string {
   if (!(error instanceof PluginError)) throw error;
   return error.remedy === undefined ? error.message : `${error.message}; ${error.remedy}`;

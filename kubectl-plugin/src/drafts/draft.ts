@@ -18,10 +18,10 @@ import type { Terminal } from '../base/terminal.ts';
 import type { DraftedConditions } from './drafted-conditions.ts';
 import { formatGap, type Gap } from './exec-analysis/gap.ts';
 
-/** A policy that is about to be printed. */
+/** A policy that the plugin has generated from images, before it is printed as YAML or JSON. */
 export interface Draft {
   readonly name: string;
-  /** Empty leaves it to `kubectl apply`. */
+  /** The policy's namespace. If it is empty, the output has no namespace, and `kubectl apply` chooses one. */
   readonly namespace: string;
   readonly mode: PolicyMode;
   readonly imageFiles?: 'All' | undefined;
@@ -29,13 +29,16 @@ export interface Draft {
 }
 
 export interface DraftedRules {
-  /** The allowed paths, each with a comment that may be empty. */
+  /** The allowed paths, each with the comment to print beside it in YAML. The comment may be empty. */
   readonly paths: ReadonlyMap<string, string>;
   readonly gaps: readonly Gap[];
   readonly conditions?: DraftedConditions | undefined;
 }
 
-/** Containers of one name share their rules. The conditions must be drafted for all of them. */
+/**
+ * Returns a copy of the draft with a container's rules added. Paths are merged with those of an earlier container of
+ * the same name. `conditions` are replaced instead, so the caller must compute them for all containers of that name.
+ */
 export function addContainer(draft: Draft, name: string, { paths, gaps, conditions }: DraftedRules): Draft {
   const known = draft.containers.get(name);
   const rules = {
@@ -46,7 +49,7 @@ export function addContainer(draft: Draft, name: string, { paths, gaps, conditio
   return { ...draft, containers: new Map(draft.containers).set(name, rules) };
 }
 
-/** The last part of the image's repository, as the name of a policy. */
+/** Derives a policy name from the last part of an image's repository, such as `my-app` for `team/my_app:1.0`. */
 export function policyNameOf({ reference = '' }: Image): string | undefined {
   const name = basename(toImageReference(reference)?.repository ?? '');
   return (
@@ -57,7 +60,10 @@ export function policyNameOf({ reference = '' }: Image): string | undefined {
   );
 }
 
-/** Prints YAML documents, or JSON with a `List` for several drafts. Throws a PluginError if a cluster would reject one. */
+/**
+ * Prints generated policies as YAML documents or as JSON, where several policies form a `List`. Throws a PluginError,
+ * and prints nothing, if one of the policies is invalid.
+ */
 export function printDrafts(terminal: Terminal, drafts: readonly Draft[], format: 'yaml' | 'json'): void {
   for (const draft of drafts) validateDraft(draft);
   const items = drafts.map(toObject);
@@ -66,7 +72,7 @@ export function printDrafts(terminal: Terminal, drafts: readonly Draft[], format
   else printData(terminal, { kind: 'json' }, only ?? { apiVersion: 'v1', kind: 'List', items });
 }
 
-/** @throws PluginError if a cluster would reject the policy */
+/** Returns a generated policy unchanged if it is valid, and throws a PluginError if a cluster would reject it. */
 export function validateDraft(draft: Draft): Draft {
   for (const [container, { paths }] of draft.containers) {
     const { size } = paths;
@@ -97,7 +103,10 @@ function toObject({ name, namespace, mode, imageFiles, containers }: Draft): Rec
   };
 }
 
-/** Libraries stay allowed, because a draft does not know them. */
+/**
+ * Builds a container's `executables` with rules on callers and arguments. With `drift: Deny` it also sets `libraries:
+ * Allow`, because the analysis does not find out which libraries a container loads.
+ */
 function withConditions(paths: readonly string[], { restricted, commands, deniesDrift }: DraftedConditions) {
   return {
     allowed: [...new Set(paths).difference(restricted)],

@@ -20,19 +20,22 @@ const ONLY_HELPERS =
   'the entrypoint runs only scripts and common tools, so the plugin found no application to restrict. The main process counts as one of the restricted programs, and may therefore start all of them';
 
 export interface DraftedConditions {
-  /** For `allowedInScripts`. It includes the interpreters of scripts, which a plain draft leaves out. */
+  /** The paths for `allowedInScripts`. They include the interpreters of scripts, which other drafts leave out. */
   readonly restricted: ReadonlySet<ExecutablePath>;
   readonly commands: readonly AllowedCommand[];
-  /** False if the container starts a file that `drift: Deny` would stop. */
+  /**
+   * Whether the policy can set `drift: Deny`. It cannot if the container starts a file that it has created or changed.
+   */
   readonly deniesDrift: boolean;
   readonly warnings: readonly string[];
 }
 
 /**
- * Divides what containers start into the application and what only their scripts, probes and hooks need. A restricted
- * application could start every other restricted program, so each unknown program of an entrypoint counts as application.
- *
- * @param containers those that share one list
+ * Generates rules on callers and arguments. It divides the programs that containers start into the application, which
+ * stays on the plain allow-list, and restricted programs that only scripts, probes and hooks need.
+ * Every program of an entrypoint that is not a known helper counts as the application. If the application were
+ * restricted by mistake, it could start every other restricted program.
+ * @param containers the containers that share one allow-list
  */
 export function draftConditions(containers: readonly Analysis[]): DraftedConditions {
   const calls = containers.flatMap((each) => each.calls);
@@ -43,7 +46,8 @@ export function draftConditions(containers: readonly Analysis[]): DraftedConditi
   );
   const open = new Map(application.map((call) => [call.path, call]));
   const texts: Call[] = [];
-  // The loop also visits the entries that it adds.
+  // Whatever the application starts must stay available to it: as an exact command if possible, and otherwise as a
+  // further program of the application. The loop also visits the programs that it adds to `open`.
   for (const caller of open.keys()) {
     for (const call of byCaller.get(caller) ?? []) {
       if (call.isExact && findCommandProblem(call) === undefined) texts.push(call);
@@ -70,7 +74,10 @@ export function draftConditions(containers: readonly Analysis[]): DraftedConditi
   };
 }
 
-/** A script is never a caller; its interpreter is. */
+/**
+ * Returns whether an exec starts a helper, such as a shell, a wrapper or `mkdir`, rather than the application. A script
+ * counts as a helper, because the kernel sees its interpreter as the caller of what the script starts.
+ */
 function isHelper({ command: [program = '', applet = ''], isScript }: Call): boolean {
   const name = isMultiCall(program) ? applet : basename(program);
   return isScript || isWrapper(name) || namesShell(name) || PASSIVE.has(name) || SCRIPT_TOOLS.has(name);
@@ -90,7 +97,10 @@ function describeDrift(path: string, place: string): string {
   return `${place}: this command writes ${path}, so the generated policy does not set drift: Deny. Without that setting, the application can replace a restricted program`;
 }
 
-/** Drafts each container of a pod, with the calls among its restricted programs. Throws as `analyzeContainer` does. */
+/**
+ * Generates the allow-list for each container of a pod, and lists the execs in which one restricted program starts
+ * another. Throws the errors of {@link analyzeContainer}.
+ */
 export async function draftPod(spec: PodSpec, reader: ImageReader) {
   const drafts = [];
   for (const source of containersOf({ spec })) {

@@ -11,16 +11,19 @@ import { type ContainerView, isOnVolume } from './exec-analysis/container-view.t
 
 const MAX_CANDIDATES = 5;
 
-/** The result of one check. This is also its JSON form. */
+/** One result of checking a policy against manifests and images. The JSON output has exactly these fields. */
 export interface Finding {
   readonly check: 'binding' | 'container' | 'image' | 'start' | 'path' | 'rules';
   readonly status: 'ok' | 'failed' | 'warning' | 'skipped';
   readonly container?: string;
   readonly path?: string;
-  /** For a gap of the draft: what acknowledges it. */
+  /**
+   * The location that the analysis could not follow. Listing it in the annotation `acknowledged-gaps` accepts the
+   * warning.
+   */
   readonly place?: string;
   readonly message: string;
-  /** For a missing path: programs of the same name in the image. */
+  /** The paths to list instead of a wrong path: the target of a link, or programs with a similar name in the image. */
   readonly candidates?: readonly string[];
 }
 
@@ -29,7 +32,10 @@ type Verdict = Pick<Finding, 'status' | 'message' | 'candidates'>;
 const ON_VOLUME: Verdict = { status: 'skipped', message: 'is on a volume, so it was not checked' };
 const CREATED: Verdict = { status: 'ok', message: 'is written by the container' };
 
-/** Whether each entry of an allow-list names an executable in at least one of the containers that use it. */
+/**
+ * Checks that each path and pattern of an allow-list names an executable in at least one container that uses the list.
+ * Also warns of denied paths that have no effect because they lead through a symbolic link.
+ */
 export function checkPaths(
   { allowed, allowedPatterns = [], allowedInScripts = [], denied = [] }: ExecutableRules,
   container: string,
@@ -56,8 +62,9 @@ export function checkPaths(
 }
 
 /**
- * The entries of a cluster policy that have no effect in an image. Such a policy serves many images, so it may list both
- * a link and its target.
+ * Warns of paths in a cluster policy's `denied` and `allowedInScripts` that have no effect in an image because they
+ * lead through a symbolic link. There is no warning if the link's target is listed too, as one policy serves many
+ * images.
  */
 export function checkLinks(
   rules: ExecutableRules | undefined,
@@ -76,7 +83,10 @@ export function checkLinks(
   return [...judge(rules?.denied), ...judge(rules?.allowedInScripts, 'restricts')];
 }
 
-/** The warnings that admission gives for a policy. */
+/**
+ * Turns the admission warnings of a policy into findings, except those that only suspect a path of being a symbolic
+ * link.
+ */
 export function checkRules(warnings: Iterable<string>): readonly Finding[] {
   return [...warnings]
     .filter((message) => !suspectsLink(message))
@@ -84,8 +94,8 @@ export function checkRules(warnings: Iterable<string>): readonly Finding[] {
 }
 
 /**
- * An entry that the image lacks is not reported. For a pattern, only the directory before its first wildcard is
- * resolved.
+ * Returns a warning if a listed path leads through a symbolic link in one of the images, and otherwise undefined. For a
+ * pattern, only the directory before its first wildcard is checked.
  */
 function judgeLink(entry: ListEntry, effect: string, views: readonly ContainerView[]): Verdict | undefined {
   const end = isPattern(entry) ? entry.lastIndexOf('/', entry.indexOf('*')) : entry.length;
@@ -116,7 +126,10 @@ function judgePath(allowed: ExecutablePath, views: readonly ContainerView[]): Ve
   return { status: 'failed', message, candidates };
 }
 
-/** The programs of the same name, or else of the same name with another version, such as `python3.13`. */
+/**
+ * Finds programs that a missing path may have meant: those with the same file name, or else with another version, such
+ * as `python3.13` for `python3.12`.
+ */
 function findNamesakes(path: string, views: readonly ContainerView[]): readonly string[] {
   const stemOf = (file: string) => basename(file).replace(/[-.\d]{1,32}$/, '');
   const stem = stemOf(path);

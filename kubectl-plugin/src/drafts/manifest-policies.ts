@@ -21,28 +21,36 @@ import { PluginError } from '../base/plugin-error.ts';
 import { mayShareNamespace, titleOf } from './manifest-workloads.ts';
 import { memoize } from '../base/memoize.ts';
 
-/** For a ClusterWorkloadPolicy, the manifest is the cluster policy's and the policy is the one that it manages. */
+/**
+ * A policy together with the manifest that defines it. For a ClusterWorkloadPolicy, the policy is the copy that the
+ * controller would create in a namespace.
+ */
 export type ManifestPolicy = Manifest & WorkloadPolicy;
 
 type ManifestClusterPolicy = Manifest & ClusterWorkloadPolicy;
 
-/** The policies among manifests. */
+/** The policies and cluster policies that were found in a set of manifests. */
 export interface ManifestPolicies {
   readonly namespaced: readonly ManifestPolicy[];
   readonly cluster: readonly ManifestClusterPolicy[];
-  /** @param namespace empty if it is not known */
+  /** Returns the policies that would exist in a namespace. Pass an empty string if the namespace is not known. */
   in(namespace: string): PoliciesOfNamespace;
 }
 
 export interface PoliciesOfNamespace {
-  /** Without the managed policy. */
+  /**
+   * The WorkloadPolicies in the manifests. The copy that a cluster policy would get in this namespace is not included.
+   */
   readonly policies: readonly ManifestPolicy[];
   readonly implicit: NamespacePolicies<ManifestPolicy>;
-  /** For each cluster policy whose selector cannot be evaluated: why, and what to do. */
+  /** A warning for each cluster policy of which the manifests do not show whether it selects this namespace. */
   readonly doubts: readonly string[];
 }
 
-/** @throws PluginError for an invalid policy, one that is defined twice, and an unknown kind of our API group */
+/**
+ * Parses the policies and cluster policies among manifests.
+ * @throws PluginError for an invalid policy, a policy that is defined twice, or an unknown kind of our API group
+ */
 export function findPolicies(manifests: readonly Manifest[]): ManifestPolicies {
   const ofKind = (wanted: string) =>
     manifests.filter(({ kind }) => kind.toLowerCase() === wanted.toLowerCase());
@@ -78,7 +86,10 @@ function placeOf({ file, locate }: Manifest): string {
   return `${file}:${locate([]).line}`;
 }
 
-/** @param labels undefined if the files lack the Namespace */
+/**
+ * Determines which policies of the manifests apply in the namespace `name`.
+ * @param labels the labels of the namespace, or undefined if the manifests do not include its Namespace object
+ */
 function selectInNamespace(
   { namespaced, cluster }: Omit<ManifestPolicies, 'in'>,
   name: string,
@@ -115,11 +126,12 @@ function selectInNamespace(
 function toManifestPolicy(source: ManifestClusterPolicy, namespace: string): ManifestPolicy {
   const { status: _status, ...manifest } = source;
   const { metadata, spec } = toManagedPolicy(source, namespace);
-  // The controller avoids the names of other policies. No label can name this one.
+  // Give the copy an empty name, so that no pod label can refer to it. In a cluster, the controller likewise picks a
+  // name that no other policy has.
   return { ...manifest, spec, metadata: { ...metadata, name: '', annotations: source.metadata.annotations } };
 }
 
-/** As the subject of a sentence. */
+/** Returns a policy's name for use in a message, such as `policy web` or `cluster policy only-images`. */
 export function nameOf({ kind, name }: ManifestPolicy): string {
   return `${kind === CLUSTER_WORKLOAD_POLICY_KIND ? 'cluster policy' : 'policy'} ${name}`;
 }

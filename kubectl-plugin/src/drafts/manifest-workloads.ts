@@ -26,20 +26,25 @@ export interface WorkloadContainer extends ContainerSource {
 
 /** A pod, or one pod template of an object of any kind. */
 export interface ManifestWorkload extends Manifest {
-  /** Names the template too, if the object has several. */
+  /**
+   * The name of the workload in messages. If the object has several pod templates, it includes the template's field.
+   */
   readonly title: string;
-  /** Of the pods. */
+  /** The labels of the workload's pods. */
   readonly labels: ReadonlyMap<string, string>;
   readonly containers: readonly WorkloadContainer[];
 }
 
 export interface FoundTemplate {
-  /** Such as `spec.jobTargetRef.template`. */
+  /** The path of the pod template within its object, such as `spec.jobTargetRef.template`. */
   readonly field: string;
   readonly template: PodTemplate;
 }
 
-/** One of Kubernetes' own workloads is found even if it has no containers. */
+/**
+ * Returns one workload for each pod and each pod template in the manifests. A built-in workload, such as a Deployment,
+ * is returned even if it has no containers, so that the mistake can be reported.
+ */
 export function findWorkloads(manifests: readonly Manifest[]): readonly ManifestWorkload[] {
   const allConfigMaps = manifests.filter(({ kind }) => kind === 'ConfigMap');
   const configMapsOf = memoize((wanted: string) => {
@@ -56,7 +61,10 @@ export function findWorkloads(manifests: readonly Manifest[]): readonly Manifest
   );
 }
 
-/** The objects without a pod template that may start pods nevertheless. Kubernetes' own kinds do not. */
+/**
+ * Returns the objects that have no pod template but might still start pods, such as an operator's custom resources.
+ * Kubernetes' own kinds and our policies are left out.
+ */
 export function findPassedOver(manifests: readonly Manifest[]): readonly Manifest[] {
   const isKnown = ({ group, kind }: Manifest) =>
     (kind !== '' && (!group.includes('.') || group.endsWith('.k8s.io'))) ||
@@ -72,7 +80,7 @@ function templatesOf({ kind, group, data }: Manifest): readonly FoundTemplate[] 
   return templates.length === 0 && isBuiltIn ? [{ field: '', template: {} }] : templates;
 }
 
-/** The pod templates at any depth of an object, outside its status. */
+/** Finds the pod templates at any depth of an object, except in its `status` and `metadata`. */
 export function findTemplates(object: unknown, field = ''): readonly FoundTemplate[] {
   if (typeof object !== 'object' || object === null) return [];
   return Object.entries(object).flatMap(([key, value]: [string, unknown]) => {
@@ -83,7 +91,10 @@ export function findTemplates(object: unknown, field = ''): readonly FoundTempla
   });
 }
 
-/** The rules of policy engines have the shape of a pod too, with patterns for images. */
+/**
+ * Returns whether a value is a pod template. Rules of policy engines look like pods too, but have patterns as images.
+ * So the value must have a key that ends in `template` or `templateSpec`, or a valid image reference.
+ */
 function isTemplate(key: string, { spec }: PodTemplate): boolean {
   return listOf(spec?.containers).some(
     ({ image }) => /template(?:spec)?$/i.test(key) || toImageReference(textOf(image)) !== undefined,
@@ -107,14 +118,16 @@ export function containersOf(
   );
 }
 
-/** Why a policy cannot have an entry for a container of this name, with the remedy. */
+/** Returns a message if a policy cannot have rules for a container of this name, and undefined if the name is valid. */
 export function describeInvalidName(name: string): string | undefined {
   if (name === '')
     return 'a container has no name, so the plugin cannot determine which name it will get at admission. Give the container a name in the manifest';
   return isDnsLabel(name) ? undefined : `the container name ${quote(name)} is not a DNS label`;
 }
 
-/** An object without a namespace can be applied to any. */
+/**
+ * Returns whether two objects may end up in the same namespace. An object without a namespace can be applied to any.
+ */
 export function mayShareNamespace(one: string, other: string): boolean {
   return one === other || one === '' || other === '';
 }
@@ -123,12 +136,12 @@ export function titleOf({ kind, name, namespace }: Manifest): string {
   return `${kind || 'Document'} ${namespace === '' ? name : `${namespace}/${name}`}`.trimEnd();
 }
 
-/** Empty if the pods name no policy. */
+/** Returns the policy that a workload's pods name in their label, or an empty string if they name none. */
 export function labelOf({ labels }: ManifestWorkload): string {
   return labels.get(POLICY_LABEL) ?? '';
 }
 
-/** The name that promotion gives to the workload's policy. */
+/** Returns the name that a workload's policy gets when its proposal is promoted, such as `deploy-web`. */
 export function defaultPolicyName(workload: Pick<Manifest, 'kind' | 'name'>): string {
   return shortName(proposalNameOf(workload));
 }

@@ -4,14 +4,14 @@ import { parseWorkloadPolicy, type WorkloadPolicy } from '@runtime-enforcer/api/
 import { UsageError } from '../base/plugin-error.ts';
 import type { Terminal } from '../base/terminal.ts';
 
-/** The programs that a public Dockerfile installs and starts. */
+/** A ready-made allow-list for a well-known image, taken from the image's public Dockerfile. */
 interface Preset {
   readonly name: string;
   readonly container: string;
   readonly allowed: readonly string[];
   readonly version: string;
   readonly source: string;
-  /** A use that starts more programs. */
+  /** A use of the image that starts further programs, which this preset does not allow. The user is warned of it. */
   readonly notCovered?: string;
 }
 
@@ -73,7 +73,10 @@ export const PRESETS: readonly Preset[] = [
   },
 ];
 
-/** A policy in monitor mode with a container for each preset, and an annotation with its source. Throws a UsageError. */
+/**
+ * Builds a policy in monitor mode with the rules of one container for each named preset. Annotations record the source
+ * of each preset. Throws a UsageError for an unknown preset, a conflict between presets, or an invalid name.
+ */
 export function policyFromPresets(
   names: readonly string[],
   { name = names[0], container }: Readonly<Record<'name' | 'container', string | undefined>>,

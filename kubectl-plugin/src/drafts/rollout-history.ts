@@ -12,11 +12,16 @@ import { containersOf, findTemplates, type WorkloadContainer } from './manifest-
 const STATUS_LISTS = ['initContainerStatuses', 'containerStatuses', 'ephemeralContainerStatuses'] as const;
 
 export interface PastContainer extends WorkloadContainer {
-  /** For a started container whose runtime knows no digest of a manifest: that of its image's configuration. */
+  /**
+   * The digest of the running image's configuration. It is set only if the pod's status has no digest of the manifest.
+   */
   readonly imageId?: string;
 }
 
-/** The containers of all pods, workloads and stored revisions that a policy applies to, or would after a rollback. */
+/**
+ * Lists the containers that a policy applies to, or would apply to after a rollback. They come from the namespace's
+ * pods, workloads and ControllerRevisions.
+ */
 export async function listRolloutHistory(
   { client, namespace }: Connection,
   policy: WorkloadPolicy,
@@ -34,7 +39,7 @@ export async function listRolloutHistory(
     ),
   );
   const objects = lists.flat();
-  // A default, and a policy for all pods, can apply to a container of any pod.
+  // A namespace's default policy, or a policy for all pods, can apply to any pod, so every object counts for those.
   const bound = new Set(
     objects.filter(
       (object) =>
@@ -43,7 +48,8 @@ export async function listRolloutHistory(
         isAutoBound(policy, object),
     ),
   );
-  // Admission can label pods, and old revisions may lack the label, so the whole family of an owner counts.
+  // Add the owner, the siblings and the children of each object too. A pod may have got its policy label at admission,
+  // and an old revision may lack the label, so the label alone would miss related objects.
   const byOwner = Map.groupBy(
     objects.filter(({ owner }) => owner !== ''),
     ({ owner }) => owner,
@@ -58,7 +64,10 @@ export async function listRolloutHistory(
   );
 }
 
-/** A tag can move, so the image that a pod runs is identified by its digest. */
+/**
+ * Returns the container with the image digest from a pod's status, because its tag may point to another image by now.
+ * Returns an empty list if the status has no digest.
+ */
 function findStarted(pod: unknown, container: WorkloadContainer): readonly PastContainer[] {
   const { status } = unchecked<V1Pod>(pod);
   const found = STATUS_LISTS.flatMap((list) => listOf(status?.[list])).find(

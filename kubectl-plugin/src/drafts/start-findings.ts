@@ -24,7 +24,10 @@ import { formatGap, type Gap } from './exec-analysis/gap.ts';
 import type { Finding } from './findings.ts';
 import { type ManifestPolicy, nameOf } from './manifest-policies.ts';
 
-/** Policy annotation: lines of `CONTAINER: PLACE`, for the gaps of a draft that somebody has reviewed. */
+/**
+ * The policy annotation in which users accept warnings about points that the analysis of an image cannot follow. Each
+ * line has the form `CONTAINER: LOCATION`, such as `app: /start.sh:12`.
+ */
 export const GAPS_ANNOTATION = `${GROUP}/acknowledged-gaps`;
 
 /** A policy, and its rules for the container that is checked. */
@@ -33,16 +36,16 @@ export interface CheckedPolicy {
   readonly rules: EffectiveRules;
 }
 
-/** A container, and the policies that apply to it. */
+/** The container that is being checked, and the policies that apply to it. */
 export interface Subject extends RuleSubject {
   readonly policies: readonly CheckedPolicy[];
-  /** The values of `--ignore`. */
+  /** The paths that the user passed to `--ignore`. A program that is missing at or below them is not an error. */
   readonly ignored: readonly string[];
 }
 
 type Verdict = Pick<Finding, 'status' | 'message' | 'path' | 'place'>;
 
-/** Whether every policy allows what the container's entrypoint, probes and hooks start. */
+/** Checks that every policy of a container allows the programs that its entrypoint, probes and hooks start. */
 export function checkStarts(
   subject: Subject,
   { starts, calls, failures, gaps, view }: Analysis,
@@ -64,7 +67,8 @@ export function checkStarts(
       const status = verdict.status === 'failed' ? verdict.status : unmet.status;
       return { ...verdict, status, message: `${verdict.message}; it also ${unmet.message}` };
     }),
-    // The program of a probe or hook need not be in the image: the runtime may mount it.
+    // Also check the command of a probe or hook whose program was not found, because the runtime may mount that
+    // program.
     ...handlersOf(view)
       .filter(([origin]) => !calls.some((call) => call.origin === origin))
       .flatMap(
@@ -82,7 +86,7 @@ function judgeStart(subject: Subject, start: Start): Verdict {
   const { policies } = subject;
   const { path, sources, isCertain, isInterpreter, mount, change } = start;
   const factsOf = (fileState: FileState): AttemptFacts => ({
-    // No condition applies to this caller.
+    // No rule on callers applies to the first program, so this checks only the path. `judgeCalls` checks the callers.
     caller: FIRST_PROGRAM,
     fileState,
     loadedAs: isInterpreter ? 'Interpreter' : 'Program',
@@ -102,7 +106,7 @@ function judgeStart(subject: Subject, start: Start): Verdict {
     const duration = end === undefined ? '' : ` until an exception ends at ${end}`;
     return { path, status: 'ok', message: `is allowed${duration} ${from}` };
   }
-  // A command such as `chown` may not copy the file after all.
+  // A command such as `chown` may leave the file untouched, so only warn if the unchanged file would be allowed.
   const isOnlyChanged = change?.fileState === 'Modified' && objections('Image').length === 0;
   const problem = found.some(({ reason }) => reason === 'Denied') ? 'denied' : 'not allowed';
   const by = policies.length > 1 ? ` by ${found.map(({ policy }) => nameOf(policy)).join(' and ')}` : '';
@@ -116,7 +120,9 @@ function judgeStart(subject: Subject, start: Start): Verdict {
   };
 }
 
-/** The first end of an exception after which a policy objects. */
+/**
+ * Returns the first time at which an exception ends and `objects` becomes true for a policy, or undefined if none does.
+ */
 function findEnd(subject: Subject, objects: (rules: EffectiveRules) => boolean): string | undefined {
   const { policies } = subject;
   const exceptions = policies.flatMap(({ rules }) => rules.exceptions);
@@ -126,7 +132,10 @@ function findEnd(subject: Subject, objects: (rules: EffectiveRules) => boolean):
   )?.from;
 }
 
-/** Undefined if the calls of a program meet the conditions of all policies. */
+/**
+ * Checks the execs of a program against the rules on callers and arguments. Returns undefined if all policies allow
+ * them.
+ */
 function judgeCalls(
   { policies }: Subject,
   calls: readonly (PlannedExec & Pick<Call, 'origin' | 'place' | 'isCertain' | 'isExact'>)[],
@@ -134,7 +143,8 @@ function judgeCalls(
   const unmet = policies.flatMap(({ policy, rules }) =>
     calls.flatMap((call) => {
       const listed = rules.executables?.allowedCommands ?? [];
-      // Libraries differ in the arguments that they put before the text of a command.
+      // Libraries differ in the arguments that they put before a shell command. If the exact arguments are unknown,
+      // accept a listed command whose last argument is the same.
       const similar = listed.find(
         ({ command, startedBy }) =>
           !call.isExact && startedBy === 'Anyone' && command.at(-1) === call.command.at(-1),
@@ -156,7 +166,11 @@ function judgeCalls(
     : { status: 'warning', message: `may be denied by ${shown}` };
 }
 
-/** A missing program that the runtime mounts. Ignoring a directory of `PATH` must not hide every mistyped name. */
+/**
+ * Returns a "skipped" result for a missing program that `--ignore` covers, for example because the runtime mounts it. A
+ * name that was searched in `PATH` is covered by an ignored directory only if a policy lists the path. Otherwise,
+ * ignoring a directory of `PATH` would hide every mistyped name.
+ */
 function judgeIgnored({ policies, ignored }: Subject, { paths = [] }: Gap): Verdict | undefined {
   const isListed = (path: string) => {
     const entry = toPolicyPath(path);
@@ -194,7 +208,7 @@ function judgeGap({ container, policies }: Subject, gap: Gap): Verdict {
     : { place, status: 'warning', message: formatGap(gap) };
 }
 
-/** A line of {@link GAPS_ANNOTATION}. */
+/** Formats a line of {@link GAPS_ANNOTATION}, such as `app: /start.sh:12`. */
 export function toGapEntry(container: string, place: string): string {
   return `${container}: ${place}`.trim();
 }

@@ -33,16 +33,19 @@ export interface Report {
 
 export interface CheckOptions {
   readonly reader: ImageReader;
-  /** The values of `--ignore`. */
+  /** The paths that the user passed to `--ignore`. A program that is missing at or below them is not an error. */
   readonly ignored: readonly string[];
-  /** Exceptions that have ended by this time do not count. */
+  /** The current time in milliseconds. Exceptions that have ended by then are ignored. */
   readonly nowMs: number;
 }
 
-/** The containers that use each allow-list as it is written; undefined for one whose image cannot be read. */
+/** Maps the rules in a policy to the analyses of the containers that use them. An unreadable image gives undefined. */
 type Users = Map<ContainerRules, (Analysis | undefined)[]>;
 
-/** Checks workloads against their policies, then policies against the images that use them. */
+/**
+ * Checks that the policies allow what each workload starts, and then that the paths in each policy exist in the images
+ * that use it. Returns the findings for each workload and policy.
+ */
 export async function checkWorkloads(
   workloads: readonly ManifestWorkload[],
   policies: ManifestPolicies,
@@ -102,7 +105,7 @@ async function checkWorkload(
     const { applied } = selectPolicies(subject, named, nearby.implicit);
     const policies = applied.filter(({ rules }) => rules.executables !== undefined);
     const invalid = describeInvalidName(container);
-    // Default rules cover a container whichever name it gets.
+    // A container without a name is accepted if a policy has default rules, because they cover any name that it gets.
     if (invalid !== undefined && (container !== '' || policies.length === 0)) {
       findings.push({ check: 'container', status: 'failed', message: invalid });
       continue;
@@ -147,7 +150,7 @@ function writtenRulesOf({ spec }: ManifestPolicy, container: string): readonly C
   return [entry, usesDefault ? spec.defaultRules : undefined].filter((rules) => rules !== undefined);
 }
 
-/** Whether a workload gets a policy, and which. */
+/** The result of checking whether a policy applies to a workload, and which policy that is. */
 interface BindingFinding extends Pick<Finding, 'status' | 'message'> {
   /** The policy that the pods' label names, or should name. */
   readonly named?: ManifestPolicy | undefined;
@@ -210,6 +213,7 @@ function checkPolicy({ spec }: ManifestPolicy, users: Users): readonly Finding[]
   };
   const named = [...spec.rulesByContainer].flatMap(([container, rules]) => check(container, rules));
   if (spec.defaultRules === undefined || !users.has(spec.defaultRules)) return named;
-  // Default rules also serve containers that the files do not show, such as injected sidecars.
+  // Default rules also apply to containers that the manifests do not show, such as injected sidecars. A path that is in
+  // none of the known images may be meant for those, so it is only a warning.
   return [...named, ...check('defaultRules', spec.defaultRules).map(asWarning)];
 }

@@ -43,16 +43,19 @@ interface DockerIndexEntry {
 
 /** An image of an archive or OCI layout. */
 export interface ArchivedImage {
-  /** References, or in an OCI layout often only a tag. */
+  /** The image's names in the archive. They are full references, or in an OCI layout often only tags. */
   readonly names: readonly string[];
   readonly digests: readonly string[];
   readonly variants: () => Promise<readonly ImageVariant[]>;
 }
 
-/** Looks up a file of an archive, and returns a function that opens it. */
+/** Looks up a file of an archive by name. Returns a function that opens the file, or undefined if it is missing. */
 type ArchiveFiles = (name: string) => (() => Bytes) | undefined;
 
-/** Whether a path is a file, a pipe or a directory with images. Other directories often have the name of an image. */
+/**
+ * Returns whether a path may hold images: an existing file or pipe, or a directory with an OCI layout. Other
+ * directories do not count, because a directory often has the same name as an image.
+ */
 export function isArchivePath(path: string): boolean {
   if (!existsSync(path)) return false;
   return !statSync(path).isDirectory() || existsSync(join(path, 'oci-layout'));
@@ -75,7 +78,10 @@ export async function openArchive(path: string, scratch: ScratchFile): Promise<r
   return await listImages(await indexTar(readFile(path), readRange));
 }
 
-/** Like {@link openArchive}. The index of an archive comes last, so the stream is copied to `scratch`. */
+/**
+ * Lists the images of an archive that can be read only once, such as a pipe or a compressed file. The index of an
+ * archive comes last, so the whole stream is first copied to `scratch`.
+ */
 export async function openArchiveStream(
   bytes: AsyncGenerator<Buffer>,
   scratch: ScratchFile,
@@ -100,7 +106,7 @@ export async function openArchiveStream(
 
 export function findArchived(images: readonly ArchivedImage[], reference: string): ArchivedImage | undefined {
   const [, digest = ''] = reference.split('@');
-  // Podman puts images without a registry below `localhost`.
+  // Podman stores an image that has no registry as `localhost/NAME`, so try that name too.
   const isNamed = (name: string) =>
     isSameImage(reference, name) || isSameImage(`localhost/${reference}`, name);
   return images.find(({ names, digests }) => digests.includes(digest) || names.some(isNamed));
@@ -119,7 +125,7 @@ async function indexTar(
   readRange: (start: number, size: number) => Bytes,
 ): Promise<ArchiveFiles> {
   const files = new Map<string, () => Bytes>();
-  /** `docker save` stores a repeated layer as a link. */
+  /** The target of each link in the archive. `docker save` stores a repeated layer as a link. */
   const links = new Map<string, string>();
   let count = 0;
   try {
@@ -168,7 +174,7 @@ function listOciImages(index: unknown, files: ArchiveFiles): readonly ArchivedIm
       textOf(annotations?.['io.containerd.image.name']) ||
       textOf(annotations?.['org.opencontainers.image.ref.name']),
   );
-  // An image with several tags is listed once for each.
+  // The index lists an image once for each of its tags, so merge the names that have the same digests.
   const images = new Map<string, ArchivedImage>();
   for (const [name, manifests] of byName) {
     const digests = manifests.map(({ digest }) => textOf(digest));
@@ -180,7 +186,7 @@ function listOciImages(index: unknown, files: ArchiveFiles): readonly ArchivedIm
         { manifests },
         (digest) => files(blobPath(digest)) !== undefined,
       );
-      // If no variant is listed, reading the manifests again fails with the name of the missing file.
+      // If nothing was found, list again without skipping missing files, so that the error names the missing file.
       return await storedOf(listed.length > 0 ? listed : await listVariants(store, { manifests }), files);
     };
     images.set(key, { names, digests, variants });
@@ -193,8 +199,9 @@ function blobPath(digest: string): string {
 }
 
 /**
- * `docker save` keeps the index of all platforms, and the content of those that were pulled. If none is complete,
- * all are returned, so that the error names the missing file.
+ * Returns the platform variants whose configuration and layers are all in the archive. `docker save` lists every
+ * platform, but stores only those that were pulled. If none is complete, all are returned, so that reading one fails
+ * with the name of the missing file.
  */
 async function storedOf(
   variants: readonly ImageVariant[],

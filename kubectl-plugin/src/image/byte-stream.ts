@@ -10,18 +10,22 @@ export type Bytes = AsyncIterable<Buffer>;
 
 export const CHUNK_BYTES = 64 * 1024;
 export const MAGIC_BYTES = 4;
-/** Registries accept manifests of up to 4 MiB. Configurations can be larger. */
+/**
+ * The size limit for a manifest or an image configuration. Registries limit manifests to 4 MiB, but not configurations.
+ */
 const MAX_DOCUMENT_BYTES = 16 * 1024 * 1024;
 const DIGEST = /^(?:sha256:[0-9a-f]{64}|sha512:[0-9a-f]{128})$/;
 const DAMAGED = 'the image was damaged in storage or in transit; try again, then push or save it again';
 
-/** Digests become parts of paths and URLs. Throws a PluginError. */
+/**
+ * Returns a valid digest unchanged, and otherwise throws a PluginError. Digests become parts of file paths and URLs.
+ */
 export function parseDigest(text: string): string {
   if (DIGEST.test(text)) return text;
   throw new PluginError(`${quote(text)} is not a sha256 or sha512 digest`);
 }
 
-/** Passes bytes on, and throws a PluginError at their end unless they are the expected ones. */
+/** Passes a stream through, and throws a PluginError if its size or its digest is not the expected one. */
 export async function* verify(
   bytes: Bytes,
   title: string,
@@ -47,11 +51,14 @@ export async function* verify(
 export function compressionOf(start: Buffer): 'gzip' | 'zstd' | undefined {
   const magic = start.toString('hex', 0, MAGIC_BYTES);
   if (magic.startsWith('1f8b')) return 'gzip';
-  // A zstd stream can begin with a skippable frame.
+  // The second magic number is that of a skippable frame, with which a zstd stream may also begin.
   return /^(?:28b52ffd|5.2a4d18)$/.test(magic) ? 'zstd' : undefined;
 }
 
-/** Decides by content, as container runtimes do. The caller closes `source`, and can read on after a failure. */
+/**
+ * Decompresses a gzip or zstd stream, and passes any other stream through. Like container runtimes, it detects the
+ * format from the first bytes. It does not close `source`, so the caller can read the rest after a failure.
+ */
 export async function* decompress(source: AsyncIterator<Buffer>): AsyncGenerator<Buffer> {
   const rest: Bytes = { [Symbol.asyncIterator]: () => ({ next: async () => await source.next() }) };
   let start = Buffer.alloc(0);
@@ -73,7 +80,7 @@ export async function* decompress(source: AsyncIterator<Buffer>): AsyncGenerator
     compression === 'gzip'
       ? [whole(), createGunzip(options)]
       : [splitZstdFrames(whole()), createZstdDecompress(options)];
-  // An error of either side destroys the decoder, which throws it here.
+  // The callback can ignore errors, because an error in either stream destroys the decoder, and is then thrown here.
   yield* pipeline(input, decoder, () => undefined);
 }
 
@@ -88,14 +95,17 @@ export async function readStart(bytes: Bytes, limit: number): Promise<Buffer> {
   return Buffer.concat(chunks, Math.min(count, limit));
 }
 
-/** @throws PluginError */
+/** Reads a JSON document from a stream. Throws a PluginError that names `title` if it is invalid or too large. */
 export async function readJson(bytes: Bytes, title: string): Promise<unknown> {
   const content = await readStream(bytes, MAX_DOCUMENT_BYTES);
   if (content === undefined) throw new PluginError(`${title} is larger than 16 MiB`);
   return parseJson(content.toString(), title);
 }
 
-/** The PluginError does not quote the text, which may hold credentials. */
+/**
+ * Parses JSON, or throws a PluginError. Unlike `JSON.parse`, the error never quotes the text, which may hold
+ * credentials.
+ */
 export function parseJson(text: string, title: string): unknown {
   try {
     return JSON.parse(text);

@@ -7,13 +7,18 @@ const INSPECT_TIMEOUT_MS = 30_000;
 
 export type Engine = 'docker' | 'podman';
 
-/** False also if the engine is not installed or not running. */
+/**
+ * Returns whether Docker or Podman has an image locally. Returns false if the engine is not installed or not running.
+ */
 export function hasEngineImage(engine: Engine, image: string): boolean {
   const options = { stdio: 'ignore', timeout: INSPECT_TIMEOUT_MS } as const;
   return spawnSync(engine, ['image', 'inspect', '--', image], options).status === 0;
 }
 
-/** The archive of a local image. The engine's own client knows its contexts, sockets and virtual machines. */
+/**
+ * Streams a local image as an archive. It runs the `docker` or `podman` command, because that command already knows how
+ * to reach its engine through contexts, sockets and virtual machines.
+ */
 export async function* saveEngineImage(engine: Engine, image: string): AsyncGenerator<Buffer> {
   const child = spawn(engine, ['image', 'save', '--', image], { stdio: ['ignore', 'pipe', 'pipe'] });
   await once(child, 'spawn');

@@ -7,7 +7,7 @@ import { type Directory, type FileFormat, walk } from './file-tree.ts';
 
 export const STARTABLE_FORMATS: readonly FileFormat[] = ['program', 'script'];
 
-/** The files of an image that have an execute bit and one of the formats, sorted. */
+/** Returns the sorted paths of the files in an image that have an execute bit and one of the given formats. */
 export function listExecutables(root: Directory, formats = STARTABLE_FORMATS): readonly ExecutablePath[] {
   return walk(root)
     .filter(([, node]) => node.kind === 'file' && node.hasExecuteBit && formats.includes(node.format))
@@ -17,7 +17,10 @@ export function listExecutables(root: Directory, formats = STARTABLE_FORMATS): r
     .sort();
 }
 
-/** Undefined for a path that no policy can hold, and for one whose bytes were lost because they are not UTF-8. */
+/**
+ * Converts a path in an image to the form that policies use. Returns undefined if a policy cannot hold the path, or if
+ * the path was not valid UTF-8, so that its original bytes are lost.
+ */
 export function toPolicyPath(path: string): ExecutablePath | undefined {
   const parsed = executablePathFromBytes(Buffer.from(path));
   return parsed.ok && !path.includes('\ufffd') ? parsed.value : undefined;

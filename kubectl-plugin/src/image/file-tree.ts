@@ -1,36 +1,39 @@
-/** MAXSYMLINKS of Linux. */
+/** The most symbolic links that one path may lead through, as in Linux (MAXSYMLINKS). */
 const MAX_LINKS = 40;
 
-/** What the first bytes of a file show. */
+/**
+ * The kind of a file, as detected from its first bytes: an ELF program, a `#!` script, an ELF library, or anything
+ * else.
+ */
 export type FileFormat = 'program' | 'script' | 'library' | 'unknown';
 
 export interface RegularFile {
   readonly kind: 'file';
   readonly format: FileFormat;
   readonly hasExecuteBit: boolean;
-  /** Present for files that may be scripts. */
+  /** Returns the text of the file. It is present only for files that may be scripts or configuration. */
   readonly readText?: () => string;
-  /** A Java archive that bundles a library for Linux. */
+  /** Set if the file is a Java archive that bundles a native library for Linux. */
   readonly hasNativeCode?: true;
 }
 
 export interface Directory {
   readonly kind: 'directory';
   readonly entries: Map<string, FileNode>;
-  /** Hides the directory of the layers below. */
+  /** Set if this directory hides the contents that lower layers have at the same path. */
   isOpaque?: true;
-  /** Names that are deleted from the layers below. */
+  /** The names that this layer deletes from the same directory in lower layers. */
   whiteouts?: Set<string>;
-  /** A volume whose content is not known. Any path at or below it may be a file. */
+  /** Set for a volume whose content is not known. Any path at or below this directory may then be a file. */
   readonly isUnknown?: true;
 }
 
 export type FileNode = RegularFile | Directory | { readonly kind: 'symlink'; readonly target: string };
 
 export interface Resolved {
-  /** Absolute and without symbolic links: the path that the kernel sees. */
+  /** The absolute path with all symbolic links resolved, which is the path that the kernel checks. */
   readonly path: string;
-  /** Undefined if nothing is there. */
+  /** The file or directory at that path, or undefined if nothing exists there. */
   readonly node: RegularFile | Directory | undefined;
 }
 
@@ -46,7 +49,10 @@ export function isExecutable(node: FileNode | undefined): boolean {
   return node?.kind === 'file' && node.hasExecuteBit;
 }
 
-/** Follows a path as the kernel does. Links cannot leave the root. Missing components stay in the result's path. */
+/**
+ * Resolves a path and its symbolic links as the kernel does, without ever leaving `root`. If the path does not exist,
+ * the result has no node, and its path still includes the missing components.
+ */
 export function resolvePath(root: Directory, path: string): Resolved {
   const pending = path.split('/').reverse();
   const top: Resolved = { path: '', node: root };
@@ -71,13 +77,13 @@ export function resolvePath(root: Directory, path: string): Resolved {
   return steps.at(-1) ?? { path: '/', node: root };
 }
 
-/** An entry of a directory. A symbolic link is not followed. */
+/** Returns the entry `name` of a directory, without following a symbolic link. */
 export function childOf(parent: FileNode | undefined, name: string): FileNode | undefined {
   if (parent?.kind !== 'directory') return undefined;
   return parent.entries.get(name) ?? (parent.isUnknown && { ...createDirectory(), isUnknown: true });
 }
 
-/** Like `mkdir -p`, but replaces whatever else is in the way. */
+/** Creates a directory and its parents like `mkdir -p`, and returns it. A file that is in the way is replaced. */
 export function ensureDirectory(
   root: Directory,
   path: string,
@@ -97,7 +103,10 @@ export function ensureDirectory(
   return directory;
 }
 
-/** Stacks two trees as overlayfs does. Neither changes; the result shares their nodes. */
+/**
+ * Returns the tree that overlayfs would show for two layers. Neither input is modified, and the result shares their
+ * nodes.
+ */
 export function overlay(lower: Directory, upper: Directory): Directory {
   if (upper.isOpaque) return upper;
   const entries = new Map(lower.entries);
@@ -109,7 +118,7 @@ export function overlay(lower: Directory, upper: Directory): Directory {
   return { ...lower, entries };
 }
 
-/** Every file and symbolic link below a directory, with its path. */
+/** Yields every file and symbolic link below a directory, with its path. */
 export function* walk(directory: Directory, path = ''): Generator<readonly [path: string, node: FileNode]> {
   for (const [name, node] of directory.entries) {
     if (node.kind === 'directory') yield* walk(node, `${path}/${name}`);

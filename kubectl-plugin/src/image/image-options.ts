@@ -24,13 +24,16 @@ const SOURCES = new Map<string, readonly ImageSource[]>([
 export interface ImageOptions extends RegistryOptions {
   readonly platforms: readonly string[];
   readonly sources: readonly ImageSource[];
-  /** Searched before the sources. With `image`, an archive stands for that image, whatever name it stores. */
+  /**
+   * The archives from `--image-archive`, searched before `sources`. If `image` is set, the archive is used for that
+   * image, whatever name the archive stores.
+   */
   readonly archives: readonly { readonly image: string | undefined; readonly path: string }[];
-  /** The path of a URL is a prefix of the repositories. */
+  /** The mirrors from `--registry-mirror`. The path of a mirror's URL is put in front of each repository name. */
   readonly mirrors: readonly { readonly registry: string; readonly url: URL }[];
 }
 
-/** Reads the options that all commands for images share. Throws a UsageError. */
+/** Parses the options that all commands which read images share. Throws a UsageError for an invalid value. */
 export function parseImageOptions(
   options: CommandOptions,
   defaults: { readonly sources: readonly ImageSource[]; readonly platform?: string },

@@ -23,38 +23,41 @@ import { parseImageReference } from './reference.ts';
 import { createScratchFile, type ScratchFile } from './scratch.ts';
 import { memoize } from '../base/memoize.ts';
 
-/** A mistyped file name must not be sent to a registry. */
+/** Matches an image argument that looks like a file name, so that a mistyped file name is not sent to a registry. */
 const FILE_NAME = /^[./]|\.(?:tar|tgz|tar\.gz|tar\.zst)$/;
-/** overlayfs cannot stack more layers. */
+/** The most layers that an image may have, because overlayfs cannot stack more. */
 const MAX_LAYERS = 500;
 
 export interface Image {
-  /** For an archive, the reference that it stores, if any. */
+  /** The image's reference. For an image from an archive file, it is the reference stored there, if there is one. */
   readonly reference: string | undefined;
-  /** The digest of the configuration. */
+  /** The image ID, which is the digest of the image's configuration. */
   readonly id: string;
   readonly root: Directory;
   readonly entrypoint: readonly string[];
   readonly command: readonly string[];
-  /** `NAME=VALUE` */
+  /** The environment variables that the image sets, each as `NAME=VALUE`. */
   readonly environment: readonly string[];
   readonly workingDirectory: string;
-  /** Directories at which the runtime mounts an empty volume. */
+  /** The directories that the image declares as volumes, with `VOLUME` in a Dockerfile. */
   readonly volumes: readonly string[];
 }
 
-/** Reads one image at a time. Errors are PluginErrors that name the image. */
+/** Reads images by name, one at a time. Every error is a PluginError that names the image. */
 export interface ImageReader {
-  /** The image for the first of the platforms that it has. */
+  /** Reads an image for the first of the requested platforms for which it is available. */
   read(name: string): Promise<Image>;
-  /** The images for all of the platforms that it has. */
+  /** Reads an image once for each of the requested platforms for which it is available. */
   readAll(name: string): Promise<readonly Image[]>;
 }
 
 type UseImage = (variants: readonly ImageVariant[], reference: string | undefined) => Promise<Images>;
 type Images = readonly [Image, ...Image[]];
 
-/** The scripts of the images are readable until `use` ends. Images and their common base layers are read once. */
+/**
+ * Calls `use` with an image reader, which reads each image and each shared base layer only once. The texts of scripts
+ * are kept in a temporary file, so they can be read only until `use` has finished.
+ */
 export async function withImageReader<Result>(
   options: ImageOptions,
   { note, screen }: Pick<Terminal, 'note' | 'screen'>,
@@ -120,7 +123,9 @@ async function openArchives({ archives }: ImageOptions, scratch: ScratchFile) {
   return byPath;
 }
 
-/** The only image of an archive, or the one with the name or tag of `reference`. */
+/**
+ * Returns the only image of an archive, or else the image with the name or tag of `reference`. Throws if there is none.
+ */
 function selectImage(images: readonly ArchivedImage[], reference = ''): ArchivedImage {
   const isWanted = (name: string) => isSameImage(reference, name) || reference.endsWith(`:${name}`);
   const image = images.length === 1 ? images[0] : images.find(({ names }) => names.some(isWanted));
@@ -174,7 +179,9 @@ async function findInRegistry(name: string, { options, warn }: Search, use: UseI
 }
 
 function createUnpacker(scratch: ScratchFile) {
-  /** By the digests of all layers so far. */
+  /**
+   * The file trees that were already built. The key is the digests of all layers in a tree, so base layers are shared.
+   */
   const trees = new Map<string, Tree>();
   return async (variant: ImageVariant, reference: string | undefined): Promise<Image> => {
     const { id, config, layers } = await variant.load();

@@ -22,35 +22,37 @@ import { readTar, type TarMember } from './tar-reader.ts';
 
 const WHITEOUT = '.wh.';
 const OPAQUE_WHITEOUT = '.wh..wh..opq';
-/** Of all layers of an image. A directory takes several times the memory of a file. */
+/**
+ * The limits for all layers of an image together. A directory takes several times the memory of a file, so fewer fit.
+ */
 const LIMITS = {
   members: { most: 2_000_000, text: '2000000 files' },
   directories: { most: 500_000, text: '500000 directories' },
   nameBytes: { most: 2 ** 28, text: '256 MiB of paths' },
   textBytes: { most: 2 ** 31, text: '2 GiB of scripts and configuration' },
 };
-/** Links can lead deeper than a path. */
+/** The deepest allowed nesting of directories. Limiting the length of paths is not enough, as links can lead deeper. */
 const MAX_DEPTH = 2_048;
 const MANY_MEMBERS = 2_000;
 const MAX_SCRIPT_BYTES = 1024 * 1024;
 const EXECUTE_BITS = 0o111;
 const ELF = { headerBytes: 52, executable: 2, sharedObject: 3 };
-/** Files that a shell may read although they have no execute bit. */
+/** Matches the paths of files that a shell may read as scripts even if they have no execute bit. */
 const SHELL_INPUT = /\/\.?[^./]+$|\.(?:\w*sh|env|conf|cfg|rc|inc|lib)$/;
-/** Code and configuration that may name programs. */
+/** Matches the paths of source code and configuration files, whose text is kept because it may name programs. */
 const APPLICATION_SOURCE = /\.(?:py|[cm]?js|awk|ini|toml|ya?ml)$|\/package\.json$/;
 const NATIVE_ENTRY = /(?:[Ll]inux|native)[\w/.+-]*\.so[^a-z]?$/;
 const MAX_ENTRY_BYTES = 256;
 const DEPENDENCY = /\/(?:node_modules|lib\/python[\d.]*)\//;
-/** Most files share this node, so that each costs only its name. */
+/** The node for every plain data file. Sharing one object means that such a file takes memory only for its name. */
 const DATA_FILE: RegularFile = { kind: 'file', format: 'unknown', hasExecuteBit: false };
 
 type Counts = Record<keyof typeof LIMITS, number>;
 type Count = (what: keyof Counts, amount?: number) => void;
-/** Moves a text out of memory, and returns the function that reads it. */
+/** Writes a text to the temporary file to save memory, and returns a function that reads the text back. */
 type StoreText = (text: Buffer) => () => string;
 
-/** The file system of some layers, and what they have used of the limits. */
+/** The file system after some layers of an image, and how much of each of the {@link LIMITS} those layers have used. */
 export interface Tree {
   readonly root: Directory;
   readonly counts: Readonly<Counts>;
@@ -61,16 +63,16 @@ export function createEmptyTree(): Tree {
 }
 
 export interface Layer {
-  /** For errors, such as `layer 2`. */
+  /** The name of the layer in error messages, such as `layer 2`. */
   readonly title: string;
   readonly blob: ImageBlob;
-  /** The digest after decompression. */
+  /** The digest of the layer's uncompressed content. */
   readonly diffId: string;
 }
 
 /**
- * Streams a layer and returns the file system that it makes of `lower`. The text of scripts goes to `scratch`.
- *
+ * Reads a layer, and returns the file system that results from applying it to `lower`. The texts of scripts are written
+ * to `scratch`.
  * @throws PluginError if the layer is truncated, has the wrong digest, is not a tar archive or exceeds a limit
  */
 export async function applyLayer(lower: Tree, layer: Layer, scratch: ScratchFile): Promise<Tree> {
@@ -80,7 +82,7 @@ export async function applyLayer(lower: Tree, layer: Layer, scratch: ScratchFile
     counts[what] += amount;
     if (counts[what] > LIMITS[what].most)
       throw new LimitError(`its layers have more than ${LIMITS[what].text}`);
-    // As the tree grows, V8 would enlarge its young generation by over 100 MiB.
+    // While a large tree is built, V8 would enlarge its young generation by over 100 MiB. This flag stops that growth.
     if (what === 'members' && counts.members === MANY_MEMBERS)
       setFlagsFromString('--semi-space-growth-factor=1');
   };
@@ -107,7 +109,8 @@ export async function applyLayer(lower: Tree, layer: Layer, scratch: ScratchFile
       await source.return();
       throw error;
     }
-    // A decoder notices damage first, but size and digest explain it better.
+    // With a damaged layer, the decompressor fails first. Read the rest of the layer anyway, because a wrong size or
+    // digest makes a clearer error message.
     await readStart(source, 0).catch(() => undefined);
     const cause = sourceError ?? error;
     if (cause instanceof PluginError || !(cause instanceof Error)) throw cause;
@@ -117,7 +120,10 @@ export async function applyLayer(lower: Tree, layer: Layer, scratch: ScratchFile
 
 class LimitError extends PluginError {}
 
-/** Runtimes unpack each layer into an empty directory, so only the layer's own links redirect its members. */
+/**
+ * Builds the file tree of one layer from its tar archive. Container runtimes unpack each layer into an empty directory,
+ * so a path in the archive follows only the symbolic links of the same layer.
+ */
 async function readLayerTree(
   tar: Bytes,
   lower: Directory,
@@ -170,7 +176,7 @@ async function readMember(path: string, member: TarMember, store: StoreText): Pr
     : content;
   const start = await readStart(bytes, hasExecuteBit || mayBeScript ? MAX_SCRIPT_BYTES : 0);
   const format = formatOf(path, start);
-  // A launcher script can have an archive appended.
+  // A launcher script can have a binary archive appended, so its text ends at the first null byte.
   const textBytes = start.includes(0) ? start.indexOf(0) : start.length;
   const isText =
     format === 'script' ? textBytes < MAX_SCRIPT_BYTES : mayBeScript && textBytes === header.size;
@@ -179,7 +185,10 @@ async function readMember(path: string, member: TarMember, store: StoreText): Pr
   return hasExecuteBit || marks.hasNativeCode ? file : DATA_FILE;
 }
 
-/** Passes a zip archive on. It does not compress the names of its entries, nor the archives that it nests. */
+/**
+ * Passes a Java archive through, and calls `onFound` if it contains the name of a native library for Linux. Searching
+ * the raw bytes is enough, because neither the names of entries nor nested archives are compressed.
+ */
 async function* findNativeEntry(archive: Bytes, onFound: () => void): AsyncGenerator<Buffer> {
   for await (const chunk of archive) {
     for (let at = chunk.indexOf('.so'); at >= 0; at = chunk.indexOf('.so', at + 1)) {
@@ -196,7 +205,8 @@ function formatOf(path: string, start: Buffer): FileFormat {
   const [is64Bit, isBigEndian] = [start[4] === 2, start[5] === 2];
   const type = isBigEndian ? start.readUInt16BE(16) : start.readUInt16LE(16);
   if (type !== ELF.sharedObject) return type === ELF.executable ? 'program' : 'unknown';
-  // Position-independent programs are shared objects too. libc and the loader have entry points.
+  // Both libraries and position-independent programs are ELF shared objects. Programs have an entry point, but so do
+  // libc and the dynamic loader, so the file name is checked too.
   const hasEntryPoint = start.subarray(24, is64Bit ? 32 : 28).some((byte) => byte !== 0);
   return hasEntryPoint && !/\.(?:so(?:\.\d[^/]*)?|node)$/.test(path) ? 'program' : 'library';
 }

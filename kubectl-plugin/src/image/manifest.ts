@@ -4,7 +4,7 @@ import { PluginError, UsageError } from '../base/plugin-error.ts';
 import { type Bytes, parseDigest, readJson, verify } from './byte-stream.ts';
 
 const MAX_INDEX_DEPTH = 4;
-/** In an index and all that it nests. */
+/** The most entries that an image index may have, including those of nested indexes. */
 const MAX_INDEX_ENTRIES = 256;
 const CONFIG_TYPE = /\.image\.(?:config\.)?v1\+json$|^application\/octet-stream$/;
 const ARCHITECTURE_ALIASES = new Map([
@@ -29,7 +29,7 @@ type AnnotationName =
   | 'org.opencontainers.image.ref.name'
   | 'vnd.docker.reference.type';
 
-/** A manifest or an index. */
+/** The JSON of an image manifest, which has `config` and `layers`, or of an image index, which has `manifests`. */
 export interface ImageDocument {
   schemaVersion: number;
   manifests: Descriptor[];
@@ -42,13 +42,13 @@ interface ImageConfig extends Platform {
   config: Record<'Entrypoint' | 'Cmd' | 'Env', string[]> & { WorkingDir: string; Volumes: object };
 }
 
-/** Content by digest: a repository of a registry, or an OCI layout. */
+/** Reads a manifest or a blob by its digest, from a registry's repository or from an OCI layout. */
 export type ContentStore = (kind: 'manifests' | 'blobs', digest: string) => Bytes;
 
 export interface ImageBlob {
-  /** If present, `read` verifies it. */
+  /** The digest of the blob. If it is present, `read` verifies the content against it. */
   readonly digest?: string;
-  /** @param title names the blob in errors */
+  /** Streams the blob. `title` is the name of the blob in error messages. */
   readonly read: (title: string) => Bytes;
 }
 
@@ -61,14 +61,17 @@ export interface ImageManifest {
 
 /** An image for one platform. */
 export interface ImageVariant {
-  /** Such as `linux/arm/v7`. */
+  /** The platform of the image, such as `linux/arm/v7`. */
   readonly platform: string;
-  /** Of the manifest, if an index names it. */
+  /** The digest of the image's manifest, if the image was found through an index. */
   readonly digest?: string;
   readonly load: () => Promise<ImageManifest>;
 }
 
-/** The images of a manifest or an index, in OCI's or Docker's format. Attestations are left out, and nested documents that are not stored. */
+/**
+ * Lists the image for each platform in a manifest or an index, in OCI's or Docker's format. It leaves out attestations,
+ * and nested documents for which `isStored` returns false.
+ */
 export async function listVariants(
   store: ContentStore,
   top: unknown,
@@ -100,7 +103,10 @@ export async function listVariants(
   return (await list(top, 0)).filter(({ platform }) => !platform.startsWith('unknown/'));
 }
 
-/** False for signatures, attestations and other artifacts. Some tools state an image's configuration as its artifact type. */
+/**
+ * Returns whether an entry of an index is an image, rather than a signature, an attestation or another artifact. An
+ * `artifactType` alone does not rule out an image, because some tools set it to the type of the image's configuration.
+ */
 export function isImage({ artifactType, annotations }: Unchecked<Descriptor>): boolean {
   const subject =
     annotations?.['io.containerd.manifest.subject'] ?? annotations?.['vnd.docker.reference.type'];
@@ -155,7 +161,10 @@ function formatPlatform(os: string, architecture: string, variant = ''): string 
   return isDefault ? `${os}/${name}` : `${os}/${name}/${variant}`;
 }
 
-/** Parses `OS/ARCHITECTURE[/VARIANT]`, or an architecture of Linux. Throws a UsageError. */
+/**
+ * Parses a platform such as `linux/arm/v7`. A bare architecture means Linux. Throws a UsageError if the text is
+ * invalid.
+ */
 export function parsePlatform(text: string): string {
   const [, os = 'linux', architecture, variant] =
     /^(?:(\w+)\/)?(\w+)(?:\/([\w.]+))?$/.exec(text.toLowerCase()) ?? [];
@@ -163,7 +172,9 @@ export function parsePlatform(text: string): string {
   throw new UsageError(`invalid platform ${quote(text)}, expected OS/ARCHITECTURE such as linux/arm64`);
 }
 
-/** The variant for each of the platforms that has one. Throws a PluginError if none has. */
+/**
+ * Returns the image for each of the requested platforms that is available. Throws a PluginError if none is available.
+ */
 export function selectVariants(
   variants: readonly ImageVariant[],
   platforms: readonly string[],

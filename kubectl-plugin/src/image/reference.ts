@@ -6,15 +6,18 @@ const HOST = /^(?:[a-z0-9][a-z0-9.-]*|\[[0-9a-f:]+\])(?::\d{1,5})?$/i;
 const NAME = /^([a-z0-9]+(?:(?:[./]|__?|-+)[a-z0-9]+)*)(?::(\w[\w.-]{0,127}))?(?:@(\w+:[0-9a-f]+))?$/;
 
 export interface ImageReference {
-  /** A host with an optional port. */
+  /** The registry's host, with an optional port. */
   readonly registry: string;
   readonly repository: string;
   readonly tag: string;
-  /** Takes precedence over the tag. */
+  /** The digest after `@`, if the reference has one. It takes precedence over the tag. */
   readonly digest: string | undefined;
 }
 
-/** Applies the defaults of container runtimes: Docker Hub, `library/` and `latest`. Undefined if the text is invalid. */
+/**
+ * Parses an image reference with the defaults of container runtimes, so `nginx` means `docker.io/library/nginx:latest`.
+ * Returns undefined if the text is invalid.
+ */
 export function toImageReference(text: string): ImageReference | undefined {
   if (text.length > MAX_CHARACTERS) return undefined;
   const [first = '', ...rest] = text.split('/');
@@ -26,7 +29,7 @@ export function toImageReference(text: string): ImageReference | undefined {
   return { registry, repository, tag, digest };
 }
 
-/** Like {@link toImageReference}, but throws a PluginError. */
+/** Parses an image reference like {@link toImageReference}, but throws a PluginError if the text is invalid. */
 export function parseImageReference(text: string): ImageReference {
   const reference = toImageReference(text);
   if (reference !== undefined) return reference;
@@ -36,7 +39,7 @@ export function parseImageReference(text: string): ImageReference {
   );
 }
 
-/** Docker Hub has several host names. */
+/** Normalizes a registry's host to lower case, and maps the other host names of Docker Hub to `docker.io`. */
 export function toRegistryName(host: string): string {
   return host.toLowerCase().replace(/^(?:index|registry-1)\.docker\.io$/, DOCKER_HUB);
 }

@@ -21,14 +21,17 @@ export const TOKEN_USER = '<token>';
 export interface Credentials {
   readonly username: string;
   readonly secret: string;
-  /** The file, variable or helper that has them. */
+  /** The file, environment variable or credential helper that supplied the credentials, for error messages. */
   readonly source: string;
 }
 
 type LoginEntry = Record<'identitytoken' | 'auth' | 'username' | 'password', string>;
 type Repository = Pick<ImageReference, 'registry' | 'repository'>;
 
-/** Finds the login that Podman or Docker has stored, in Podman's order. Throws a PluginError. */
+/**
+ * Finds the credentials that Podman or Docker has stored for a repository, searching the files in Podman's order.
+ * Throws a PluginError if a file is invalid or a credential helper fails.
+ */
 export async function findCredentials(
   wanted: Repository,
   environment: NodeJS.ProcessEnv,
@@ -68,7 +71,10 @@ async function* readConfigurations(
   }
 }
 
-/** A key is a URL, a host, or a host with the start of a repository. The most specific one counts. */
+/**
+ * Returns the most specific entry of `auths` or `credHelpers` that covers a repository. A key can be a URL, a host, or
+ * a host followed by the start of a repository name.
+ */
 function entryFor(entries: unknown, { registry, repository }: Repository): unknown {
   const toScope = (key: string) =>
     key.replace(/^https?:\/\/([^/]*).*/, '$1').replace(/^[^/]*/, toRegistryName);
@@ -103,7 +109,7 @@ function askHelper(helper: string, registry: string, env: NodeJS.ProcessEnv): Cr
   }
   if (status !== 0) {
     if (stdout.includes('credentials not found')) return undefined;
-    // Helpers report errors on standard output.
+    // Credential helpers may report errors on standard output. Do not quote that output if it may contain a secret.
     const reason = stderr.trim() || (stdout.includes('Secret') ? '' : stdout.trim());
     throw new PluginError(`the credential helper ${quote(source)} exited with ${status}: ${reason}`);
   }

@@ -1,4 +1,5 @@
-// HTTP for registries: TLS as Docker and Podman configure it, proxies, redirects and retries.
+// Sends HTTP requests to image registries. It handles proxies, redirects and retries, and uses the certificates that
+// are configured for Docker and Podman.
 import { globSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { join } from 'node:path';
@@ -24,40 +25,45 @@ const NOT_TLS = /WRONG_VERSION_NUMBER|PACKET_LENGTH_TOO_LONG|EPROTO/;
 export interface RegistryRequest {
   readonly accept?: string;
   readonly range?: string | undefined;
-  /** The value of `Authorization` by origin. A redirect can lead to another one. */
+  /** The `Authorization` header for each origin, so that a redirect to another origin does not get the wrong one. */
   readonly authorizations?: ReadonlyMap<string, string | undefined>;
-  /** The default is GET. */
+  /** The HTTP method, which is GET by default. */
   readonly method?: 'GET' | 'POST' | 'DELETE';
-  /** Makes the request a POST, which follows no redirect. */
+  /** A form to send as the body. The request is then a POST, and follows no redirect. */
   readonly form?: URLSearchParams;
 }
 
 export interface RegistryResponse extends Dispatcher.ResponseData {
-  /** After redirects. */
+  /** The URL that gave this response, after all redirects. */
   readonly url: URL;
 }
 
-/** HTTP to a registry, its token service and its storage. */
+/** An HTTP client for one registry, its token service, and the storage to which it redirects. */
 export interface RegistryTransport {
-  /** Follows redirects and retries transient failures. Throws a PluginError if there is no response. */
+  /**
+   * Sends a request, follows redirects and retries transient failures. Throws a PluginError if there is no response.
+   */
   send(url: URL, options: RegistryRequest): Promise<RegistryResponse>;
   close(): Promise<void>;
 }
 
-/** The server answered a TLS handshake with something else. */
+/** Thrown if a server does not answer the TLS handshake with TLS, for example because it serves plain HTTP. */
 export class NotTlsError extends PluginError {}
 
-/** No known authority has signed the server's certificate. */
+/** Thrown if a server's certificate is not trusted, for example because no known authority has signed it. */
 export class UntrustedError extends PluginError {}
 
-/** @param authorityFiles CA certificates to trust besides those of the system, Docker and Podman */
+/**
+ * Creates the HTTP client for a registry.
+ * @param authorityFiles files with CA certificates to trust besides those of the system, Docker and Podman
+ */
 export async function createRegistryTransport(
   registry: string,
   authorityFiles: readonly string[],
   environment: NodeJS.ProcessEnv,
 ): Promise<RegistryTransport> {
   const tls = await readTlsOptions(registry, authorityFiles, environment);
-  /** By the URL of the proxy. */
+  /** The connection pool for each proxy URL. The key is undefined for direct connections. */
   const dispatchers = new Map<string | undefined, Dispatcher>();
 
   function dispatcherFor(url: URL): Dispatcher {
@@ -131,7 +137,10 @@ async function sendWithRetries(
   }
 }
 
-/** In a `certs.d/REGISTRY` directory, `*.crt` are authorities, and `*.cert` with `*.key` is a client certificate. */
+/**
+ * Reads the CA certificates and the client certificate for a registry from the `certs.d/REGISTRY` directories of Docker
+ * and Podman. There, `.crt` files are authorities, and a `.cert` file with its `.key` is a client certificate.
+ */
 async function readTlsOptions(
   registry: string,
   authorityFiles: readonly string[],

@@ -1,4 +1,5 @@
-// The client of the OCI distribution protocol: manifests and blobs of one repository, with login by challenge.
+// Downloads the manifests and blobs of an image from a registry by the OCI distribution protocol. It logs in when the
+// registry answers with 401.
 import { setTimeout as delay } from 'node:timers/promises';
 import { describeError } from '@runtime-enforcer/api/base/errors';
 import { quote } from '@runtime-enforcer/api/schema/field-error';
@@ -24,23 +25,26 @@ const MANIFEST_TYPES = [
 ].join(', ');
 const LOOPBACK = /^(?:localhost|127(?:\.\d+){3}|\[::1\])$/;
 const REPOSITORY_PATH = /^\/v2\/(.+)\/(?:manifests|blobs)\/[^/]+$/;
-/** For one request. */
+/** The most hosts that may ask for a login during one request and its redirects. */
 const MAX_CHALLENGES = 5;
-/** For one blob. */
+/** How often the interrupted download of one blob is resumed. */
 const MAX_RESUMES = 10;
 const RESUME_DELAY_MS = 250;
 
 export interface RegistryOptions {
   readonly authorityFiles: readonly string[];
-  /** Registries that are read without TLS. */
+  /** The registries that are contacted over plain HTTP instead of HTTPS. */
   readonly plainHttp: readonly string[];
   readonly environment: NodeJS.ProcessEnv;
 }
 
-/** The registry or its token service answered with 401 or 403. */
+/** Thrown if the registry or its token service answers with 401 or 403. */
 export class LoginError extends PluginError {}
 
-/** Reads an image from a registry by the OCI distribution protocol, and passes its variants to `use`. */
+/**
+ * Looks up an image in a registry, and calls `use` with its variant for each platform. The connections are closed when
+ * `use` has finished, so layers must be read before then.
+ */
 export async function withRegistryImage<Result>(
   reference: ImageReference,
   options: RegistryOptions,
@@ -61,7 +65,7 @@ export async function withRegistryImage<Result>(
   }
 }
 
-/** A repository of the registry, or of a host to which it redirects. */
+/** The repository and the credentials for logging in to one host: the registry, or a host to which it redirects. */
 interface Account {
   readonly registry: string;
   readonly repository: string;
@@ -75,10 +79,12 @@ class RepositoryClient {
   readonly #reference: ImageReference;
   readonly #transport: RegistryTransport;
   readonly #options: RegistryOptions;
-  /** Its protocol changes to HTTP if a registry on this machine has no TLS. */
+  /**
+   * The repository's base URL. Its protocol is changed to HTTP if a registry on this machine turns out to have no TLS.
+   */
   readonly #base: URL;
   readonly #accountsByOrigin = new Map<string, Account>();
-  /** The value of the header `Authorization`. */
+  /** The `Authorization` header for each origin that has asked for a login. */
   readonly #authorizationsByOrigin = new Map<string, string | undefined>();
 
   constructor(reference: ImageReference, transport: RegistryTransport, options: RegistryOptions) {
@@ -90,7 +96,7 @@ class RepositoryClient {
     this.#base = new URL(`${protocol}://${toApiHost(registry)}/v2/${repository}/`);
   }
 
-  /** @param name a digest, or the tag of a manifest */
+  /** Streams a manifest or a blob. `name` is a digest, or the tag of a manifest. */
   async *download(kind: ContentKind, name: string): Bytes {
     const isDigest = name.includes(':');
     const wanted = isDigest ? `${kind.slice(0, -1)} ${name}` : `tag ${quote(name)}`;
@@ -109,14 +115,17 @@ class RepositoryClient {
         return;
       } catch (cause) {
         const message = `the download of ${wanted} is truncated (${describeError(cause)})`;
-        // A tag can name another manifest by now, so only a digest is resumed.
+        // Resume only a download by digest. A tag may point to another manifest by now, which would mix two files.
         if (!isDigest || resumes === MAX_RESUMES) throw new PluginError(message, 'try again', { cause });
       }
       await delay(RESUME_DELAY_MS);
     }
   }
 
-  /** A token can expire between two layers, so any request may be challenged, once by each host. */
+  /**
+   * Sends a GET request, and logs in if a host answers with 401. That can happen on any request, because a token can
+   * expire between two layers. A second 401 from the same host is an error.
+   */
   async #get(path: string, wanted: string, range: string | undefined): Promise<RegistryResponse> {
     const answered = new Set<string>();
     for (;;) {
@@ -153,7 +162,10 @@ class RepositoryClient {
     this.#authorizationsByOrigin.set(url.origin, authorization);
   }
 
-  /** A host gets only its own login, and without TLS only if the user allows that. */
+  /**
+   * Finds the credentials for a host that asks for a login. A host reached by a redirect gets only the credentials
+   * stored for that host. Over plain HTTP it gets none, unless it is this machine or is listed in `--plain-http`.
+   */
   async #findAccount({ origin, host, hostname, pathname, protocol }: URL): Promise<Account> {
     const { registry, repository } = this.#reference;
     const { plainHttp, environment } = this.#options;
@@ -167,7 +179,9 @@ class RepositoryClient {
     return { ...moved, credentials: isTrusted ? await findCredentials(moved, environment) : undefined };
   }
 
-  /** For an error message. It has no credentials if the host has not asked for a login. */
+  /**
+   * Returns the account for a host, to describe it in an error. It has no credentials if the host never asked for any.
+   */
   #knownAccount({ origin, host }: URL): Account {
     const { registry, repository } = this.#reference;
     return (
@@ -179,13 +193,19 @@ class RepositoryClient {
   }
 }
 
-/** The offset of a response's first byte. A server may ignore the range, and the digest reveals a wrong offset. */
+/**
+ * Returns the offset in the blob at which a response starts. It is 0 if the server ignored the requested range. If the
+ * server states a wrong offset, the check of the digest fails later.
+ */
 function startOf({ statusCode, headers }: RegistryResponse, requested: number): number {
   if (statusCode !== 206) return 0;
   return Number(/\d+/.exec(String(headers['content-range']))?.[0] ?? requested);
 }
 
-/** Answers the `WWW-Authenticate` headers of `url` with the value for `Authorization`. */
+/**
+ * Returns the `Authorization` header that answers the `WWW-Authenticate` headers from `url`. For a bearer challenge, it
+ * first requests a token from the registry's token service.
+ */
 export async function authorize(
   transport: RegistryTransport,
   url: URL,
@@ -266,7 +286,10 @@ async function toError(
   );
 }
 
-/** The challenges of `WWW-Authenticate` headers (RFC 9110, section 11.6.1). Schemes and names are in lower case. */
+/**
+ * Parses `WWW-Authenticate` headers (RFC 9110, section 11.6.1) into the parameters of each scheme. The names of schemes
+ * and parameters are converted to lower case.
+ */
 function parseChallenges(
   headers: string | readonly string[] = [],
 ): ReadonlyMap<string, ReadonlyMap<string, string>> {

@@ -8,9 +8,12 @@ import { PluginError } from '../base/plugin-error.ts';
 
 const MAX_GIB = 64;
 
-/** Keeps data out of memory. The file has no name, so nothing remains however the process ends. */
+/**
+ * A temporary file that keeps data out of memory. It is unlinked at once, so nothing remains even if the process
+ * crashes.
+ */
 export interface ScratchFile {
-  /** Returns the offset of the bytes. Throws a PluginError if the file or the disk is full. */
+  /** Appends bytes and returns their offset. Throws a PluginError if the size limit is reached or the disk is full. */
   append(bytes: Buffer): number;
   read(offset: number, length: number): Buffer;
   close(): void;

@@ -3,7 +3,7 @@ import { buffer } from 'node:stream/consumers';
 import type { Bytes } from './byte-stream.ts';
 
 const BLOCK_BYTES = 512;
-/** Of long names, PAX records and the map of a sparse file. */
+/** The size limit for a member's metadata: a long name, PAX records, or the map of a sparse file. */
 const MAX_METADATA_BYTES = 1024 * 1024;
 const TYPES: Readonly<Record<string, TarHeader['type']>> = {
   '\0': 'file',
@@ -14,7 +14,7 @@ const TYPES: Readonly<Record<string, TarHeader['type']>> = {
   7: 'file',
   S: 'file',
 };
-/** Links, devices, directories and pipes have no content, whatever size they state. */
+/** Matches the type flags of links, devices, directories and pipes. They have no content, whatever size they state. */
 const WITHOUT_CONTENT = /[1-6]/;
 
 export interface TarHeader {
@@ -27,18 +27,20 @@ export interface TarHeader {
 
 export interface TarMember {
   readonly header: TarHeader;
-  /** Of the content, in the archive. */
+  /** The byte offset in the archive at which the member's content starts. */
   readonly offset: number;
-  /** Readable until the next member. That of a sparse file ends at its first hole. */
+  /**
+   * The member's content, which can be read only until the next member is requested. A sparse file ends at its first
+   * hole.
+   */
   readonly content: Bytes;
 }
 
 type Input = ReturnType<typeof createInput>;
 
 /**
- * Reads the forms that Go's archive/tar reads for container runtimes: V7, ustar, PAX and GNU. tar-stream refuses or
- * misreads several of them. Reads `bytes` to their end.
- *
+ * Yields the members of a tar archive, and reads `bytes` to their end. It supports the formats that container runtimes
+ * accept through Go's archive/tar: V7, ustar, PAX and GNU. The package tar-stream refuses or misreads several of them.
  * @throws Error if the archive is truncated or invalid
  */
 export async function* readTar(bytes: Bytes): AsyncGenerator<TarMember> {
@@ -74,7 +76,10 @@ export async function* readTar(bytes: Bytes): AsyncGenerator<TarMember> {
   }
 }
 
-/** Undefined at the end. The last member needs no padding, and the archive no closing blocks. */
+/**
+ * Reads the next header block and verifies its checksum. Returns undefined at the end of the archive, even if the last
+ * member's padding or the closing zero blocks are missing.
+ */
 async function readHeader(input: Input): Promise<Buffer | undefined> {
   await input.skipTo(Math.ceil(input.offset / BLOCK_BYTES) * BLOCK_BYTES);
   if (await input.isAtEnd()) return undefined;
@@ -110,7 +115,10 @@ function toHeader(block: Buffer, flag: string, records: ReadonlyMap<string, stri
   };
 }
 
-/** The size of a sparse file, and how much of it precedes the first hole. Undefined for any other member. */
+/**
+ * Returns the real size of a sparse file, and the number of bytes before its first hole. Returns undefined if the
+ * member is not a sparse file.
+ */
 async function readSparseStart(
   input: Input,
   block: Buffer,
@@ -135,7 +143,10 @@ async function readSparseStart(
   };
 }
 
-/** Format 1.0 starts the content with lines: the number of regions, then the offset and the length of each. */
+/**
+ * Reads the map that precedes the content of a sparse file in GNU format 1.0. Its lines are the number of regions, and
+ * then the offset and length of each. Returns only the offsets and lengths in the first block.
+ */
 async function readSparseMap(input: Input): Promise<readonly string[]> {
   const first = (await input.read(BLOCK_BYTES)).toString('latin1').split('\n').slice(0, -1);
   let missing = 2 * parseDecimal(first[0]) + 1 - first.length;
@@ -146,7 +157,10 @@ async function readSparseMap(input: Input): Promise<readonly string[]> {
   return first.slice(1);
 }
 
-/** Each record is `LENGTH KEY=VALUE\n`. Of a sparse file's repeated keys, the first counts. */
+/**
+ * Parses the records of a PAX header, each of the form `LENGTH KEY=VALUE\n`, and keeps the keys that this reader uses.
+ * If a key of a sparse file is repeated, its first value is kept.
+ */
 function parsePaxRecords(data: Buffer): ReadonlyMap<string, string> {
   const records = new Map<string, string>();
   for (let at = 0; at < data.length;) {
@@ -168,7 +182,7 @@ function textIn(block: Buffer, start: number, length: number): string {
   return field.toString('utf8', 0, field.includes(0) ? field.indexOf(0) : length);
 }
 
-/** Octal digits, or big-endian bytes after a set top bit. */
+/** Reads a numeric field of a tar header. The field holds octal digits, or the byte 0x80 and a big-endian number. */
 function numberIn(block: Buffer, start: number, length: number): number {
   if (block[start] === 0x80)
     return block.subarray(start + 1, start + length).reduce((sum, byte) => sum * 256 + byte, 0);
@@ -215,7 +229,7 @@ function createInput(source: AsyncIterator<Buffer>) {
         yield take(end);
       }
     },
-    /** Returns false if the input ends first. */
+    /** Discards the input up to the offset `end`. Returns false if the input ends before that. */
     async skipTo(end: number): Promise<boolean> {
       while (input.offset < end && !(await input.isAtEnd())) take(end);
       return input.offset >= end;

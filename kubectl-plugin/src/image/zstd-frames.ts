@@ -5,23 +5,25 @@ const SINGLE_SEGMENT_FLAG = 0x20;
 const CHECKSUM_FLAG = 0x04;
 const RUN_LENGTH_BLOCK = 1;
 
-/** A little-endian number to read, bytes to pass over, or the end of a frame. */
+/**
+ * The next part of a zstd stream and its length: a little-endian number to read, bytes to skip, or the end of a frame.
+ */
 type Field = readonly [kind: 'number' | 'content' | 'end', bytes: number];
 
 /**
- * Ends a chunk wherever a frame ends. Node's decoder stops at the end of a frame within a chunk, and the layers that
- * Podman writes as `zstd:chunked` have a frame for each file.
+ * Splits the chunks of a zstd stream so that each frame ends at the end of a chunk. Node's decoder stops if a frame
+ * ends inside a chunk, and the layers that Podman writes as `zstd:chunked` have a frame for each file.
  */
 export async function* splitZstdFrames(bytes: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
   const fields = frameFields();
   let [kind, length] = fields.next().value;
-  // A field can span chunks.
+  // A field can span several chunks, so its progress and its partial value are kept outside the loop.
   let readBytes = 0;
   let value = 0;
   for await (const chunk of bytes) {
     let start = 0;
     let at = 0;
-    // An empty field, such as the end of a frame, needs no further byte.
+    // Continue at the end of the chunk if the field needs no more bytes, as is the case for the end of a frame.
     while (at < chunk.length || readBytes === length) {
       const count = Math.min(length - readBytes, chunk.length - at);
       if (kind === 'number') value += chunk.readUIntLE(at, count) * 256 ** readBytes;
@@ -40,7 +42,10 @@ export async function* splitZstdFrames(bytes: AsyncIterable<Buffer>): AsyncGener
   }
 }
 
-/** The layout of RFC 8878, section 3.1. Each `yield` of a number receives its value. */
+/**
+ * Yields the fields of a zstd stream in order (RFC 8878, section 3.1). After a number, the caller passes its value
+ * back.
+ */
 function* frameFields(): Generator<Field, never, number> {
   for (;;) {
     const magic = yield ['number', 4];
@@ -69,7 +74,9 @@ function* dataFrameFields(): Generator<Field, void, number> {
   if ((descriptor & CHECKSUM_FLAG) !== 0) yield ['content', 4];
 }
 
-/** The size of the header's optional fields: window descriptor, dictionary ID and content size. */
+/**
+ * Returns the size of a frame header's optional fields: the window descriptor, the dictionary ID and the content size.
+ */
 function headerBytesAfter(descriptor: number): number {
   const isSingleSegment = (descriptor & SINGLE_SEGMENT_FLAG) !== 0;
   const windowBytes = isSingleSegment ? 0 : 1;

@@ -12,7 +12,10 @@ import { OLD_GROUP } from './old-group.ts';
 
 const DONE = { create: 'Created', merge: 'Merged', relabel: 'Relabeled' } as const;
 
-/** `migrate`: copies the objects of the old API group and relabels their workloads. Deletes no object. */
+/**
+ * The command `migrate`, which copies policies and proposals from the old API group, and changes the policy label of
+ * their workloads. It deletes no object.
+ */
 export const migrate = createWriteCommand(ROLLING, async ({ connect }, _operands, options) => {
   const connection = await connect();
   const namespace = options.flag('all-namespaces') ? undefined : connection.namespace;
@@ -24,7 +27,7 @@ export const migrate = createWriteCommand(ROLLING, async ({ connect }, _operands
   async function write(change: Migration): Promise<void> {
     const { action, object, policy } = change;
     try {
-      // The containers of a pod whose policy is missing do not start.
+      // Do not relabel a workload whose policy could not be created, because its new pods would not start.
       if (policy !== undefined && failedPolicies.has(policyKey(object, policy)))
         throw new PluginError(
           `its policy ${quote(policy)} could not be created, and its pods would not start without that policy`,

@@ -30,25 +30,25 @@ import {
   withOldPaths,
 } from './old-group.ts';
 
-/** Each object has its `kind`. */
+/** The policies, proposals, workloads and pods that a migration is planned from. Each object has its `kind` set. */
 type MigrationFacts = Awaited<ReturnType<typeof readFacts>>;
 
 export interface Migration {
   readonly action: 'create' | 'merge' | 'relabel';
   readonly object: KubeObject;
-  /** The rest of the sentence that starts with the action. */
+  /** The description of the change. Messages put a verb before it, as in "Would create" or "Created". */
   readonly text: string;
-  /** The policy that must exist first. */
+  /** The name of the policy that must exist before this change is made. It is set when a workload is relabelled. */
   readonly policy?: string;
   readonly write: (connection: Connection) => Promise<unknown>;
 }
 
-/** A change, or an object that the user has to migrate. */
+/** One step of a migration: a change to make, or an object that is skipped and that the user must migrate by hand. */
 type MigrationStep =
   | Migration
   | { readonly action: 'skip'; readonly object: KubeObject; readonly reason: string };
 
-/** Reads one namespace, or all if it is undefined. */
+/** Lists the objects that a migration needs, in one namespace or, if `namespace` is undefined, in all namespaces. */
 export async function readFacts(client: ApiClient, namespace: string | undefined) {
   const list = async (resource: Resource, selector?: string) =>
     await listObjects(client, resource, namespace, selector);
@@ -65,7 +65,7 @@ export async function readFacts(client: ApiClient, namespace: string | undefined
     list(POLICIES),
     list(PROPOSALS),
     list(PODS, `${OLD_POLICY_LABEL},!${POLICY_LABEL}`),
-    // The items of a built-in list have no kind.
+    // The API server omits `kind` from the items of a built-in list, so add it.
     ...WORKLOADS.map(async (resource) =>
       (await list(resource)).map((object) => ({ resource, object: { ...object, kind: resource.kind } })),
     ),
@@ -74,7 +74,9 @@ export async function readFacts(client: ApiClient, namespace: string | undefined
   return { oldPolicies, oldProposals, policies, proposals, pods, workloads: workloads.flat() };
 }
 
-/** Returns the steps in the order in which they must run. Objects that are already migrated have none. */
+/**
+ * Returns the steps of a migration in the order in which they must run. Objects that are already migrated get no step.
+ */
 export function planMigration(facts: MigrationFacts): readonly MigrationStep[] {
   const policies = new Map(facts.policies.map((object) => [objectKey(object), object]));
   const proposals = new Map(facts.proposals.map((object) => [objectKey(object), object]));
@@ -85,7 +87,7 @@ export function planMigration(facts: MigrationFacts): readonly MigrationStep[] {
     else usable.add(objectKey(object));
   }
   const proposalSteps = facts.oldProposals
-    // A policy with the name of a proposal has replaced it.
+    // Skip a proposal if a policy has the same name, because that policy has replaced the proposal.
     .filter((old) => !usable.has(objectKey(old)))
     .flatMap((old) => planProposal(old, proposals.get(objectKey(old))) ?? []);
   const workloadSteps = facts.workloads.flatMap(
@@ -94,7 +96,7 @@ export function planMigration(facts: MigrationFacts): readonly MigrationStep[] {
   return [...policySteps, ...proposalSteps, ...workloadSteps, ...planPods(facts, workloadSteps)];
 }
 
-/** The {@link objectKey} of a policy in the namespace of a workload. */
+/** Returns the {@link objectKey} of the policy `policy` in the namespace of the given workload. */
 export function policyKey({ metadata }: KubeObject, policy: string): string {
   return objectKey({ metadata: { ...metadata, name: policy } });
 }
@@ -136,7 +138,7 @@ function planWorkload(
   if (policy === undefined || hasEnded(object)) return undefined;
   const owner = controllerOf(object);
   if (owner !== undefined) {
-    // Their owners replace these, and keep the previous ones as history.
+    // Skip an owned ReplicaSet or Job silently. Its owner replaces it after relabelling, and keeps it only as history.
     if (resource.kind === 'ReplicaSet' || resource.kind === 'Job') return undefined;
     return skip(
       object,
@@ -158,7 +160,7 @@ function planWorkload(
   return { action: 'relabel', object, text, policy, write };
 }
 
-/** Reports the pods that no other step accounts for. */
+/** Returns a warning step for each unfinished pod with the old policy label whose workload has no step of its own. */
 function planPods(
   { pods, workloads }: MigrationFacts,
   workloadSteps: readonly MigrationStep[],

@@ -22,7 +22,10 @@ import { templateOf, type WorkloadResource } from '../cluster/workloads.ts';
 export const OLD_GROUP = 'security.rancher.io';
 export const OLD_POLICY_LABEL = `${OLD_GROUP}/policy`;
 
-/** Up to 0.7, `true` asked for a promotion, and `promoted-from` had a prefix of its own. */
+/**
+ * The label that requested a promotion up to Rancher's version 0.7, with the value `true`. In those versions, the label
+ * `promoted-from` also had the extra prefix `workloadpolicy.`, which `OLD_PREFIX` accepts.
+ */
 const READY_LABEL = `${OLD_GROUP}/policy-ready`;
 const OLD_PREFIX = /^(workloadpolicy\.)?security\.rancher\.io\//;
 const LAST_APPLIED = 'kubectl.kubernetes.io/last-applied-configuration';
@@ -44,18 +47,18 @@ export function toCurrentGroup(old: Stored): KubeObject {
       name,
       namespace,
       labels: { ...promotion, ...Object.fromEntries(renamed(labels)) },
-      // Violation ids start again in the new status, so an old acknowledgement would hide another violation.
+      // Drop acknowledgements. Violation IDs restart in the new status, so an old one would hide another violation.
       annotations: Object.fromEntries(
         renamed(annotations).filter(
           ([key]) => key !== LAST_APPLIED && !key.startsWith(ACKNOWLEDGE_ANNOTATION_PREFIX),
         ),
       ),
       ownerReferences: (old.metadata.ownerReferences ?? [])
-        // The copy must survive the deletion of the old objects.
+        // Drop owners of the old API group, or deleting them would make Kubernetes delete the copy too.
         .filter((owner) => !owner.apiVersion.startsWith(`${OLD_GROUP}/`))
         .map((owner) => ({ ...owner, blockOwnerDeletion: false })),
     },
-    // Early proposals have a selector, which nothing reads.
+    // Proposals of early versions have a `selector`. Drop it, because nothing reads it.
     spec: Object.fromEntries(spec.filter(([field]) => field !== 'selector')),
   };
 }
@@ -64,7 +67,7 @@ function renamed(values: Readonly<Record<string, string>>): (readonly [string, s
   return Object.entries(values).map(([key, value]) => [key.replace(OLD_PREFIX, `${GROUP}/`), value]);
 }
 
-/** Adds the paths of an old proposal to a current one. Returns undefined if it has them all. */
+/** Returns the current proposal with the paths of an old proposal added, or undefined if it already has all of them. */
 export function withOldPaths(current: KubeObject, old: KubeObject): KubeObject | undefined {
   const rulesOf = (object: KubeObject) =>
     Object.entries(uncheckedPolicy(object).spec?.rulesByContainer ?? {});
@@ -84,13 +87,18 @@ export function withOldPaths(current: KubeObject, old: KubeObject): KubeObject |
   return isChanged ? withSpec(current, { rulesByContainer: Object.fromEntries(rules) }) : undefined;
 }
 
-/** The policy that a pod template names by the old label, unless it also has the current one. */
+/**
+ * Returns the policy that a workload's pod template names in the old label, or undefined if it has the current label.
+ */
 export function oldTemplatePolicy(workload: KubeObject, resource: WorkloadResource): string | undefined {
   const labels = labelsOf(templateOf(workload, resource));
   return labels.has(POLICY_LABEL) ? undefined : labels.get(OLD_POLICY_LABEL);
 }
 
-/** Replaces the old label of a pod template. It stays if the selector, which is immutable, depends on it. */
+/**
+ * Returns a copy of a workload whose pod template has the current policy label instead of the old one. The old label is
+ * kept as well if the workload's selector uses it, because a selector cannot be changed.
+ */
 export function withCurrentLabel(workload: Workload, resource: WorkloadResource, policy: string): KubeObject {
   const selector = (workload.spec?.jobTemplate ?? workload).spec?.selector;
   const isSelected =

@@ -43,7 +43,10 @@ import { listNeighbours } from '../views/protection-facts.ts';
 
 const DEFAULTS = { ...PROTECTING, timeout: '2m' };
 
-/** `unprotect-namespace NAMESPACE`: ends every default, and deletes the policy of `protect-namespace`. */
+/**
+ * The command `unprotect-namespace NAMESPACE`. It stops every policy from being the namespace's default, and deletes
+ * the policy that `protect-namespace` created.
+ */
 export const unprotectNamespace = createWriteCommand(
   { ...DEFAULTS, waits: false },
   async ({ connect }, operands) => {
@@ -52,7 +55,10 @@ export const unprotectNamespace = createWriteCommand(
   },
 );
 
-/** `protect-namespace NAMESPACE`: creates or updates the default policy that allows only the files of the images. */
+/**
+ * The command `protect-namespace NAMESPACE`. It creates or updates a default policy for the namespace, which allows the
+ * files of each image and the files on volumes that can hold scripts.
+ */
 export const protectNamespace = createWriteCommand(DEFAULTS, async (context, [operand = ''], options) => {
   const namespace = namespaceName(operand);
   const mode = modeOf(options);
@@ -117,7 +123,10 @@ export const protectNamespace = createWriteCommand(DEFAULTS, async (context, [op
   return { notes, steps, next };
 });
 
-/** Throws a PluginError if another policy is the default, or has the name for another purpose. */
+/**
+ * Returns the policy that `protect-namespace` created earlier, if there is one. Throws a PluginError if another policy
+ * is the namespace's default, or if a policy of that name exists with another purpose.
+ */
 function findOwnPolicy({ objects, policies }: NamespaceState): KubeObject | undefined {
   const current = findNamespaceDefault(policies)?.metadata;
   if (current !== undefined && current.name !== NAMESPACE_POLICY) {
@@ -142,7 +151,10 @@ function findOwnPolicy({ objects, policies }: NamespaceState): KubeObject | unde
   );
 }
 
-/** The workloads whose own policy replaces the default with less. */
+/**
+ * Returns warnings for the workloads that name a policy of their own which is weaker than the namespace's default
+ * policy. The default does not apply to those workloads.
+ */
 function weakerWorkloads(target: PreviewTarget): readonly string[] {
   return listPreviewed(target).flatMap(({ title, workload, pods, policies }) => {
     const names = new Set(pods.map((pod) => labelsOf(pod).get(POLICY_LABEL)));

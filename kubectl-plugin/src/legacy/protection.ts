@@ -11,7 +11,7 @@ import { fetchProtectionFacts } from '../views/protection-facts.ts';
 import { toWorkloadObject } from '../views/workload-pods.ts';
 import { isReadable } from '@runtime-enforcer/api/resources/policy-outline';
 
-/** One workload under one policy. */
+/** One line in the output of `policy show protection`. A workload with several policies has one line for each. */
 interface WorkloadRow {
   readonly workload: string;
   readonly kind: string;
@@ -30,19 +30,20 @@ const COLUMNS: readonly Column<WorkloadRow>[] = [
   { title: 'STATUS', cell: ({ status }) => status },
 ];
 
-/** `policy show protection`: lists workloads with their policies. */
+/** The command `policy show protection`, which lists workloads with their policies. */
 export const showProtection: RunCommand = async ({ terminal, connect }, _operands, options) => {
   const format = parseOutputFormat(options.text('output'), ['table', 'json', 'yaml', 'jsonpath']);
   const connection = await connect();
   const namespace = options.flag('all-namespaces') ? undefined : connection.namespace;
   const facts = await fetchProtectionFacts(connection, namespace, terminal.note);
   const rows = new Map<string, WorkloadRow>();
-  // A CronJob has no pod between its runs.
+  // A CronJob has no pod between its runs, so use its pod template to list it anyway.
   const cronJobs = (await listObjects(connection.client, CRON_JOBS, namespace).catch(ignoreForbidden)) ?? [];
   const templates = cronJobs.map((each) => toWorkloadObject(each, CRON_JOBS).template);
   const scheduled = podProtections({ ...facts, pods: templates });
   for (const row of [...podProtections(facts), ...scheduled].flatMap(rowsOf)) {
-    // During a rollout a workload has pods of two policies, and two workloads of different kinds may share a name.
+    // The name alone is not a unique key: during a rollout a workload can have pods of two policies, and workloads of
+    // different kinds can share a name.
     const key = JSON.stringify([row.workload, row.kind, row.policy, row.mode]);
     if (!rows.has(key)) rows.set(key, row);
   }

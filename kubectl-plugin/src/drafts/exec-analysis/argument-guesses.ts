@@ -9,7 +9,7 @@ const MAX_CONFIGURATION_FILES = 256;
 const COMMAND_SETTING = /^[\s-]*(?:command|cmd|exec\w*|run)\s*[=:]/i;
 const INCLUDE_SETTING = /^\s*(?:include\w*|files)\b/i;
 
-/** For each tree, the programs in directories named `bin` by their names. */
+/** Returns the paths of the programs in all `bin` and `.bin` directories of a file tree, grouped by file name. */
 const binariesOf = memoize((root: Directory) => {
   const programs = walk(root)
     .filter(([path, node]) => /\/\.?bin\/[^/]+$/.test(path) && (node.kind === 'symlink' || isStartable(node)))
@@ -17,21 +17,30 @@ const binariesOf = memoize((root: Directory) => {
   return Map.groupBy(programs, (path) => basename(path));
 }, new WeakMap());
 
-/** Mounted files often have an execute bit although they are data. */
+/**
+ * Returns whether a file is an executable binary or script. The execute bit alone is not enough, because mounted data
+ * files often have it too.
+ */
 function isStartable(node: FileNode | undefined): boolean {
   return (
     node?.kind === 'file' && node.hasExecuteBit && (node.format === 'program' || node.format === 'script')
   );
 }
 
-/** The program of the image that a word names. A volume of unknown content does not count. */
+/**
+ * Finds the program that an argument names, by path or through `PATH`. Options, which start with `-`, and paths on a
+ * volume of unknown content never match.
+ */
 export function findNamedProgram(scope: Scope, word: string): FoundFile | undefined {
   return /^[^-]/.test(word)
     ? searchPath(scope, word, isStartable).find(({ node }) => isStartable(node))
     : undefined;
 }
 
-/** The programs that the arguments of an unknown program name. It may be a tracer, a secret loader or `bundle exec`. */
+/**
+ * Guesses which programs an unknown program starts, by looking for program names in its arguments. The unknown program
+ * may be a wrapper, such as a tracer, a loader of secrets or `bundle exec`.
+ */
 export function guessFromArguments(invocation: Invocation): readonly Effect[] {
   const { args, name } = invocation;
   const effects: Effect[] = [];
@@ -45,7 +54,7 @@ export function guessFromArguments(invocation: Invocation): readonly Effect[] {
     const found = findNamedProgram(invocation, first);
     if (found === undefined) {
       const followsVerb = /^(?:exec|run)$/.test(args[index - 1] ?? '');
-      // Tools such as `poetry run` and `bundle exec` add a directory of their own to `PATH`.
+      // Tools such as `poetry run` and `bundle exec` add their own directory to `PATH`, so look in every `bin`.
       for (const path of followsVerb ? (binariesOf(invocation.root).get(argument) ?? []) : [])
         effects.push({ words: [path, ...rest], certainty: 'guess' });
       continue;
@@ -57,19 +66,25 @@ export function guessFromArguments(invocation: Invocation): readonly Effect[] {
       if (isPath) effects.push({ words: [first], certainty: 'guess' });
     } else if (isPath || !(SUBCOMMANDS.has(first) || (isValue && isUser(invocation, first)))) {
       effects.push({ words: [first, ...rest], certainty: 'guess' });
-      // The remaining arguments are that program's, unless it is only the value of an option.
+      // The remaining arguments belong to the program that was just found, so stop. If its path was only the value of
+      // an option, a later argument may still name the real command.
       if (!isValue || !isPath) break;
     }
   }
   return effects;
 }
 
-/** As in `psql -U postgres`. */
+/**
+ * Returns whether `/etc/passwd` has a user of this name. In `psql -U postgres`, `postgres` is a user, not a program.
+ */
 function isUser(scope: Scope, name: string): boolean {
   return readFiles(scope, '/etc/passwd').some(({ text }) => `\n${text}`.includes(`\n${name}:`));
 }
 
-/** The programs that configuration files name, and the files that these include. */
+/**
+ * Guesses which programs are started from configuration files, by looking for lines that name a program, such as
+ * `command=/usr/bin/worker`. It also reads the files that these configuration files include.
+ */
 export function guessFromConfiguration(scope: Scope, paths: readonly string[]): readonly Launch[] {
   const pending = new Set(paths);
   const launches: Launch[] = [];

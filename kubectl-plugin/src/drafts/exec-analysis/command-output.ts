@@ -3,7 +3,10 @@ import { walk } from '../../image/file-tree.ts';
 import { expandGlob, isMatch, locate, type Scope, searchPath } from './file-search.ts';
 import { UNKNOWN, valueOf } from './values.ts';
 
-/** The possible outputs of the commands with which scripts compute paths. That of any other command is unknown. */
+/**
+ * Predicts the possible outputs of a command with which scripts compute paths, such as `dirname` or `which`. For any
+ * other command, the output is {@link UNKNOWN}.
+ */
 export function predictOutput(
   scope: Scope,
   [program = '', ...args]: readonly string[],
@@ -45,12 +48,14 @@ export function predictOutput(
   }
 }
 
-/** The files that `find ARGS` lists. Of its tests, only a plain `-name` is applied. */
+/**
+ * Predicts which files `find ARGS` lists. Only a plain `-name` test is applied, so the result may have too many files.
+ */
 export function predictFind(scope: Scope, args: readonly string[]): readonly string[] {
   const directory = args.find((word) => !/^-[HLP]$/.test(word)) ?? '.';
   const isPlain = args.includes('-name') && !args.some((word) => ['!', '-not', '-o', '-or'].includes(word));
   const pattern = (isPlain ? args[args.indexOf('-name') + 1] : undefined) ?? '*';
-  // An unset variable, as in `find "$DIR/"`, must not make every program of the image a candidate.
+  // Do not search the root directory. With an unset variable, `find "$DIR/"` would list every program of the image.
   const places = directory === '' ? [] : locate(scope, directory).filter(({ path }) => path !== '/');
   if (places.length === 0) return [UNKNOWN];
   return places.flatMap(({ path, node }) => {

@@ -1,5 +1,5 @@
-// Follows one command of a container through scripts, interpreters and wrappers, and records each file that it
-// executes.
+// Follows one command of a container (its entrypoint, a probe or a hook) through scripts, interpreters and wrappers
+// without running it, and records each file that the command would execute.
 import { basename } from 'node:path/posix';
 import { namesPosixShell } from '@runtime-enforcer/api/shell/known-programs';
 import { FIRST_PROGRAM, RUNTIME } from '@runtime-enforcer/api/resources/exec-origin';
@@ -19,67 +19,88 @@ import type { Caller, Tracer } from './tracer.ts';
 import { UNKNOWN, valueOf } from './values.ts';
 import { findMount } from './volumes.ts';
 
-/** For one command of a container. `nesting` counts blocks and substitutions, through all calls. */
+/**
+ * The limits for analyzing one command of a container:
+ * - `stepsWithRepeats`: after this many steps, a function or script that was already followed is skipped.
+ * - `steps`: after this many steps, the analysis stops.
+ * - `depth`: the longest chain of programs that start each other.
+ * - `nesting`: the deepest nesting of shell blocks and substitutions, counted across all calls.
+ */
 const LIMITS = { stepsWithRepeats: 50_000, steps: 200_000, depth: 32, nesting: 200 };
-/** A script that drops privileges runs itself once more. */
+/** How often a script may appear in one chain of calls. A script that drops privileges often runs itself once more. */
 const MAX_RECURSION = 2;
 const UNKNOWN_CONTENT =
   'this file is on a volume whose content is not in the manifests, so the programs that it starts are not known';
 const FIRST_LINE = /^#![ \t]*(\S+)(.*)/;
 const SHELL_SCRIPT = /^#![ \t]*\S*\/(?:env[ \t]+)?[a-z]{0,2}sh\b/;
 
-/** How a command comes to execute a file. */
+/** Describes where a file is executed, whether that is certain, and whether an earlier command changed the file. */
 export interface Exec extends Pick<Caller, 'place' | 'isCertain'> {
   readonly change: Change | undefined;
-  /** It only stands in the first line of scripts. */
+  /** Whether the file is executed only as an interpreter, through the `#!` line of a script. */
   readonly isInterpreter: boolean;
 }
 
-/** An exec as the conditions of a policy see it. */
+/** A predicted exec with its caller and its arguments, which a policy's rules on callers and arguments need. */
 export interface TracedCall extends Omit<Exec, 'change'> {
   readonly path: string;
-  /** `FirstProgram`, `Runtime`, or the file that the calling process runs: for a script, its interpreter. */
+  /**
+   * The caller: `FirstProgram`, `Runtime`, or the path of the calling program. For a script, that is its interpreter.
+   */
   readonly caller: string;
   readonly command: readonly string[];
-  /** The kernel gets exactly these arguments. */
+  /** Whether `command` is known to be exactly the argument list that the kernel will see. */
   readonly isExact: boolean;
   readonly isScript: boolean;
 }
 
 interface Call extends Caller {
   readonly isExact?: boolean;
-  /** The command is only named in the arguments of an unknown program. */
+  /**
+   * Whether the command is only a guess, for example because its name appears in the arguments of an unknown program.
+   */
   readonly isGuess?: boolean;
-  /** The command interprets a script whose arguments are already accounted for. */
+  /**
+   * Whether the command is the interpreter of a script whose arguments were already analyzed. No further programs are
+   * guessed from those arguments.
+   */
   readonly isExplained?: boolean;
-  /** The script that the command interprets, as its arguments name it. */
+  /** If the command is an interpreter, the path of its script as it appears in the arguments. */
   readonly script?: string;
 }
 
-/** Follows one command of a container. */
+/** Follows the entrypoint, a probe or a hook of a container, and collects the files that it would execute. */
 export class CommandTrace implements Tracer {
   readonly root: Directory;
   readonly branches: Tracer['branches'];
-  /** By path: the first certain exec, or else the first. */
+  /**
+   * The executed files by path. If a file is executed several times, the first exec that is certain to happen is
+   * preferred.
+   */
   readonly execs = new Map<string, Exec>();
-  /** Each distinct call: the first certain one, or else the first. */
+  /**
+   * The execs that differ in path, caller or arguments. Of equal execs, the first that is certain to happen is
+   * preferred.
+   */
   readonly calls = new Map<string, TracedCall>();
   readonly gaps: Gap[] = [];
-  /** The paths that are started and that the image lacks. */
+  /** The paths that the command tries to execute, but that are not in the image. */
   readonly absent = new Set<string>();
-  /** Why the command itself cannot start. */
+  /** The reason why the container's command itself cannot start, for example because its program is missing. */
   failure: Gap | undefined;
   readonly #view: ContainerView;
   readonly #origin: string;
   readonly #command: readonly string[];
   readonly #files: Workspace;
-  /** The shell scripts that are being followed. */
+  /** The paths of the shell scripts that are being followed, outermost first. They are used to limit recursion. */
   readonly #stack: string[] = [];
   readonly #entered = new Set<string>();
   readonly #counts = { depth: 0, nesting: 0, steps: 0 };
   #caller: string;
 
-  /** @param origin a key of the view's commands */
+  /**
+   * @param origin selects the command to follow: `entrypoint`, or the field of a probe or hook such as `livenessProbe`
+   */
   constructor(view: ContainerView, origin: string, files: Workspace, branches: Tracer['branches']) {
     [this.#view, this.#origin, this.#files] = [view, origin, files];
     this.#command = view.commands.get(origin) ?? [];
@@ -88,7 +109,7 @@ export class CommandTrace implements Tracer {
     this.branches = branches;
   }
 
-  /** @throws PluginError if a script is nested too deeply */
+  /** Follows the command, and fills in the public fields. Throws a PluginError if a script is nested too deeply. */
   run(): this {
     if ((this.#command[0] ?? '') === '')
       this.failure = { place: this.#origin, message: 'neither the image nor the container has a command' };
@@ -159,7 +180,8 @@ export class CommandTrace implements Tracer {
       if (found.length === 0)
         this.#noteMissing(name, { ...call, isCertain: call.isCertain && paths.size === 0 });
     for (const words of commands) {
-      // However a script reaches `exec "$@"`, the container's arguments are what it is meant to run.
+      // Entrypoint scripts usually end in `exec "$@"`. A command that equals the container's own arguments therefore
+      // counts as certain, even if the script reaches it inside a branch.
       const isArguments =
         call.isGuess !== true &&
         words.every((word, index) => word === this.#command.at(index - words.length));
@@ -179,16 +201,18 @@ export class CommandTrace implements Tracer {
     return { root: this.root, variables };
   }
 
-  /** A file that the image lacks is found too, if an earlier command may have created it. */
+  /** Finds the files that a command name may refer to, including files that an earlier command may have created. */
   #search(name: string, call: Call): readonly FoundFile[] {
     const found = searchPath(this.#scopeOf(call), name);
-    // A link may have replaced what the image has, in a branch that does not run.
+    // The script may have replaced a file of the image with a link, but in a branch that does not run. Keep the image's
+    // original file as a candidate too.
     const original = searchPath({ root: this.#view.root, variables: call.variables }, name).filter(
       ({ path, node }) => !isUnknown(node) && found.every((file) => file.path !== path),
     );
     if (found.length > 0) return [...this.#files.withReplaced(found), ...original];
     const reach = name.includes('/') && call.isCertain && this.#counts.depth > 0 ? 'near' : 'written';
-    // An archive that is unpacked into a directory of `PATH` does not explain every missing name.
+    // Without a match, look for a file that an earlier command may have created. An archive that was unpacked into a
+    // directory of `PATH` could contain any name, so that explains a bare name only if the exec is certain.
     const created = listCandidates(this.#scopeOf(call), name)
       .filter(({ path, node }) => node === undefined && this.#files.creationOf(path, reach) !== undefined)
       .filter(({ path }) => name.includes('/') || call.isCertain || this.#files.isMentioned(path))
@@ -204,7 +228,7 @@ export class CommandTrace implements Tracer {
     { command: words, isExact }: Pick<TracedCall, 'command' | 'isExact'>,
   ): void {
     const caller = this.#caller;
-    // No listed command has more arguments.
+    // Cut off a long argument list. One argument more than `allowedCommands` can hold is enough to rule out a match.
     const command = caller === RUNTIME ? words : words.slice(0, MAX_COMMAND_ARGUMENTS + 1);
     const key = JSON.stringify([path, caller, command, exec.isInterpreter]);
     const isScript = node?.kind === 'file' && node.format === 'script';
@@ -240,7 +264,7 @@ export class CommandTrace implements Tracer {
     else if (isCertain) this.gaps.push(gap);
   }
 
-  /** Finds what a running file executes in turn. */
+  /** Finds and records the programs that `file` starts when it runs with these arguments. */
   #follow(file: FoundFile, args: readonly string[], call: Call): void {
     const { node, called } = file;
     if (this.#counts.depth === LIMITS.depth)
@@ -259,7 +283,10 @@ export class CommandTrace implements Tracer {
     this.#counts.depth--;
   }
 
-  /** @returns whether the arguments are accounted for */
+  /**
+   * Follows the programs that a program starts because of its arguments, as in `env FOO=1 server`. Returns whether the
+   * arguments were analyzed, so that a script's interpreter need not analyze them again.
+   */
   #followArguments(invocation: Invocation, script: string | undefined, call: Call): boolean {
     const { name, args, file } = invocation;
     const place = call.place || this.#origin;
@@ -271,10 +298,11 @@ export class CommandTrace implements Tracer {
     }
     const known =
       findKnownEffects(invocation) ?? findKnownEffects({ ...invocation, name: basename(file.path) });
-    // A shell script is followed, whatever its name. Another script gets its guesses from its interpreter.
+    // Guess from the arguments only for an unknown binary. A shell script is analyzed line by line whatever its name,
+    // and other scripts are handled with their interpreter, unless the name is that of a supervisor or similar tool.
     const guesses =
       known === undefined && (script === undefined || (isOpenEnded(name) && !SHELL_SCRIPT.test(script)));
-    // An unknown interpreter does not start its script again.
+    // Remove the script from the arguments of an unknown interpreter, or the script would be guessed as a new exec.
     const own = args.findIndex((word) => !word.startsWith('-'));
     const rest = { ...invocation, args: args.filter((word, index) => index !== own || word !== call.script) };
     for (const effect of known ?? (guesses ? guessEffects(rest) : [])) this.#apply(effect, call);
@@ -306,7 +334,8 @@ export class CommandTrace implements Tracer {
     const [, interpreter, option = ''] = FIRST_LINE.exec(text) ?? [];
     const words = [...(option.trim() === '' ? [] : [option.trim()]), file.called, ...args];
     const inner = { ...call, place: `${file.path}:1`, script: file.called };
-    // The kernel refuses a file without `#!`. dash and `execvp` then start the shell.
+    // The kernel refuses to execute a script without `#!`. dash and `execvp` then run it with `/bin/sh`, but a
+    // container runtime does not, so warn if this is the container's own command.
     if (interpreter === undefined && this.#counts.depth === 1)
       this.warn(file.path, 'this script has no "#!" line, so a container runtime cannot start it');
     for (const found of locate(this.#scopeOf(call), interpreter ?? '/bin/sh')) {
@@ -356,7 +385,7 @@ export class CommandTrace implements Tracer {
   }
 }
 
-/** The program that runs a script, also behind `env`. */
+/** Returns the path of a script's interpreter. For `#!/usr/bin/env python3`, that is the path of `python3`. */
 function findInterpreter(scope: Scope, script: string): string | undefined {
   const [, interpreter = '/bin/sh', options = ''] = FIRST_LINE.exec(script) ?? [];
   const named = options.split(/\s+/).find((word) => /^[^-=][^=]*$/.test(word));

@@ -5,10 +5,10 @@ import { isMatch, locate, type Scope } from './file-search.ts';
 import { expandText, type ExpansionScope } from './shell-words.ts';
 import { UNKNOWN, type Value } from './values.ts';
 
-/** Whether a command succeeds; undefined if that is known only at run time. */
+/** The predicted result of a shell command: true for success, false for failure, undefined if it is not known. */
 export type Outcome = boolean | undefined;
 
-/** Variables that the shell, the runtime or the kubelet sets. */
+/** Matches a reference to a variable whose value the shell, the container runtime or the kubelet sets at run time. */
 const RUN_TIME_VARIABLE =
   /\$\{?(?:HOME|HOSTNAME|E?UID|PPID|RANDOM|SECONDS|TERM|OSTYPE|OPT(?:ARG|IND)|BASH|FUNCNAME|PIPESTATUS|KUBERNETES_|\w+_SERVICE_)/;
 
@@ -20,12 +20,12 @@ export function negate(outcome: Outcome): Outcome {
   return outcome === undefined ? undefined : !outcome;
 }
 
-/** The outcome that all alternatives have in common. */
+/** Returns the outcome that all the given outcomes share, or undefined if they differ. */
 export function agree(outcomes: readonly Outcome[]): Outcome {
   return outcomes.every((each) => each === outcomes[0]) ? outcomes[0] : undefined;
 }
 
-/** The outcome of `true`, `false` and `test`. */
+/** Predicts whether `true`, `false`, `test` or `[` succeeds. Returns undefined for any other command. */
 export function predictOutcome(scope: Scope, [program, ...args]: readonly string[]): Outcome {
   if (program === 'true' || program === 'false') return program === 'true';
   if (program === '[') return predictTest(scope, args.slice(0, -1));
@@ -43,7 +43,8 @@ function predictTest(scope: Scope, words: readonly string[]): Outcome {
   if (words.length > 2) return undefined;
   if (first === '-z' || first === '-n') return (second === '') === (first === '-z');
   if (second === '') return false;
-  // A file that the image lacks may be created or mounted.
+  // Predict a file test such as `-f`. For a file that the image lacks, the result is unknown, because the file may be
+  // created or mounted at run time.
   const outcomes = locate(scope, second).map(({ called, node }) => {
     if (node === undefined || isUnknown(node)) return undefined;
     if (first === '-h' || first === '-L')
@@ -59,7 +60,7 @@ function predictTest(scope: Scope, words: readonly string[]): Outcome {
   return agree(outcomes);
 }
 
-/** The outcome of `[[ EXPRESSION ]]`. */
+/** Predicts whether the shell test `[[ EXPRESSION ]]` succeeds. */
 export function predictExpression(scope: ExpansionScope, expression: TestExpression): Outcome {
   if (expression.type === 'TestUnary' && !dependsOnRunTime([expression.operand]))
     return agree(
@@ -71,7 +72,7 @@ export function predictExpression(scope: ExpansionScope, expression: TestExpress
   return operator === '!=' ? negate(outcome) : outcome;
 }
 
-/** The items of a `case` that may run, and whether some item runs for certain. */
+/** Returns the branches of a shell `case` that may run. `isExhaustive` says whether one of them is certain to match. */
 export function selectItems(scope: ExpansionScope, word: Word, items: readonly CaseItem[]) {
   if (dependsOnRunTime([word]) || items.some(({ terminator = ';;' }) => terminator !== ';;'))
     return { items, isExhaustive: false };

@@ -5,20 +5,20 @@ import { type ContainerSource, findMount, type Mount, mountVolumes, type VolumeI
 import type { Scope } from './file-search.ts';
 import { UNKNOWN, OTHER_VARIABLES } from './values.ts';
 
-/** What container runtimes use if the image sets none. */
+/** The `PATH` that container runtimes use if the image sets none. */
 const DEFAULT_PATH = '/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin';
 
-/** An image as one container sees it. */
+/** An image as one container sees it: with the container's volumes, environment and commands applied. */
 export interface ContainerView extends Scope {
-  /** Outer mounts first. */
+  /** The container's mounts. A mount comes before the mounts that are nested in it. */
   readonly mounts: readonly Mount[];
-  /** By `entrypoint`, or the field name of a probe or hook. */
+  /** The commands that the runtime starts, keyed by `entrypoint` or by the field of a probe or hook. */
   readonly commands: ReadonlyMap<string, readonly string[]>;
 }
 
 const IMAGE_ALONE: ContainerSource = { container: {}, podSpec: {}, configMaps: new Map() };
 
-/** Applies volumes, environment, command and arguments as the kubelet does. */
+/** Combines an image with a container's volumes, environment, command and arguments, as the kubelet does. */
 export function createContainerView(
   image: Image,
   source = IMAGE_ALONE,
@@ -47,7 +47,7 @@ export function createContainerView(
   };
 }
 
-/** The commands of probes and hooks, each with its field. */
+/** Returns the commands of a container's probes and hooks, each with its field, such as `livenessProbe`. */
 export function handlersOf({ commands }: ContainerView): readonly (readonly [string, readonly string[]])[] {
   return [...commands].filter(([origin]) => origin !== 'entrypoint');
 }
@@ -60,13 +60,17 @@ function wordsOf(list: Container['command']): readonly string[] {
   return listOf(list).map(String);
 }
 
-/** Values of Secrets stay unknown, so that no output can contain them. */
+/**
+ * Computes the environment variables that a container's manifest sets. Values from Secrets are treated as unknown, so
+ * that they cannot appear in any output.
+ */
 function readEnvironment({ container, configMaps }: ContainerSource) {
   const dataOf = (name: unknown) => textsOf(configMaps.get(textOf(name))?.data);
   const sources = listOf(container.envFrom);
   const hasUnknownNames = sources.some((from) => !configMaps.has(textOf(from.configMapRef?.name)));
   const environment = new Map<string, string>();
-  // An undefined name in lower case is a command substitution of the shell.
+  // If `envFrom` has an unknown source, `$(NAME)` may refer to one of its variables. A lower-case name, as in
+  // `$(hostname)`, is taken for a shell's command substitution instead, and is left as it is.
   const lookUp = (name: string) =>
     environment.get(name) ?? (hasUnknownNames && /^[A-Z_\d]+$/.test(name) ? UNKNOWN : undefined);
   const expand = (text: string) => expandReferences(text, lookUp);

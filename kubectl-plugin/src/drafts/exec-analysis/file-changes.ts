@@ -16,28 +16,39 @@ import { type FoundFile, locate, type Scope } from './file-search.ts';
 import { MODIFIERS, WRITERS } from './program-names.ts';
 
 const VALUED = /^(?:-[gmoStT]|--(?:group|mode|owner|suffix|target-directory))$/;
-/** Further copies have an unknown content, so that a script cannot multiply the tree. */
+/**
+ * The most file copies whose content is tracked. The limit keeps a script from making the file tree grow without bound.
+ */
 const MAX_COPIES = 256;
 
-/** Why a file is no longer the image's. */
+/** Records that a command of the container created or modified a file, so that the file counts as drift. */
 export interface Change {
   readonly fileState: 'Created' | 'Modified';
-  /** Of the command that changed it. */
+  /** The location of the command that changed the file, such as `/start.sh:2`. */
   readonly place: string;
 }
 
-/** The file system of a container while its commands change it. The changes of all branches add up. */
+/**
+ * Simulates the file system of a container while its commands change it. Changes are never undone, so the result
+ * includes the changes from all branches of a script.
+ */
 export class Workspace {
-  /** This tree is changed in place. The tree of the image stays as it is. */
+  /** The simulated file tree, which is modified in place. The image's own tree is never modified. */
   readonly root: Directory;
   readonly #image: Directory;
-  /** The directories that are not shared with the image. */
+  /** The directories that were already copied from the image's tree, and may therefore be modified. */
   readonly #own = new WeakSet<Directory>();
-  /** The place of the command that changed each path. A path with a final slash includes all that is below it. */
+  /** Maps each changed path to the location of the command that changed it. A final slash covers a whole directory. */
   readonly #changes = new Map<string, string>();
-  /** The place of the unknown program that got each path as an argument. A final slash includes all that is below it. */
+  /**
+   * Maps each path that a command may have created, such as an argument of an unknown program, to the location of that
+   * command. A final slash covers a whole directory.
+   */
   readonly #mentions = new Map<string, string>();
-  /** The files that copies have replaced. The copy may be in a branch that does not run. */
+  /**
+   * The earlier versions of files that a copy overwrote. They are kept because the copy may be in a branch that does
+   * not run.
+   */
   readonly #replaced = new Map<string, readonly RegularFile[]>();
   #copies = 0;
 
@@ -53,7 +64,10 @@ export class Workspace {
     return { fileState: resolvePath(this.#image, path).node === undefined ? 'Created' : 'Modified', place };
   }
 
-  /** The earlier command that may have created a missing file. With `near`, any that only named a parent counts. */
+  /**
+   * Finds an earlier command that may have created a file that the image lacks. With `near`, it is enough that the
+   * command named one of the file's parent directories.
+   */
   creationOf(path: string, reach: 'written' | 'near' = 'written'): Change | undefined {
     const parents = ancestorsOf(path);
     const keys = [path, ...parents.map((parent) => `${parent}/`), ...(reach === 'near' ? parents : [])];
@@ -65,7 +79,7 @@ export class Workspace {
     return this.#mentions.has(path);
   }
 
-  /** Adds the earlier contents of each file. */
+  /** Returns the given files together with their earlier versions that a copy has overwritten. */
   withReplaced(files: readonly FoundFile[]): readonly FoundFile[] {
     return files.flatMap((file) => [
       file,
@@ -73,7 +87,7 @@ export class Workspace {
     ]);
   }
 
-  /** Notes that a command may create these files. A word may be an option with a value. */
+  /** Records that a command may create the files that its arguments name, including option values as in `--out=/a`. */
   mention(scope: Scope, words: readonly string[], place: string): void {
     for (const { path } of locateAll(scope, words))
       if (!this.#mentions.has(path)) this.#mentions.set(path, place);
@@ -84,14 +98,14 @@ export class Workspace {
     for (const { path } of locateAll(scope, words)) this.#mentions.set(`${path}/`, place);
   }
 
-  /** Notes a write to a file, or a change of its metadata. Both copy it to the container's layer. */
+  /** Records a write to a file, or a change of its metadata. Either makes overlayfs copy the file out of the image. */
   write(scope: Scope, file: string, place: string): void {
     this.mention(scope, [file], place);
     for (const { path, node } of locate(scope, file))
       if (node?.kind === 'file') this.#changes.set(path, place);
   }
 
-  /** Applies a command that copies, links or changes files. Other commands have no effect. */
+  /** Simulates a command that creates, copies, links or changes files, such as `cp`. Ignores all other commands. */
   apply(invocation: Invocation, place: string): void {
     const { name, args } = invocation;
     const operands = args.filter((word) => !word.startsWith('-'));
@@ -110,7 +124,7 @@ export class Workspace {
       const isRecursive = has(/^-[a-zA-Z]*R|^--recursive$/);
       const addsExecuteBit =
         name === 'chmod' && /[+=][rwst]*x|^[0-7]*[1357][0-7]{0,2}$/.test(operands[0] ?? '');
-      // The first operand is an owner, a mode or capabilities.
+      // The first operand of `chown`, `chmod` or `setcap` is usually an owner, a mode or capabilities, not a file.
       const hasSetting = /^(?:ch|setcap)/.test(name) && operands.length > 1 && !has(/^--reference|^-[rwx]+$/);
       for (const word of operands.slice(hasSetting ? 1 : 0).filter(Boolean)) {
         this.write(invocation, word, place);
@@ -137,7 +151,7 @@ export class Workspace {
       for (const source of sources) {
         const isContent = name === 'rsync' && source.endsWith('/');
         const wanted = isInto && !isContent ? `${resolved}/${basename(source)}` : called;
-        // Only `cp` writes through a link of that name.
+        // If the destination is a symbolic link, `cp` writes to its target. The other commands replace the link.
         const parent = resolvePath(this.root, dirname(wanted)).path;
         const path = name === 'cp' ? resolvePath(this.root, wanted).path : join(parent, basename(wanted));
         if (isSymbolic) this.#put(path, { kind: 'symlink', target: source });
@@ -165,7 +179,7 @@ export class Workspace {
     }
   }
 
-  /** Below a volume of unknown content, only the volume itself is known to be one. */
+  /** Returns whether a path is known to be a directory. A path inside a volume of unknown content is not. */
   #isDirectory(path: string): boolean {
     const { node } = resolvePath(this.root, path);
     const { node: parent } = resolvePath(this.root, dirname(path));
@@ -202,7 +216,7 @@ function locateAll(scope: Scope, words: readonly string[]): readonly FoundFile[]
     .flatMap((word) => (/^[^-]/.test(word) ? locate(scope, word) : []));
 }
 
-/** Without the root. */
+/** Returns the parent directories of a path, without the root: `/a/b` and `/a` for `/a/b/c`. */
 function ancestorsOf(path: string): readonly string[] {
   const ancestors: string[] = [];
   for (let parent = dirname(path); parent.length > 1; parent = dirname(parent)) ancestors.push(parent);

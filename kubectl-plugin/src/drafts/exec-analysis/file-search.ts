@@ -17,11 +17,14 @@ export interface Scope {
 }
 
 export interface FoundFile extends Resolved {
-  /** Absolute, but with its symbolic links: what a script gets as `$0`. */
+  /** The absolute path by which the file was named, with symbolic links unresolved. A script gets it as `$0`. */
   readonly called: string;
 }
 
-/** A path from each possible working directory. Leaves out what is not known. */
+/**
+ * Resolves a path as a process would. A relative path gives one result for each possible working directory. Paths with
+ * a part that is known only at run time are left out.
+ */
 export function locate({ root, variables }: Scope, path: string): FoundFile[] {
   const paths = path.startsWith('/')
     ? [path]
@@ -36,14 +39,14 @@ export interface TextFile {
   readonly text: string;
 }
 
-/** Leaves out what is missing, and files whose text was not kept. */
+/** Reads the text of the files that a path may refer to. Skips missing files, and files whose text was not kept. */
 export function readFiles(scope: Scope, file: string): readonly TextFile[] {
   return locate(scope, file).flatMap(({ path, node }) =>
     node?.kind === 'file' && node.readText !== undefined ? [{ path, text: node.readText() }] : [],
   );
 }
 
-/** Each path at which `execvp` would look for a program. */
+/** Lists every path at which `execvp` would look for a program, whether or not a file exists there. */
 export function listCandidates(scope: Scope, name: string): FoundFile[] {
   if (name.includes('/')) return locate(scope, name);
   return valueOf(scope.variables, 'PATH').flatMap((directories) => locateIn(scope, directories, name));
@@ -53,7 +56,10 @@ function locateIn(scope: Scope, directories: string, name: string): FoundFile[] 
   return directories.split(':').flatMap((directory) => locate(scope, `${directory || '.'}/${name}`));
 }
 
-/** Searches like `execvp`, for each possible `PATH`. A volume of unknown content counts only if nothing else matches. */
+/**
+ * Finds a program as `execvp` does, once for each possible value of `PATH`. A path on a volume of unknown content is
+ * returned only if no known file matches.
+ */
 export function searchPath(
   scope: Scope,
   name: string,
@@ -69,7 +75,7 @@ export function searchPath(
   return [...new Map(found.map((file) => [file.called, file])).values()];
 }
 
-/** The paths that a shell pattern matches. */
+/** Expands a shell glob, such as `*.sh`, to paths in the container. */
 export function expandGlob(scope: Scope, pattern: string): string[] {
   let prefixes = [''];
   for (const part of pattern.split('/')) {
@@ -91,7 +97,10 @@ export function expandGlob(scope: Scope, pattern: string): string[] {
   return prefixes.map((prefix) => prefix.slice(0, -1));
 }
 
-/** Matches a shell pattern without exponential backtracking. A bracket expression matches any character. */
+/**
+ * Returns whether a text matches a shell glob, without exponential backtracking. As a simplification, a bracket
+ * expression such as `[a-z]` matches any character.
+ */
 export function isMatch(pattern: string, text: string): boolean {
   const wanted = pattern.replaceAll(/\[[^[\]]+\]/g, '?');
   let [at, star, resumeAt] = [0, -1, 0];

@@ -12,33 +12,42 @@ import { findMount, type Mount } from './volumes.ts';
 /** An executable that a container starts. */
 export interface Start {
   readonly path: ExecutablePath;
-  /** Such as `livenessProbe` or `entrypoint, /start.sh:12`. */
+  /** Where the executable is started, such as `livenessProbe` or `entrypoint, /start.sh:12`. */
   readonly sources: readonly string[];
-  /** False if only a branch of a script starts it, or if it is only named in arguments. */
+  /**
+   * Whether the executable is sure to be started. It is not if it appears only in a branch of a script, or is a guess.
+   */
   readonly isCertain: boolean;
-  /** It only stands in the first line of scripts. The kernel checks such a file if it is not the image's. */
+  /**
+   * Whether the file is used only in the `#!` line of scripts. The kernel checks such an interpreter only if it is not
+   * a file of the image.
+   */
   readonly isInterpreter: boolean;
   readonly mount: Mount | undefined;
-  /** Undefined for a file on a volume. */
+  /**
+   * The command that creates or changes the file before it is started. It is always undefined for a file on a volume.
+   */
   readonly change: Change | undefined;
 }
 
 export interface Call extends TracedCall {
   readonly path: ExecutablePath;
-  /** `entrypoint`, or the field of a probe or hook. */
+  /** The container's command that leads to this exec: `entrypoint`, or the field of a probe or hook. */
   readonly origin: string;
 }
 
 export interface Starts {
-  /** Sorted by path. */
+  /** The executables that the container starts, sorted by path. */
   readonly starts: readonly Start[];
-  /** Who starts them with which arguments, and the interpreters of scripts. */
+  /** The individual execs with their callers and arguments, including those of script interpreters. */
   readonly calls: readonly Call[];
   /** Commands of the container that cannot start with this image. */
   readonly failures: readonly Gap[];
-  /** Why `starts` may be incomplete. */
+  /** The points that the analysis could not follow, because of which `starts` may be incomplete. */
   readonly gaps: readonly Gap[];
-  /** Absolute paths that are started and that the image lacks. The container may create them. */
+  /**
+   * The absolute paths that the container tries to execute, but that are not in the image. It may create them first.
+   */
   readonly absent: ReadonlySet<string>;
 }
 
@@ -49,7 +58,8 @@ export interface Starts {
  */
 export function findStarts(view: ContainerView): Starts {
   const all = traceCommands(view, 'all');
-  // Programs count in every branch, so that a misjudged condition cannot remove one. Gaps count where they are reached.
+  // Programs are collected from all branches, so that a wrongly predicted condition cannot drop one. Warnings come from
+  // a second pass over only the reachable branches, so that code which never runs causes none.
   const reachable = all.some(([, { gaps }]) => gaps.length > 0) ? traceCommands(view, 'reachable') : [];
   const gaps = reachable.flatMap(([, trace]) => trace.gaps);
   const starts = new Map<ExecutablePath, Start>();
@@ -90,7 +100,7 @@ export function findStarts(view: ContainerView): Starts {
   };
 }
 
-/** Probes and hooks see the files that the entrypoint has changed. */
+/** Follows each command of a container. All share one file system, so probes and hooks see the entrypoint's changes. */
 function traceCommands(view: ContainerView, branches: Tracer['branches']) {
   const files = new Workspace(view.root);
   return Array.from(

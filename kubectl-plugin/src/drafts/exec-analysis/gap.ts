@@ -1,11 +1,14 @@
-/** A place where the analysis ends, so that a draft may lack programs. */
+/**
+ * A point that the analysis of a container cannot follow, such as a command whose name is known only at run time. A
+ * generated policy may lack the programs that are started there.
+ */
 export interface Gap {
-  /** `FILE:LINE`, a file, or the field of the container that has the command. */
+  /** Where the analysis stopped: `FILE:LINE`, a file, or a command of the container such as `livenessProbe`. */
   readonly place: string;
   readonly message: string;
-  /** The setting under which the programs beyond this place need no entry. */
+  /** The policy setting that would allow whatever is started at this point, which makes the warning unnecessary. */
   readonly closedBy?: 'imageFiles' | 'initFiles' | 'foreignRoot' | 'otherMountNamespaces';
-  /** For a program that the image lacks: the paths at which it was searched. */
+  /** The paths at which a program was searched, if the problem is that the image lacks this program. */
   readonly paths?: readonly string[];
 }
 

@@ -12,7 +12,10 @@ const COMPRESSORS = [
   { program: 'xz', flag: 'J', word: /^--xz$|\.t?xz$/ },
 ];
 
-/** What a program of a known command line starts; undefined for any other program. */
+/**
+ * Returns what a program that runs other commands, such as `su`, `env` or `find`, starts with the given arguments.
+ * Returns undefined if the program is not one of those.
+ */
 export function findLaunches(invocation: Invocation): readonly Effect[] | undefined {
   const { name, args } = invocation;
   const after = (option: string) => (args.includes(option) ? args[args.indexOf(option) + 1] : undefined);
@@ -51,7 +54,7 @@ function toLaunch(invocation: Invocation, call: WrapperCall): Effect {
   return { words, variables, certainty: 'certain' };
 }
 
-/** The command of `xargs`. */
+/** Returns the command that `xargs` runs, with its input appended, or inserted at the marker of `-I`. */
 function withInput(
   { input }: Invocation,
   command: readonly string[],
@@ -63,7 +66,10 @@ function withInput(
   return { words: substitute(words, mark ?? '{}', input), certainty: 'possible' };
 }
 
-/** Only a change needs the names of the files. For other commands they stay unknown. */
+/**
+ * Fills in the marker for file names, such as `{}`, in a command of `xargs` or `find -exec`. Only commands that modify
+ * files, such as `chmod`, get the real names. For other commands, the names are treated as unknown.
+ */
 function substitute(command: readonly string[], mark: string, files: readonly string[]): readonly string[] {
   const isChange = MODIFIERS.has(basename(command[0] ?? ''));
   return command.flatMap((word) => (isChange && word === mark ? files : word.replaceAll(mark, UNKNOWN)));
@@ -75,7 +81,7 @@ function findPossibleCommands(invocation: Invocation): readonly (readonly string
     return args
       .filter((word) => /^[^-]/.test(word))
       .flatMap((directory) => expandGlob(invocation, `${directory}/*`).map((path) => [path]));
-  // Busybox decompresses by itself.
+  // `tar` starts a program such as `gzip`. Busybox's `tar` decompresses by itself, so skip a link to busybox.
   if (name === 'tar' && basename(file.path) === name) {
     const flags = args.filter((word, index) => (index === 0 ? /^-?\w+$/ : /^-\w+$/).test(word)).join('');
     // GNU tar starts its compressor through the shell when it creates an archive.

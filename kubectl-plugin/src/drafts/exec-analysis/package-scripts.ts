@@ -10,7 +10,9 @@ const DIRECTORY_OPTION = /^(?:--prefix|--cwd|--dir|-C)$/;
 const WORKSPACE_WORD = /^(?:--workspaces?|-ws?|--filter|-F|--recursive|-r|workspaces?)$/;
 const INSTALLATION = /^(?:add|ci|i|install|rebuild)$/;
 
-/** `npm start` and its relatives run scripts of package.json in a shell. */
+/**
+ * Returns the commands that `npm start`, `yarn run` and similar calls execute: the scripts of package.json, in a shell.
+ */
 export function findPackageScripts(invocation: Invocation): readonly Effect[] {
   const words = invocation.args.flatMap((word) => /^(--[\w-]+)=(.*)$/s.exec(word)?.slice(1) ?? word);
   const own = words.includes('--') ? words.slice(0, words.indexOf('--')) : words;
@@ -27,7 +29,7 @@ export function findPackageScripts(invocation: Invocation): readonly Effect[] {
 
   const manifests = invocation.name === 'npx' ? [] : readFiles(scope, 'package.json');
   const scripts = manifests.flatMap(({ text }) => findScripts(text, operands));
-  // npm appends further operands to the script.
+  // npm appends further arguments to the script, so the shell command is exactly known only if there are none.
   const isPlain =
     invocation.name === 'npm' && own === words && /^(?:run(?:-script)? )?\S+$/.test(operands.join(' '));
   if (scripts.length > 0)
@@ -55,7 +57,7 @@ function findScripts(manifest: string, operands: readonly string[]): readonly st
   }
   const { scripts } = unchecked<{ scripts: Record<string, string> }>(json);
   const scriptOf = (key: string) => textOf(scripts?.[key]) || (key === 'start' ? 'node server.js' : '');
-  // An earlier operand is `run`, or the value of an option.
+  // Take the first operand that names a script. Earlier operands can be `run`, or the value of an option.
   const name = operands.find((word) => word.includes(UNKNOWN) || scriptOf(word) !== '');
   if (name === undefined) return [];
   if (name.includes(UNKNOWN)) return [UNKNOWN];

@@ -18,7 +18,10 @@ const nativeArchivesOf = memoize((root: Directory) => {
   return Array.from(archives, ([path]) => path).sort();
 }, new WeakMap());
 
-/** What a program starts, by its name and arguments. Undefined if the name is not known. Not for shells. */
+/**
+ * Returns what a well-known program starts with the given arguments, or undefined if the program's name is not known.
+ * Shells are not handled here, but by `traceShellScript`.
+ */
 export function findKnownEffects(invocation: Invocation): readonly Effect[] | undefined {
   const { name } = invocation;
   if (PACKAGE_MANAGERS.has(name)) return findPackageScripts(invocation);
@@ -27,13 +30,14 @@ export function findKnownEffects(invocation: Invocation): readonly Effect[] | un
   return findLaunches(invocation) ?? findScriptCalls(invocation) ?? (PASSIVE.has(name) ? [] : undefined);
 }
 
-/** What a program may start whose command line is not known. */
+/** Guesses what an unknown program may start, from its arguments and from the configuration files that they name. */
 export function guessEffects(invocation: Invocation): readonly Effect[] {
   const { name, args, file } = invocation;
   const values = args.map((word) => word.replace(/^-[\w.-]+=/, '')).filter((word) => /^[^-]/.test(word));
   const files = name === 'supervisord' && values.length === 0 ? DEFAULT_CONFIGURATIONS : values;
   const guesses = guessFromArguments(invocation);
-  // The files among the arguments of a wrapper are those of the program that it starts.
+  // If the arguments name a program, this one is probably a wrapper. The files among the arguments then belong to the
+  // wrapped program, so do not read them as this program's configuration.
   const configured = guesses.length > 0 ? [] : guessFromConfiguration(invocation, files);
   const ending = (message: string): Effect => ({ place: file.path, message, closedBy: 'imageFiles' });
   if (SUPERVISORS.has(name)) {
@@ -63,7 +67,10 @@ export function isOpenEnded(name: string): boolean {
   return SUPERVISORS.has(name) || MACHINE_LAUNCHERS.has(name) || COMMAND_RUNNERS.has(name);
 }
 
-/** awk is not parsed: if it runs any command, each of its strings may be one. */
+/**
+ * Finds the commands that an awk program may run. The program is not parsed: if it seems to run any command, every
+ * string in it that starts with a program's name is treated as a command.
+ */
 function findAwkCommands(invocation: Invocation): readonly Effect[] {
   const { args, name } = invocation;
   const file = args.includes('-f') ? args[args.indexOf('-f') + 1] : undefined;
@@ -83,7 +90,10 @@ function findAwkCommands(invocation: Invocation): readonly Effect[] {
   ];
 }
 
-/** The loaders of bundled libraries, such as JNA's, inspect the system with its programs. */
+/**
+ * Returns a warning if the image has Java archives with native libraries. The code that loads such libraries, such as
+ * JNA, starts programs like `ldconfig` to inspect the system.
+ */
 function findNativeArchives({ root }: Invocation): readonly Effect[] {
   const [place, ...others] = nativeArchivesOf(root);
   if (place === undefined) return [];

@@ -1,17 +1,21 @@
 const names = (text: string): ReadonlySet<string> => new Set(text.trim().split(/\s+/));
 
-/** Common in start-up scripts, beside the launchers and {@link PASSIVE}. None is the main program of a server. */
+/**
+ * Programs that are common in start-up scripts, besides wrappers and {@link PASSIVE}. None is a server's main program.
+ */
 export const SCRIPT_TOOLS = names(
   'awk false find gawk hostname locale mawk nawk nproc run-parts seq sleep su true tty uname whoami',
 );
 
-/** They change the files that their operands name. */
+/** Programs that change the content or the metadata of the files that their operands name. */
 export const MODIFIERS = names('chgrp chmod chown patchelf setcap setfacl setfattr strip touch truncate');
 
-/** They may create the files and fill the directories that their operands name. */
+/** Programs that may create the files, or fill the directories, that their operands name. */
 export const WRITERS = names('curl dd git gunzip scp tar tee unxz unzip wget');
 
-/** Their arguments are data, or commands for another machine. */
+/**
+ * Programs whose arguments are not searched for program names, because they are data or commands for another machine.
+ */
 export const PASSIVE = names(`
   [ adduser apk apt apt-get basename bzip2 cat cksum cmp cp cut date df diff dirname dpkg du echo egrep envsubst expr fgrep
   file getcap getent grep gpg groups gzip head id install jq killall kubectl ldd ln logger ls md5sum mkdir mktemp mv objdump openssl pgrep
@@ -27,11 +31,11 @@ export const SUPERVISORS = names(`
   supervisord systemd xinetd
 `);
 
-/** They choose the binary of a virtual machine, which has helper programs of its own. */
+/** Programs that choose and start a language runtime, such as Erlang's, which has helper programs of its own. */
 export const MACHINE_LAUNCHERS = names('dyn_erl erl erlexec escript jsvc run_erl');
 
-/** They give commands to a shell. */
+/** Programs that pass commands to a shell. */
 export const COMMAND_RUNNERS = names('entr inotifyd make parallel script sg task watch');
 
-/** Programs whose names are far more often the subcommand of another program. */
+/** Program names that are usually a subcommand when they appear as an argument, such as `install` in `tool install`. */
 export const SUBCOMMANDS = names('info init install link login service sync test top unlink users');

@@ -4,7 +4,10 @@ import type { Effect, Invocation } from './effect.ts';
 import { readFiles, type TextFile } from './file-search.ts';
 import { UNKNOWN } from './values.ts';
 
-/** A call, with its first argument if that is a string or a list that starts with one, and the rest of its line. */
+/**
+ * Matches a function call in source code. It captures the function's name and, if the first argument is a string or a
+ * list that starts with a string, that string and the rest of the line.
+ */
 const CALL =
   /(?<![\w.])([\w.]{1,200})\((?:\s{0,200}(\[\s{0,200})?(["'`])([^\n]{1,1000}?)\3(?=([^\n]{0,1000})))?/g;
 const STRING = /(["'])(.*?)\1/g;
@@ -13,18 +16,18 @@ const DEPENDENCY = /\/(?:node_modules|usr\/share\/nodejs)\//;
 
 interface Language {
   readonly interpreter: RegExp;
-  /** The option whose value is code. */
+  /** Matches the interpreter's option whose value is code, such as `-c` for Python. */
   readonly inline: RegExp;
-  /** Other options whose value is the next word. */
+  /** Matches the interpreter's other options that take the next argument as their value. */
   readonly valued: RegExp;
   readonly findCalls: (text: string) => Iterable<Call>;
-  /** The files that a text may import, relative to its directory or to that of the main file. */
+  /** Returns the files that source code may import, relative to its own directory or to that of the main script. */
   readonly findImports?: (text: string) => readonly string[];
 }
 
 interface Call {
   readonly offset: number;
-  /** Absent if the command is not literal. */
+  /** The command that the call starts. It is absent if the source code does not give the command as a literal. */
   readonly words?: readonly string[];
 }
 
@@ -37,10 +40,10 @@ const PYTHON_CALLS = {
 const NODE_CALLS = {
   module: /child_process/,
   direct: /(?:^|\.)(?:spawn|execFile)(?:Sync)?$/,
-  // Regular expressions and databases have a method `exec` too.
+  // Regular expressions and databases have a method `exec` too, so accept only the usual names of the module.
   inShell: /(?:^|\.)execSync$|^(?:(?:child_process|childProcess|cp)\.)?exec$/,
 };
-/** Of Ruby, Perl and PHP. */
+/** Matches a call that starts a program in Ruby, Perl or PHP. */
 const OTHER_CALL =
   /(?<![\w$>:])(?:system|exec|spawn|popen|shell_exec|passthru|proc_open)(?:\(| ["'$@{])|= ?`/g;
 
@@ -75,7 +78,10 @@ const LANGUAGES: readonly Language[] = [
   { interpreter: /^php[\d.]*$/, inline: /^-r$/, valued: /^-[cd]$/, findCalls: findOtherCalls },
 ];
 
-/** What an interpreter's code starts through its standard library. Undefined for any other program. */
+/**
+ * Finds the programs that a Python, Node.js, Perl, Ruby or PHP script starts, for example with `subprocess.run`.
+ * Returns undefined if the invoked program is not one of these interpreters.
+ */
 export function findScriptCalls(invocation: Invocation): readonly Effect[] | undefined {
   const language = LANGUAGES.find(({ interpreter }) => interpreter.test(invocation.name));
   if (language === undefined) return undefined;
@@ -86,7 +92,7 @@ export function findScriptCalls(invocation: Invocation): readonly Effect[] | und
   if (at < 0) return [];
   const [operand = '', ...rest] = args.slice(at);
   if (language.inline.test(args[at - 1] ?? '')) return findEffects(language, { path: '', text: operand });
-  // A server such as gunicorn gets the application as `MODULE:NAME`.
+  // Treat Python's arguments as module names too. A server such as gunicorn gets its application as `MODULE:NAME`.
   const modules = invocation.name.startsWith('python')
     ? [operand, ...rest].flatMap((word) => pythonFiles(/^([\w.]+)(?::|$)/.exec(word)?.[1] ?? ''))
     : [];
@@ -110,7 +116,10 @@ function pythonFiles(module: string): readonly string[] {
   return path === '' ? [] : [`${path}.py`, `${path}/__init__.py`, `${path}/__main__.py`];
 }
 
-/** A file gets at most one gap. An empty path stands for code on the command line. */
+/**
+ * Returns the commands that one source file starts, and at most one warning about commands that are not literals. An
+ * empty `path` stands for code that was given on the command line.
+ */
 function findEffects({ findCalls }: Language, { path, text }: TextFile): readonly Effect[] {
   const effects: Effect[] = [];
   let [line, lineStart, lineEnd, hasGap] = [1, 0, text.indexOf('\n'), false];
@@ -136,7 +145,7 @@ function* findLiteralCalls(text: string, { module, direct, inShell }: typeof NOD
   for (const match of text.matchAll(CALL)) {
     const [, name = '', list, , literal, rest = ''] = match;
     const offset = match.index;
-    // ctypes searches the cache of the dynamic loader with this program.
+    // Python's `ctypes.util.find_library` runs `ldconfig -p` to search the cache of the dynamic loader.
     if (/(?:^|\.)find_library$/.test(name)) yield { offset, words: ['/sbin/ldconfig', '-p'] };
     const isDirect = direct.test(name);
     if (!isDirect && !inShell.test(name)) continue;
@@ -146,7 +155,7 @@ function* findLiteralCalls(text: string, { module, direct, inShell }: typeof NOD
     }
     const first = literal.replaceAll(/\$\{[^}]*\}/g, UNKNOWN) + (/^\s*[+%]/.test(rest) ? UNKNOWN : '');
     const isInShell = !isDirect || /shell\s*[=:]\s*true/i.test(rest);
-    // The arguments of `os.exec*` repeat the program.
+    // In `os.execl("ls", "ls", "-l")`, the argument list repeats the program's name, so skip that string.
     const args = Array.from(rest.replace(/\);.*/, '').matchAll(STRING), ([, , word = '']) => word).slice(
       list === undefined && name.startsWith('os.') ? 1 : 0,
     );

@@ -13,7 +13,7 @@ import {
 } from './values.ts';
 
 export const DECLARATIONS = new Set(['declare', 'export', 'local', 'readonly', 'typeset']);
-/** Built into dash, ash or bash, and without effect on what a script starts. */
+/** The builtins of dash, ash and bash that the analysis skips, because they do not affect what a script starts. */
 export const PLAIN_BUILTINS = new Set(
   ': [ alias bg caller compgen disown echo false fg getopts hash jobs kill let popd printf pwd shopt test times true type ulimit umask unalias wait'.split(
     ' ',
@@ -22,7 +22,7 @@ export const PLAIN_BUILTINS = new Set(
 
 export interface BuiltinCall {
   readonly name: string;
-  /** The possible lists of arguments. */
+  /** The possible argument lists of the builtin. There are several if a variable in them can have several values. */
   readonly operands: readonly (readonly string[])[];
   readonly input: Value;
   readonly isInLoop: boolean;
@@ -35,7 +35,7 @@ export function assign(scope: ExpansionScope, { name, value, append, index }: As
   scope.variables.set(name, concatenate(parts, isList ? WORD_BREAK : ''));
 }
 
-/** Runs a builtin that only changes variables. Returns false if there is no such builtin. */
+/** Simulates a builtin that only changes variables, such as `cd` or `shift`. Returns false for any other command. */
 export function changeVariables(
   scope: ExpansionScope,
   { name, operands, input, isInLoop }: BuiltinCall,

@@ -1,5 +1,5 @@
-// Interprets a shell script without running it. Each variable holds all values that it can have, and every branch is
-// followed.
+// Finds the commands of a shell script without running it. Each variable holds all values that it can have, and every
+// branch that may run is followed.
 import {
   type AndOr,
   type Command,
@@ -28,19 +28,22 @@ import { expandText, expandWords, type ExpansionScope } from './shell-words.ts';
 import type { Caller, Tracer } from './tracer.ts';
 import { fromWords, toValue, toWords, UNKNOWN, type Value, valueOf } from './values.ts';
 
-/** A pseudo-variable: what the last command printed. */
+/** The name of a pseudo-variable that holds what the last command printed, for pipes and `$(...)`. */
 const OUTPUT = '>';
 const MAX_CALLS = 64;
-/** The usual loop that resolves the symbolic links to a script. */
+/**
+ * Matches the condition of `while [ -h "$FILE" ]`, the usual loop with which a script resolves symbolic links to
+ * itself.
+ */
 const LINK_LOOP = /^\[\[? -[hL] "?\$\{?(\w+)\}?"? \]/;
 
 export interface ShellScript {
   readonly text: string;
-  /** Absent for the argument of `-c` or `eval`. */
+  /** The path of the script's file. It is absent if the text is the argument of `sh -c` or `eval`. */
   readonly path?: string;
 }
 
-/** Follows a script without running it: through every branch, but only into the functions that it calls. */
+/** Reports the commands of a shell script to `tracer`, without running it. Functions are followed only when called. */
 export function traceShellScript(
   script: ShellScript,
   [name = 'sh', ...args]: readonly string[],
@@ -60,15 +63,18 @@ class Shell implements ExpansionScope {
   readonly #state: ShellState;
   readonly #tracer: Tracer;
   readonly #functions = new Map<string, { readonly body: SyntaxNode; readonly script: ShellScript }>();
-  /** The functions and scripts that are being followed. */
+  /** The functions and scripts that are currently being followed. A recursive call to one of them is skipped. */
   readonly #active = new Set<unknown>();
-  /** The outer values of the current function's local variables. */
+  /** The values to restore when the current function returns, for the variables that it declared `local`. */
   #shadowed = new Map<string, Value>();
   #script: ShellScript = { text: '' };
   #place: string;
   /** The number of enclosing loops in the current function. */
   #loops = 0;
-  /** Whether conditions are evaluated. False in loops, whose later rounds are not followed. */
+  /**
+   * Whether conditions are predicted in order to skip branches. It is false inside a loop, because later iterations are
+   * not simulated and could take another branch.
+   */
   #decides: boolean;
 
   constructor({ variables, place, isCertain }: Caller, tracer: Tracer) {
@@ -133,7 +139,7 @@ class Shell implements ExpansionScope {
     this.nest(() => forEachChild(node, (child) => void this.#visit(child)));
   }
 
-  /** @returns the outcome of the last node, if conditions are evaluated */
+  /** Follows syntax nodes in order. Returns whether the last one succeeds, or undefined if that is not predicted. */
   #visit(...nodes: readonly SyntaxNode[]): Outcome {
     let outcome: Outcome;
     for (const node of nodes)
@@ -220,7 +226,7 @@ class Shell implements ExpansionScope {
     const choices: (If | Elif)[] = [node, ...node.elif];
     const paths: (readonly SyntaxNode[])[] = [];
     const isExhaustive = choices.some(({ clause, then }) => {
-      // A later condition is evaluated only if the earlier ones fail.
+      // An `elif` condition runs only if the earlier conditions fail, so follow it as an optional branch.
       let outcome = paths.length === 0 ? this.#visit(clause) : undefined;
       if (paths.length > 0) this.#state.branch([[clause], []], (path) => (outcome ??= this.#visit(...path)));
       if (outcome !== false) paths.push([then]);
@@ -231,7 +237,7 @@ class Shell implements ExpansionScope {
 
   #visitAndOr({ commands, operators }: AndOr): Outcome {
     let outcome: Outcome;
-    // A script rarely continues after a failed `&&`, as in `cd /app && ./server`.
+    // Assume that a command such as `cd` succeeds in `cd /app && ./server`, because scripts rarely continue otherwise.
     let isLikely = true;
     for (const [index, command] of commands.entries()) {
       const needed = operators[index - 1] !== '||';
@@ -265,7 +271,7 @@ class Shell implements ExpansionScope {
     this.#loops++;
     this.#decides = false;
     this.#oneOf([[body], []]);
-    // A loop that parses options sees the remaining ones in its second round.
+    // If the body changed `$@`, the loop probably parses options with `shift`. A second pass sees the remaining ones.
     if (this.variables.get('@') !== args) this.#oneOf([[body], []]);
     this.#decides = decides;
     this.#loops--;
@@ -307,7 +313,7 @@ class Shell implements ExpansionScope {
     this.#tracer.start(commands, { variables, place: this.#place, isCertain, input });
   }
 
-  /** @returns false if there is no such function */
+  /** Follows a call of the shell function `name`. Returns false if the script has defined no such function. */
   #callFunction(name: string, operands: readonly (readonly string[])[]): boolean {
     const called = this.#functions.get(name);
     if (called === undefined) return false;
@@ -323,7 +329,7 @@ class Shell implements ExpansionScope {
     return true;
   }
 
-  /** @returns false if there is no such builtin */
+  /** Simulates the shell builtin `name`. Returns false if `name` is not a builtin that is simulated. */
   #runBuiltin(name: string, operands: readonly (readonly string[])[], input: Value): boolean {
     const [options = []] = operands;
     const plain = operands.map(withoutOptions);
@@ -367,7 +373,10 @@ class Shell implements ExpansionScope {
     return true;
   }
 
-  /** Follows the handler of a signal, which sees the variables of a later time. */
+  /**
+   * Follows the handler of a `trap`. Its conditions are not predicted, because it runs later with other variable
+   * values.
+   */
   #followLater(handlers: Value): void {
     const [mayHaveEnded, decides] = [this.#state.mayHaveEnded, this.#decides];
     this.#decides = false;
@@ -388,7 +397,7 @@ class Shell implements ExpansionScope {
   }
 }
 
-/** Whether a command is run for its effect and not as a condition. */
+/** Returns whether a command is run for its effect, such as `cd` or `mkdir`, rather than to test a condition. */
 function isAction(node: SyntaxNode): boolean {
   return (
     node.type === 'Command' &&

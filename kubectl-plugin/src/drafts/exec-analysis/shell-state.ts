@@ -1,16 +1,21 @@
-// The variables and the reachability at one point of a shell script, and how they are merged after a branch.
+// Tracks the variables of a shell script during its analysis, and whether the current line is reached. After a branch,
+// the states of all alternatives are merged.
 import { mergeVariables, type Value, type Variables } from './values.ts';
 
-/** What is known at one point of a script, over all paths that reach it. */
+/**
+ * What is known at one point of a shell script, combined over all the ways in which the script can reach that point.
+ */
 export class ShellState {
   variables: Map<string, Value>;
-  /** The variables at each `return`, `break` and `continue` of the current function. */
+  /**
+   * The variables as they were at the `return`, `break` and `continue` statements seen so far in the current function.
+   */
   jumps: Variables[] = [];
-  /** False within a branch or loop. */
+  /** Whether the current point is outside every branch and loop. */
   isUnconditional: boolean;
-  /** An earlier command may have ended the script successfully. */
+  /** Whether an earlier command, such as `exit 0` or `exec`, may have ended the script successfully. */
   mayHaveEnded = false;
-  /** Every path has ended the script. Set only while conditions are evaluated. */
+  /** Whether the script has certainly ended before this point. It is set only while conditions are being predicted. */
   hasEnded = false;
 
   constructor(variables: Variables, { isUnconditional }: { readonly isUnconditional: boolean }) {
@@ -23,7 +28,9 @@ export class ShellState {
     return this.isUnconditional && !this.mayHaveEnded && this.jumps.length === 0;
   }
 
-  /** Follows each choice from the same state, and merges the results. */
+  /**
+   * Follows each alternative of a branch, starting from the same state each time, and merges the resulting variables.
+   */
   branch<Choice>(choices: readonly Choice[], follow: (choice: Choice) => void): void {
     if (choices.length <= 1) {
       for (const choice of choices) follow(choice);
@@ -41,7 +48,9 @@ export class ShellState {
     this.isUnconditional = isUnconditional;
   }
 
-  /** Follows commands that cannot change the state. Returns their variables. */
+  /**
+   * Runs `follow` as a subshell, whose changes do not affect this state. Returns the variables at the subshell's end.
+   */
   inSubshell(follow: () => void): Variables {
     const { variables, mayHaveEnded, hasEnded, jumps } = this;
     [this.variables, this.jumps] = [new Map(variables), []];
@@ -55,7 +64,9 @@ export class ShellState {
     this.jumps = [mergeVariables([this.variables, ...this.jumps])];
   }
 
-  /** Continues where the jumps lead. */
+  /**
+   * Merges in the variables from earlier `return`, `break` and `continue` statements, at the end of a function or loop.
+   */
   land(): void {
     this.variables = mergeVariables([this.variables, ...this.jumps]);
     this.hasEnded &&= this.jumps.length === 0;

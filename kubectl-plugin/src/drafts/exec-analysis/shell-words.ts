@@ -13,14 +13,14 @@ import {
 } from './values.ts';
 
 const MAX_TRIMMED_CHARACTERS = 512;
-/** `"$@"` and `"${array[@]}"` can be no word at all. */
+/** Matches `"$@"` and `"${array[@]}"`. Unlike other quoted text, they expand to no word at all if the list is empty. */
 const WORD_LIST = /^"\$(?:@|\{@[^}]*\}|\{\w+\[@\]\})"$/;
 
 export interface ExpansionScope extends Scope {
   readonly variables: Map<string, Value>;
-  /** Follows the commands within a node, and returns their output. */
+  /** Follows the commands inside a syntax node such as `$(...)`, and returns their possible output. */
   substitute(node: SyntaxNode): Value;
-  /** Counts a level of nesting. */
+  /** Runs `follow` one nesting level deeper, and throws a PluginError if the script is nested too deeply. */
   nest<Result>(follow: () => Result): Result;
 }
 
@@ -50,7 +50,7 @@ function expandWord(scope: ExpansionScope, { parts, value }: Word): Value {
   return toValue(expanded.map((text) => fromWords(toWords(text).flatMap(matches))));
 }
 
-/** Expands the value of an assignment. */
+/** Expands a shell word without word splitting or globs, as the shell does for the value of an assignment. */
 export function expandText(scope: ExpansionScope, { parts, value }: Word): Value {
   return parts === undefined ? [value] : concatenate(parts.map((part) => expandPart(scope, part)));
 }
@@ -113,7 +113,7 @@ function expandParameter(scope: ExpansionScope, part: ParameterExpansionPart): V
   return result;
 }
 
-/** `${text#pattern}` and its three relatives. */
+/** Removes a prefix or suffix as `${text#pattern}` does, for the operators `#`, `##`, `%` and `%%`. */
 function trim(text: string, operator: string, pattern: string): string {
   if (text.length + pattern.length > MAX_TRIMMED_CHARACTERS || pattern.includes(UNKNOWN)) return UNKNOWN;
   const isPrefix = operator.startsWith('#');

@@ -2,33 +2,38 @@ import type { Directory } from '../../image/file-tree.ts';
 import type { FoundFile, Scope } from './file-search.ts';
 import type { Value, Variables } from './values.ts';
 
-/** Where and how a command is run. */
+/** The context in which a script runs a command: its variables, its location, and whether it is certain to run. */
 export interface Caller {
   readonly variables: Variables;
-  /** Such as `/entrypoint.sh:12`. Empty for a command of the pod. */
+  /**
+   * The location of the command, such as `/entrypoint.sh:12`. It is empty for the entrypoint, a probe or a hook itself.
+   */
   readonly place: string;
-  /** False within a branch or loop. */
+  /** Whether the command is sure to run. It is false, for example, inside a branch or a loop. */
   readonly isCertain: boolean;
-  /** What a pipe gives to the command. */
+  /** The possible texts that the command receives through a pipe. */
   readonly input?: Value;
 }
 
-/** Receives what a script does. */
+/** The interface through which the analysis of a shell script reports the commands and writes that it finds. */
 export interface Tracer {
   readonly root: Directory;
-  /** `reachable` leaves out branches whose condition is known to fail. */
+  /** Which branches of a script are followed. `reachable` skips those whose condition is known to fail. */
   readonly branches: 'all' | 'reachable';
-  /** One of these commands is executed. */
+  /** Reports that the script executes a command. `commands` has the possible argument lists of that one command. */
   start(commands: readonly (readonly string[])[], caller: Caller): void;
-  /** Output is redirected to a file. */
+  /** Reports that the script redirects output to a file. */
   write(scope: Scope, file: string, place: string): void;
-  /** Warns if the file may exist and its text is not available. */
+  /** Returns the text of a script. If the file may exist but its text is unavailable, records a warning instead. */
   readScript(file: FoundFile): string | undefined;
   warn(place: string, message: string): void;
-  /** Counts a step. False when the limit is reached. */
+  /** Counts one step of the analysis. Returns false once the limit of steps is exceeded. */
   takeStep(): boolean;
-  /** Counts a level of nesting. Throws a PluginError that names `file` at the limit. */
+  /** Runs `follow` one nesting level deeper. Beyond the limit, throws a PluginError that names `file`. */
   nest<Result>(file: string, follow: () => Result): Result;
-  /** After many steps, each function and script is followed only once, so that the last commands are still reached. */
+  /**
+   * Returns whether a function or script should be followed. After many steps, repeated calls are skipped, so that the
+   * analysis still reaches the last commands before its limit.
+   */
   mayEnter(name: string): boolean;
 }

@@ -1,27 +1,27 @@
-/** Stands for text that is known only at run time. The marks are private-use characters. */
+/** A marker for text that is known only at run time. All markers in this file are Unicode private-use characters. */
 export const UNKNOWN = '\ue000';
-/** Separates the words of a command, an array or the positional parameters. */
+/** A marker that separates the words of a command, of an array or of `$@` within one string. */
 export const WORD_BREAK = '\ue001';
-/** Keeps an empty word from vanishing. */
+/** A marker for an empty quoted word (`""`), which would otherwise be lost when a string is split into words. */
 export const QUOTED = '\ue002';
 
 const MAX_ALTERNATIVES = 128;
 const MAX_CHARACTERS = 128 * 1024;
 
-/** Every text that something can be, over all branches of a script. Never empty. */
+/** All strings that a variable or expression can have, over all branches of a script. The list is never empty. */
 export type Value = readonly string[];
 
-/** Includes `PWD`, and in a shell `0` and `@`. */
+/** The possible values of each variable. It includes `PWD`, and inside a shell also `0` for `$0` and `@` for `$@`. */
 export type Variables = ReadonlyMap<string, Value>;
 
-/** A pseudo-variable: the value of all variables that are not in the map. */
+/** The name of a pseudo-variable whose value stands for every variable that is not in the map. */
 export const OTHER_VARIABLES = '*';
 
 export function valueOf(variables: Variables, name: string): Value {
   return variables.get(name) ?? variables.get(OTHER_VARIABLES) ?? [''];
 }
 
-/** Removes duplicates. What exceeds the limits becomes unknown. */
+/** Builds a {@link Value} without duplicates. Alternatives beyond the limits are replaced by one {@link UNKNOWN}. */
 export function toValue(texts: Iterable<string>): Value {
   const kept = new Set<string>();
   let characters = 0;
@@ -34,9 +34,12 @@ export function toValue(texts: Iterable<string>): Value {
   return kept.size === 0 ? [''] : [...kept];
 }
 
-/** All combinations. If there are too many, later values become unknown, because a command starts with its program. */
+/**
+ * Joins values in all combinations of their alternatives. If there are too many combinations, the later values become
+ * unknown. The first values are kept because a command starts with the name of its program.
+ */
 export function concatenate(values: readonly Value[], separator = ''): Value {
-  // Joining the certain values first keeps a command with many words linear.
+  // First join neighbouring values that have only one alternative, so that a command with many words takes linear time.
   const runs: (readonly string[])[] = [];
   for (const value of values) {
     const last = runs.at(-1);
@@ -62,7 +65,7 @@ export function fromWords(words: readonly string[]): string {
   return words.map((word) => word || QUOTED).join(WORD_BREAK);
 }
 
-/** The variables after any one of several branches. */
+/** Merges the variables of several branches, so that each variable has every value that it has in any branch. */
 export function mergeVariables(branches: readonly Variables[]): Map<string, Value> {
   const merged = new Map<string, Value>();
   for (const branch of branches) {

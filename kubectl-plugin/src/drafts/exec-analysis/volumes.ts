@@ -34,20 +34,25 @@ const DEFAULT_MODE = 0o644;
 const EXECUTE_BITS = 0o111;
 
 export interface Mount {
-  /** With symbolic links resolved. */
+  /** The mount path in the container, with symbolic links resolved. */
   readonly path: string;
-  /** The container cannot write the volume, through this mount or another. */
+  /** Whether the container cannot write to the volume, neither through this mount nor through another mount. */
   readonly isReadOnly: boolean;
-  /** By the pod's spec, its files are those that init containers leave. */
+  /** Whether the pod's spec shows that init containers fill this volume, so that `initFiles` can allow its files. */
   readonly hasInitFiles?: boolean;
-  /** For an image volume that cannot be read, and beyond the limit of `initFiles`. */
+  /**
+   * The warning for a program on this volume, if it is an unreadable image volume or exceeds the limit of `initFiles`.
+   */
   readonly whyUnknown?: string | undefined;
 }
 
-/** The images of a container's image volumes by reference, or why one cannot be read. */
+/** Maps the reference of each image volume of a container to its image, or to the error from reading that image. */
 export type VolumeImages = ReadonlyMap<string, Image | PluginError>;
 
-/** The innermost mount that holds a path. `mounts` has the outer ones first. */
+/**
+ * Returns the innermost mount that contains a path. In `mounts`, outer mounts must come before the mounts nested in
+ * them.
+ */
 export function findMount(mounts: readonly Mount[], path: string): Mount | undefined {
   return mounts.findLast((mount) => isAtOrBelow(path, mount.path));
 }
@@ -68,8 +73,8 @@ export async function readVolumeImages(reader: ImageReader, source: ContainerSou
 }
 
 /**
- * Mounts the volumes of a container, and those of its image. containerd fills the latter with the image's files.
- *
+ * Returns the file tree of an image with a container's volumes mounted, and the list of mounts. Volumes that the image
+ * itself declares keep the image's files, because containerd copies those files into them.
  * @param expand replaces `$(NAME)` in a `subPathExpr`
  */
 export function mountVolumes(
@@ -123,7 +128,9 @@ export function mountVolumes(
   return { root, mounts };
 }
 
-/** A manifest can have any value in any field. */
+/**
+ * Converts a pod spec to the input of `findInitFilling`. Each field is checked, because a manifest can hold any value.
+ */
 function toInitSpec({
   initContainers,
   containers,
@@ -152,7 +159,10 @@ function toInitSpec({
   };
 }
 
-/** Kubernetes makes an `emptyDir` of a volume without a source. A field that is null names none. */
+/**
+ * Returns whether a volume is an `emptyDir`. Kubernetes also treats a volume with no source, or only null ones, that
+ * way.
+ */
 function isEmptyDir({ name: _name, emptyDir: _own, ...sources }: Unchecked<V1Volume>): boolean {
   return !Object.values(sources).some(Boolean);
 }
@@ -161,7 +171,10 @@ function volumeOf({ name }: Unchecked<V1VolumeMount>, { podSpec }: ContainerSour
   return listOf(podSpec.volumes).find((each) => each.name === name) ?? {};
 }
 
-/** The files of the ConfigMaps that are among the manifests. Any other source makes the rest unknown. */
+/**
+ * Returns the files of a volume, as far as they come from ConfigMaps among the manifests. If the volume has any other
+ * source, it is marked as having further, unknown files.
+ */
 function contentOf(
   { configMap, projected }: Unchecked<V1Volume>,
   { configMaps }: ContainerSource,

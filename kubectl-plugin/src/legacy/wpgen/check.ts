@@ -26,7 +26,7 @@ import { formatBox } from './output.ts';
 
 type Target = Pick<WorkloadContainer, 'name' | 'image' | 'isInit'>;
 
-/** The fields are those of `-o json`. */
+/** The result of comparing a container's allow-list with its image. These fields appear in the output of `-o json`. */
 interface Comparison {
   readonly allowed: readonly string[];
   readonly executables: string[];
@@ -47,7 +47,7 @@ interface CheckReport {
   readonly containersOnlyInWorkload: string[];
 }
 
-/** `wpgen check POLICY_FILE` */
+/** Runs `wpgen check POLICY_FILE`, which reports the allowed paths that are not executables in the images. */
 export async function checkPolicy(
   terminal: Terminal,
   file: string,

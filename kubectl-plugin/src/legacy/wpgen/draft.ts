@@ -19,7 +19,7 @@ interface Wanted extends Pick<Draft, 'name' | 'namespace'> {
   readonly isLabelled: boolean;
 }
 
-/** `wpgen image IMAGE` */
+/** Runs `wpgen image IMAGE`, which prints a policy that allows every program and script of an image. */
 export async function draftImage(
   terminal: Terminal,
   image: string,
@@ -35,7 +35,7 @@ export async function draftImage(
   });
 }
 
-/** `wpgen workload FILE` */
+/** Runs `wpgen workload FILE`, which prints a policy for each workload that allows every executable of its images. */
 export async function draftWorkloads(
   terminal: Terminal,
   file: string,

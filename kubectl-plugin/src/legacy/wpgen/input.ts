@@ -20,7 +20,7 @@ export function imageOptionsOf(options: CommandOptions): ImageOptions {
   });
 }
 
-/** The formats that count as executables. */
+/** Returns the file formats that count as executables, given `--include-libraries` and `--include-unknown`. */
 export function formatsOf(options: CommandOptions): readonly FileFormat[] {
   const formats = [...STARTABLE_FORMATS];
   if (options.flag('include-libraries')) formats.push('library');
@@ -28,7 +28,7 @@ export function formatsOf(options: CommandOptions): readonly FileFormat[] {
   return formats;
 }
 
-/** @throws PluginError if the file has none, or an invalid one */
+/** Reads the workloads in a manifest file. Throws a PluginError if the file has no workload, or an invalid one. */
 export async function readWorkloads(file: string): Promise<readonly ManifestWorkload[]> {
   const workloads = findWorkloads((await readManifests([file])).filter(({ kind }) => KINDS.includes(kind)));
   for (const workload of workloads) {

@@ -3,7 +3,7 @@ import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
 import colors from 'picocolors';
 import type { Terminal } from '../../base/terminal.ts';
 
-/** Colours for standard error. @param when the value of `--color` */
+/** Returns the functions that colour messages on standard error. `when` is the value of `--color`. */
 export function createPainter(when: string): Terminal['colors'] {
   const { NO_COLOR = '', CLICOLOR_FORCE } = process.env;
   const isWanted = NO_COLOR === '' && (CLICOLOR_FORCE === '1' || isatty(process.stderr.fd));
@@ -14,7 +14,7 @@ export function warn({ note, colors }: Terminal, message: string): void {
   note(`${colors.yellow('WARNING:')} ${escapeUnprintable(message)}`);
 }
 
-/** A table with borders and without a final newline. Numbers are aligned to the right. */
+/** Formats a table with borders, without a final newline. Numbers are aligned to the right. */
 export function formatBox(
   titles: readonly string[],
   rows: readonly (readonly (string | number)[])[],

@@ -76,7 +76,10 @@ const COMMANDS = [
   },
 ];
 
-/** The command line of `wpgen`. Prints errors itself; each of them, and each failed check, has exit code 1. */
+/**
+ * Runs the command line of `wpgen`, and prints errors instead of throwing. An error or a failed check gives exit code
+ * 1.
+ */
 export async function runWpgen(args: readonly string[], terminal: Terminal): Promise<ExitCode> {
   let exitCode: ExitCode = EXIT_OK;
   const program = new Command('wpgen')

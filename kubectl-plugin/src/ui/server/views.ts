@@ -48,7 +48,7 @@ interface Session {
 }
 
 /**
- * Returns everything that the page shows for a route. Long lists are paged, to keep the response small in large
+ * Returns everything that the page shows for a route. Most lists are paged, to keep the response small in large
  * clusters.
  */
 export function toFrame(snapshot: ClusterSnapshot, route: Route, session: Session) {
