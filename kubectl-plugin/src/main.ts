@@ -9,11 +9,14 @@ import { ROOT } from './cli/root-command.ts';
 import { clusterNow } from './base/cluster-clock.ts';
 
 const COMPLETE = '__complete';
-/** A link to the executable, a copy of it, or a script that loads the bundle. */
+/**
+ * Matches the program names under which the plugin acts as the older tool `wpgen`. The file of that name can be a link
+ * to the plugin, a copy of it, or a script that loads the bundle.
+ */
 const WPGEN = /(?:^|[/\\])wpgen(?:[-.][^/\\]*)?$/i;
 const WPGEN_INTERRUPTED = 130;
 
-/** Commands and the API client are imported on demand to keep start-up fast. */
+/** Runs the plugin and returns its exit code. Commands and the API client are imported on demand, for a fast start. */
 async function main(args: readonly string[]): Promise<ExitCode> {
   const terminal = createTerminal();
   const connections: Connection[] = [];
@@ -60,7 +63,7 @@ function interruption(): AbortSignal {
   return controller.signal;
 }
 
-// A reader such as `head` may close the pipe early.
+// A reader such as `head` may close the pipe early. That is not a failure, so the plugin then exits with code 0.
 process.stdout.on('error', (error: NodeJS.ErrnoException) => {
   process.exit(error.code === 'EPIPE' ? EXIT_OK : 1);
 });

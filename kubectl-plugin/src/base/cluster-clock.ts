@@ -1,12 +1,13 @@
-// The time of the API server. Nodes and the controller end an exception by their own clocks, which agree with the API
-// server's far more often than that of a laptop does. Each response has a `Date` header, from which the offset follows.
+// This file estimates the time of the API server from the `Date` header of its responses. The plugin computes the end
+// of an exception with that time, because the nodes and the controller end the exception by their own clocks. Their
+// clocks agree with the API server's far more often than a laptop's does.
 
-/** The resolution of the header. */
+/** The `Date` header has a resolution of one second. */
 const SECOND_MS = 1_000;
 
 let offsetMs = 0;
 
-/** Milliseconds since 1970. Before the first response, this is the time of this machine. */
+/** Returns the API server's time in milliseconds since 1970. Before the first response, it returns the local time. */
 export function clusterNowMs(): number {
   return Date.now() + offsetMs;
 }

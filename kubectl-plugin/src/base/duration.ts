@@ -11,7 +11,10 @@ export function parseDuration(text: string, flag: string): number {
   throw new UsageError(`${flag}: invalid duration ${quote(text)}; expected a value such as 90s, 1h30m or 7d`);
 }
 
-/** The end of the time of `--for`, in whole seconds (RFC 3339). Undefined for 0. Throws a UsageError. */
+/**
+ * Returns the RFC 3339 time at which the duration of `--for` ends, or undefined for `--for 0`. Throws a UsageError if
+ * the duration is invalid or too long.
+ */
 export function parseEnd(text: string, now: Date): string | undefined {
   const ms = parseDuration(text, '--for');
   const end = new Date(now.getTime() + ms);
@@ -20,7 +23,7 @@ export function parseEnd(text: string, now: Date): string | undefined {
   return ms === 0 ? undefined : toTimestamp(end);
 }
 
-/** RFC 3339, rounded up to whole seconds. */
+/** Formats a time as RFC 3339, rounded up to whole seconds. */
 export function toTimestamp(time: Date): string {
   return new Date(Math.ceil(time.getTime() / 1_000) * 1_000).toISOString().replace('.000', '');
 }
@@ -31,7 +34,7 @@ const SPOKEN_UNITS = [
   { name: 'minute', ms: UNIT_MS.m, from: 2 * UNIT_MS.m },
 ];
 
-/** `in 40 minutes` or `3 days ago`, rounded to the largest unit of which there are at least two. */
+/** Formats a time relative to now, as in `in 40 minutes` or `3 days ago`. It uses the largest unit that fits twice. */
 export function formatRelative(time: string, nowMs: number): string {
   const ms = Date.parse(time) - nowMs;
   const unit = SPOKEN_UNITS.find(({ from }) => Math.abs(ms) >= from) ?? { name: 'second', ms: UNIT_MS.s };
@@ -40,12 +43,12 @@ export function formatRelative(time: string, nowMs: number): string {
   return ms > 0 ? `in ${span}` : `${span} ago`;
 }
 
-/** `2026-01-31T12:00:00Z (in 40 minutes)` */
+/** Formats the end of an exception, as in `2026-01-31T12:00:00Z (in 40 minutes)`. */
 export function describeEnd(until: string, nowMs: number): string {
   return `${until} (${formatRelative(until, nowMs)})`;
 }
 
-/** Formats an age like kubectl: two units while the first is below 10, otherwise one. */
+/** Formats an age for a table, as in `3h20m` or `12d`. The second unit appears only while the first is below 10. */
 export function formatAge(milliseconds: number): string {
   const ms = Math.max(0, milliseconds);
   for (const [index, unit] of SHOWN_UNITS.entries()) {

@@ -6,9 +6,9 @@ import { kubectlPrefix, pluginPrefix } from './programs.ts';
 
 /** The message and exit code for an error. Never contains a stack trace. */
 export interface ErrorReport {
-  /** For a terminal. A command among them is never wrapped or cut. */
+  /** The message as lines for a terminal, in which suggested commands are never wrapped or cut. */
   readonly lines: readonly Line[];
-  /** The same lines as one text. */
+  /** The same message as one plain string. */
   readonly text: string;
   readonly exitCode: ExitCode;
 }
@@ -22,10 +22,13 @@ const CERTIFICATE = /certificate|CERT_|SELF_SIGNED|UNABLE_TO_VERIFY/i;
 const OWN_WEBHOOK_FAILURE =
   /failed calling webhook "[^"]*(?:runtimeenforcer\.kubewarden|workloadpolic[a-z]*\.rancher)\.io"/;
 
-/** How the RBAC authorizer of Kubernetes refuses a request for one of the product's resources. */
+/** Matches the message with which Kubernetes RBAC refuses a request for one of our custom resources. */
 const RBAC_DENIAL = /cannot (\w+) resource "(\w+)" in API group "runtimeenforcer\.kubewarden\.io"/;
 
-/** Recognizes API client errors by name, so that offline commands do not load the client. */
+/**
+ * Turns any thrown value into a message for the user and an exit code. Errors of the API client are recognized by their
+ * name instead of `instanceof`, so that offline commands need not load that client.
+ */
 export function reportError(error: unknown): ErrorReport {
   const prose = errorText(error).slice(0, MAX_CHARACTERS).split('\n');
   const commands = error instanceof PluginError ? error.commands : [];
@@ -99,7 +102,7 @@ function describeMissingAccess(serverMessage: string): string {
   return `the ClusterRole runtime-enforcer-${findUserRole(verb, resource)} (its prefix depends on the Helm release)`;
 }
 
-/** The weakest of the chart's user roles that allows a request. */
+/** Returns the name suffix of the chart's least privileged ClusterRole that allows a request, such as `viewer`. */
 function findUserRole(verb: string, resource: string): string {
   const isRead = ['get', 'list', 'watch'].includes(verb);
   if (resource === 'clusterworkloadpolicies')
@@ -109,7 +112,7 @@ function findUserRole(verb: string, resource: string): string {
   return verb === 'create' && resource === 'workloadpolicies' ? 'operator' : 'policy-writer';
 }
 
-/** Uses kubectl's format. */
+/** Formats an error of the API server as kubectl does, followed by a remedy if there is one. */
 function serverError(reason: string, serverMessage: string, remedy?: string): string {
   const hint = remedy === undefined ? '' : `\n${remedy}`;
   return `Error from server (${reason}): ${serverMessage}${hint}`;
@@ -152,7 +155,7 @@ function causesOf(error: Error): readonly Error[] {
   let cause: unknown = error.cause;
   while (cause instanceof Error && causes.length < MAX_CAUSES) {
     causes.push(cause);
-    // An AggregateError has one error for each address of the host.
+    // If a host has several addresses, Node reports an AggregateError with one error for each. The first is used.
     cause = cause instanceof AggregateError ? (cause.errors as readonly unknown[])[0] : cause.cause;
   }
   return causes;

@@ -1,4 +1,4 @@
-/** Scripts rely on these values. */
+/** The exit codes of the plugin. Users' scripts rely on these values, so they must not change. */
 export type ExitCode = typeof EXIT_OK | typeof EXIT_ERROR | typeof EXIT_USAGE | typeof EXIT_FINDING;
 
 export const EXIT_OK = 0;

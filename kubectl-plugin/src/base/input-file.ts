@@ -17,10 +17,9 @@ const REASONS: Readonly<Record<string, string>> = {
 };
 
 /**
- * The bytes of a file, or of standard input for `-`. A regular file beyond the limit is not read, and a pipe or a
- * device only up to the limit.
- *
- * @throws PluginError
+ * Reads a file, or standard input for `-`. A regular file that is larger than `maxBytes` is rejected without being
+ * read. A pipe or a device is read only until it exceeds that limit.
+ * @throws PluginError if the input is too large or cannot be read
  */
 export async function readInput(file: string, maxBytes = MAX_INPUT_BYTES): Promise<Buffer> {
   let content: Buffer | undefined;
@@ -45,7 +44,7 @@ async function readPath(file: string, maxBytes: number): Promise<Buffer | undefi
   }
 }
 
-/** Undefined if the stream has more than `maxBytes`. */
+/** Reads a stream to its end. Returns undefined as soon as the stream exceeds `maxBytes`. */
 export async function readStream(stream: AsyncIterable<Buffer>, maxBytes: number) {
   const chunks: Buffer[] = [];
   let size = 0;
@@ -57,7 +56,10 @@ export async function readStream(stream: AsyncIterable<Buffer>, maxBytes: number
   return Buffer.concat(chunks);
 }
 
-/** The path itself, or the YAML and JSON files of a directory, sorted. Like kubectl, omits subdirectories. */
+/**
+ * Returns the sorted YAML and JSON files of a directory, or only `path` if that is not a directory. Like kubectl, it
+ * does not read subdirectories.
+ */
 export async function listManifestFiles(path: string): Promise<readonly string[]> {
   let files: string[];
   try {
@@ -83,7 +85,7 @@ export function unreadable(file: string, cause: unknown): PluginError {
   return new PluginError(`${quoteFile(file)} cannot be read: ${REASONS[code] ?? code}`, undefined, { cause });
 }
 
-/** Quotes the path of a local file for a message. It is never cut, because its end names the file. */
+/** Quotes the path of a local file for a message. A long path is never cut, because its end is the file's name. */
 export function quoteFile(path: string): string {
   return escapeUnprintable(JSON.stringify(path));
 }

@@ -17,7 +17,9 @@ import type {
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { isJsonObject, type KubeObject } from '@runtime-enforcer/kube/kube-object';
 
-/** A model of the Kubernetes API as the API server returns it: validated JSON, with times as strings. */
+/**
+ * Converts a type of the Kubernetes client library to the JSON that the API server returns, where times are strings.
+ */
 export type Model<T> = T extends Date
   ? string
   : T extends readonly (infer Item)[]
@@ -26,13 +28,14 @@ export type Model<T> = T extends Date
       ? { readonly [Field in keyof T]: Model<T[Field]> }
       : T;
 
-/** An object that the API server returned. */
+/** A Kubernetes object as the API server returned it. */
 export type Stored<T = unknown> = KubeObject & { readonly metadata: Model<V1ObjectMeta> } & Model<T>;
 
 /**
- * A model that nothing has validated, from a file or a custom resource. The compiler knows its field names, and
- * demands `?.` at each step and {@link textOf}, {@link listOf} or the like at the end, so no value makes a reader
- * throw. Every {@link Model} is also one of these.
+ * The type of data that should have the shape `T`, but that nothing has validated, such as a manifest from a file. The
+ * compiler knows the field names, but requires `?.` at each step and a function such as {@link textOf} or
+ * {@link listOf} to read a value. Malformed data therefore cannot make the reading code throw. Every {@link Model} can
+ * be used as this type too.
  */
 export type Unchecked<T> = T extends Date | string | number | boolean
   ? unknown
@@ -52,7 +55,10 @@ export type Event = Stored<CoreV1Event>;
 export type PodTemplate = Unchecked<V1PodTemplateSpec>;
 export type PodSpec = Unchecked<V1PodSpec>;
 export type Container = Unchecked<V1Container>;
-/** The fields of all kinds of workloads. A custom resource can be one, so they are unchecked. */
+/**
+ * A workload of any kind, with the fields of all built-in kinds. A workload can also be a custom resource with any
+ * content, so the fields are typed as unvalidated.
+ */
 export type Workload = Stored &
   Unchecked<{
     spec: Fields<'spec'>;
@@ -66,17 +72,20 @@ type Fields<Part extends 'spec' | 'status'> = NonNullable<V1Deployment[Part]> &
   NonNullable<V1Job[Part]> &
   NonNullable<V1CronJob[Part]>;
 
-/** Names the fields of parsed JSON. `T` is a Kubernetes model or any other interface. */
+/** Casts parsed JSON to `Unchecked<T>`, so that its fields can be read safely by name. It validates nothing. */
 export function unchecked<T extends object>(json: unknown): Unchecked<T> {
   return recordOf(json) as Unchecked<T>;
 }
 
-/** A policy or proposal as it is stored, for readers that must not fail on one that this version cannot parse. */
+/**
+ * Gives access to the fields of a policy or proposal without parsing it. Use it where an object that this release
+ * cannot parse must not cause an error.
+ */
 export function uncheckedPolicy(json: unknown): Unchecked<WorkloadPolicy> {
   return unchecked<WorkloadPolicy>(json);
 }
 
-/** A string or number as a string; empty for any other value. */
+/** Returns a string or a number as a string, and an empty string for any other value. */
 export function textOf(value: unknown): string {
   return typeof value === 'string' || typeof value === 'number' ? String(value) : '';
 }
@@ -85,17 +94,17 @@ export function numberOf(value: unknown): number | undefined {
   return typeof value === 'number' ? value : undefined;
 }
 
-/** The items other than null; empty for a value that is not a list. */
+/** Returns the items of a list without the null items, or an empty list if the value is not a list. */
 export function listOf<Item>(value: readonly Item[] | NotAList | null | undefined): readonly Item[] {
   return Array.isArray(value) ? (value as readonly Item[]).filter((item) => item !== null) : [];
 }
 
-/** The fields of an object; none for any other value. */
+/** Returns the value if it is a JSON object, and an empty object otherwise. */
 export function recordOf(value: unknown): Readonly<Record<string, unknown>> {
   return isJsonObject(value) ? value : {};
 }
 
-/** The entries of an object that are strings, such as labels. */
+/** Returns the string-valued entries of an object, such as labels or annotations, as a map. */
 export function textsOf(value: unknown): ReadonlyMap<string, string> {
   const entries = Object.entries(recordOf(value));
   return new Map(entries.filter((entry): entry is [string, string] => typeof entry[1] === 'string'));
@@ -105,13 +114,13 @@ export function labelsOf(object: PodTemplate | KubeObject): ReadonlyMap<string, 
   return textsOf(object.metadata?.labels);
 }
 
-/** The first owner as `Kind/name`; empty if there is none. */
+/** Returns the first owner of an object as `Kind/name`, or an empty string if it has no owner. */
 export function ownerOf({ metadata }: KubeObject): string {
   const [owner] = listOf(unchecked<V1ObjectMeta>(metadata).ownerReferences);
   return owner === undefined ? '' : `${textOf(owner.kind)}/${textOf(owner.name)}`;
 }
 
-/** The owner that manages the object. */
+/** Returns the owner reference that has `controller: true`. */
 export function controllerOf({ metadata }: Stored): Model<V1OwnerReference> | undefined {
   return metadata.ownerReferences?.find(({ controller }) => controller === true);
 }
@@ -126,7 +135,7 @@ export function findCondition(object: KubeObject, type: string): Condition | und
   );
 }
 
-/** The condition of a type, if its status is True. */
+/** Returns the object's status condition of this type, but only if its status is True. */
 export function activeCondition(object: KubeObject, type: string): Condition | undefined {
   const condition = findCondition(object, type);
   return condition?.status === 'True' ? condition : undefined;

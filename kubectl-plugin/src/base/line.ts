@@ -1,8 +1,8 @@
-// What a command prints for people. A pipe gets each line whole, and `Screen` lays it out for a terminal. The browser
-// loads this file too.
+// This file defines the lines that commands print for people. Output to a pipe is never wrapped, whereas `Screen` wraps
+// the lines for a terminal. The browser page loads this file too.
 import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
 
-/** A string is prose. */
+/** One line of output. A plain string is prose, which may be wrapped on a terminal. */
 export type Line = string | Verbatim | Sentence;
 
 /**
@@ -14,19 +14,19 @@ export interface Verbatim {
 }
 
 export interface Sentence {
-  /** Precedes the text, with its padding. On a terminal, the text continues in the column in which it began. */
+  /** A prefix such as `Name:`, including its padding. On a terminal, wrapped text is indented to the label's end. */
   readonly label?: string;
   readonly text: string;
-  /** Follows the text. On a terminal, it has a line of its own. */
+  /** A command that follows the text. On a terminal, it is printed on a line of its own. */
   readonly command?: string | undefined;
 }
 
-/** A command on a line of its own, indented below the sentence that introduces it. */
+/** Returns a command as an indented line of its own, to print below the sentence that introduces it. */
 export function toCommandLine(command: string): Verbatim {
   return { verbatim: `  ${command}` };
 }
 
-/** The lines of a file or of a table, which keep their indentation and their length on every terminal. */
+/** Splits a file or a table into lines that are never wrapped, so that they keep their layout on every terminal. */
 export function toVerbatimLines(text: string): Verbatim[] {
   return text
     .replace(/\n$/, '')
@@ -34,7 +34,7 @@ export function toVerbatimLines(text: string): Verbatim[] {
     .map((verbatim) => ({ verbatim }));
 }
 
-/** The line as a pipe gets it. */
+/** Returns the line as one unwrapped string, which is how it is written to a pipe. */
 export function toPlainText(line: Line): string {
   if (typeof line === 'string') return line;
   if ('verbatim' in line) return line.verbatim;
@@ -42,7 +42,7 @@ export function toPlainText(line: Line): string {
   return command === undefined ? `${label}${text}` : `${label}${text} ${command}`;
 }
 
-/** Escapes everything but a label, which may have a colour. */
+/** Escapes the unprintable characters in a line. The label is left alone, because it may contain colour codes. */
 export function escapeLine(line: Line): Line {
   if (typeof line === 'string') return escapeUnprintable(line);
   if ('verbatim' in line) return { verbatim: escapeUnprintable(line.verbatim) };

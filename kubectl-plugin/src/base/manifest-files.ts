@@ -1,4 +1,5 @@
-// Reads the manifests that a user passes with `-f`. All files of a command share one budget of size and values.
+// This file reads the manifests that a user passes with `-f`. The limits on bytes, objects and values apply to all
+// files of a command together.
 import { GROUP, WORKLOAD_POLICY_KIND } from '@runtime-enforcer/api/resources/api-names';
 import {
   formatDocumentError,
@@ -23,12 +24,15 @@ import { textOf, unchecked } from './kube-types.ts';
 import { isTruncatedJson, MAX_OBJECTS, type Part, splitDocuments, splitItems } from './manifest-text.ts';
 import { PluginError, UsageError } from './plugin-error.ts';
 
-/** The limit for all files of a command together. 100 MB of kubectl's JSON have about two million. */
+/**
+ * The most JSON or YAML values that all files of a command may contain. 100 MB of kubectl's JSON have about two
+ * million.
+ */
 const MAX_VALUES = 10_000_000;
 const MAX_DEPTH = 200;
 const START: Position = { line: 1, column: 1 };
 
-/** An object of a manifest file. A field that the object lacks is empty. */
+/** A Kubernetes object from a manifest file. If it lacks a group, kind, name or namespace, that field is empty. */
 export interface Manifest extends ResourceDocument {
   readonly file: string;
   readonly group: string;
@@ -43,14 +47,13 @@ interface Header {
   metadata: { name: string; generateName: string; namespace: string };
 }
 
-/** What the files of one command may still contain. */
+/** How many more bytes, objects and values the files of this command may contain before they exceed a limit. */
 type Allowance = Record<'bytes' | 'objects' | 'values', number>;
 
 /**
- * Reads objects of any kinds as `kubectl apply -f` does: YAML documents, consecutive JSON objects, and Lists.
- *
+ * Reads objects of any kind as `kubectl apply -f` does: YAML documents, consecutive JSON objects, and Lists.
  * @param paths files or directories; `-` is standard input
- * @throws PluginError with the place of a syntax error, or with the limit that the input exceeds
+ * @throws PluginError with the position of a syntax error, or with the limit that the input exceeds
  */
 export async function readManifests(paths: readonly string[]): Promise<readonly Manifest[]> {
   if (paths.filter((path) => path === '-').length > 1)
@@ -66,7 +69,7 @@ export async function readManifests(paths: readonly string[]): Promise<readonly 
   return manifests;
 }
 
-/** @throws PluginError with the place of each invalid field */
+/** Validates a manifest with `parse`. Throws a PluginError with the file, line and column of each invalid field. */
 export function parseManifest<T>(
   { data, file, locate }: ResourceDocument & Pick<Manifest, 'file'>,
   parse: (input: unknown) => Parsed<T>,
@@ -89,7 +92,7 @@ async function readText(path: string, file: string, left: Allowance): Promise<st
   return text;
 }
 
-/** The document itself, or the items of a List that is too large to parse at once. */
+/** Splits a List that is too large to parse at once into its items. Any other document is returned whole. */
 function withinSizeLimit(document: Part, file: string): readonly Part[] {
   if (sizeError(document.text) === undefined) return [document];
   const list = splitItems(document);
@@ -126,10 +129,9 @@ function readPart(part: Part, file: string, left: Allowance): readonly Manifest[
 }
 
 /**
- * The kinds of this product are read strictly. Other objects may have what kubectl accepts: repeated keys, tags and
- * deep nesting.
- *
- * @param admit throws if the data is too large or too deep to walk through
+ * Parses one document. Our own kinds are parsed strictly. Objects of other kinds may use whatever kubectl accepts, such
+ * as repeated keys, tags and deep nesting.
+ * @param admit is called with the parsed data, and throws if the data is too large or too deeply nested
  */
 function parsePart(part: Part, file: string, admit: (data: unknown) => void): readonly unknown[] {
   const quick = parseQuickly(part.text);
@@ -143,14 +145,19 @@ function parsePart(part: Part, file: string, admit: (data: unknown) => void): re
   throw invalid(part, file, strict.ok ? [] : strict.errors);
 }
 
-/** Made on demand, so that JSON does not load the library. */
+/**
+ * The YAML schema for `parseQuickly`. It is created on first use, so that JSON input does not load the YAML library.
+ */
 let schema: Schema | undefined;
 
-/** Takes a fraction of the time and memory of `readYaml`, but gives no positions. Undefined for all but plain data. */
+/**
+ * Parses JSON or simple YAML in a fraction of the time and memory of `readYaml`, but without line numbers. Returns
+ * undefined if the text is invalid or needs the full parser, for example because it has aliases.
+ */
 function parseQuickly(text: string): readonly unknown[] | undefined {
   try {
     if (text.startsWith('{')) return [JSON.parse(text) as unknown];
-    // Only `readYaml` repairs indentation with no-break spaces, and reads octal numbers.
+    // Leave text with no-break spaces or octal numbers to `readYaml`, which alone handles those correctly.
     if (/\u00a0|[\s[,]0[0-7]+(?![^\s,\]}])/.test(text)) return undefined;
     schema ??= CORE_SCHEMA.withTags(mergeTag);
     return loadAll(text, { schema, json: true, maxAliases: 0 }).filter((data) => data !== null);
@@ -203,7 +210,10 @@ function identityOf(data: unknown): Pick<Manifest, 'group' | 'kind' | 'name' | '
   };
 }
 
-/** A syntax tree takes fifty times the memory of its text, so only the one that was last needed is kept. */
+/**
+ * The syntax tree of the document in which a position was last looked up. Only one tree is cached, because a tree takes
+ * fifty times the memory of its text.
+ */
 let lastTree: { readonly part: Part; readonly documents: readonly YamlDocument[] } | undefined;
 
 function locateIn(part: Part, index: number, segments: Parameters<YamlDocument['locate']>[0]): Position {

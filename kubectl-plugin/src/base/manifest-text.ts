@@ -6,7 +6,7 @@ export interface Part extends Position {
   readonly text: string;
 }
 
-/** In all files of a command. */
+/** The most objects that all files of one command may contain together. */
 export const MAX_OBJECTS = 500_000;
 
 const DOCUMENT_START = /^---(?=\s|$)/gm;
@@ -31,8 +31,8 @@ export function* splitDocuments(text: string): Generator<Part> {
 }
 
 /**
- * Splits a List, as kubectl prints it, into its items and the remaining text, in which `items` is empty.
- * Undefined if the document has no `items` in that form.
+ * Splits a List, as kubectl prints it, into its items and the rest of the document, in which `items` is left empty.
+ * Returns undefined if the document has no `items` in that form.
  */
 export function splitItems(document: Part): { readonly rest: string; readonly items: Part[] } | undefined {
   const { text } = document;
@@ -57,12 +57,15 @@ export function splitItems(document: Part): { readonly rest: string; readonly it
   return { rest: `${text.slice(0, opening.index)}items: []\n${text.slice(end)}`, items };
 }
 
-/** Whether a document starts like JSON, and ends before its closing brace. */
+/** Returns whether a document starts like a JSON object, but ends before the closing brace. */
 export function isTruncatedJson({ text }: Part): boolean {
   return /^\s*\{/.test(text) && scanJsonObjects(text, 0, ' \t\n').objects.length === 0;
 }
 
-/** Finds complete objects by their braces, up to the first other text. The parser checks their content. */
+/**
+ * Finds consecutive JSON objects by counting braces, and stops at the first text that is neither a complete object nor
+ * a separator. It does not validate the objects.
+ */
 function scanJsonObjects(text: string, start: number, separators: string) {
   const objects: (readonly [start: number, end: number])[] = [];
   for (let end = start; ;) {
@@ -87,7 +90,10 @@ function endOfObject(text: string, start: number): number | undefined {
   return undefined;
 }
 
-/** Cuts parts in the order of the text, and counts the lines between them. */
+/**
+ * Returns a function that cuts a piece out of a text, and gives the piece its line and column. The pieces must be
+ * requested in the order of the text, because the function counts lines only forwards.
+ */
 function createCutter({ text, line, column }: Part): (start: number, end: number) => Part {
   let [currentLine, lineStart, lineEnd] = [line, 1 - column, text.indexOf('\n')];
   return (start, end) => {

@@ -1,4 +1,7 @@
-/** Computes the result for each key once. Pass a WeakMap as `known` if the function outlives its keys. */
+/**
+ * Returns a function that caches the result of `compute` for each key. Pass a WeakMap as `known` if the function lives
+ * longer than its keys, so that they can be garbage-collected.
+ */
 export function memoize<Key, Result>(
   compute: (key: Key) => Result,
   known: { get(key: Key): Result | undefined; set(key: Key, result: Result): unknown } = new Map(),

@@ -18,11 +18,11 @@ export type CompletionSource =
   | 'files';
 
 export interface OptionSpec {
-  /** In commander's syntax: `-n, --namespace <name>`. */
+  /** The option's names and value in the syntax of the commander library, such as `-n, --namespace <name>`. */
   readonly flags: string;
   readonly help: string;
   readonly repeated?: boolean;
-  /** The help lists it with the other options for reading images. */
+  /** If this is set, the help lists the option under "Options for reading images". */
   readonly readsImages?: boolean;
   readonly completes?: CompletionSource | readonly string[];
 }
@@ -66,7 +66,7 @@ export const VIOLATION_FILTERS: readonly OptionSpec[] = [
   { flags: '--since <time>', help: 'only the violations that occurred within this time, such as 10m or 2d' },
 ];
 
-/** Such as `--namespace`. */
+/** Returns the long name of an option, such as `--namespace`. */
 export function longFlagOf({ flags }: OptionSpec): string {
   return /--[a-z-]+/.exec(flags)?.[0] ?? flags;
 }

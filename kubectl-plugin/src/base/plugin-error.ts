@@ -4,9 +4,9 @@ export { UsageError } from '@runtime-enforcer/api/base/errors';
 
 /** An error that the user can act on. The message names the affected object. */
 export class PluginError extends Error {
-  /** What to do, unless the message implies it. */
+  /** What the user should do about the error. It is undefined if the message already makes that clear. */
   readonly remedy: string | undefined;
-  /** The commands that the remedy introduces. Each is printed whole, on a line of its own. */
+  /** Commands that are printed after the remedy, each on a line of its own and never wrapped. */
   readonly commands: readonly string[];
 
   constructor(
@@ -21,7 +21,7 @@ export class PluginError extends Error {
   }
 }
 
-/** The parsed value. Otherwise it throws the error that `toError` makes of all problems. */
+/** Returns the value of a successful parse. Otherwise it joins all errors into one text, and throws `toError(text)`. */
 export function validValue<T>(parsed: Parsed<T>, toError: (problems: string) => Error): T {
   if (parsed.ok) return parsed.value;
   throw toError(parsed.errors.map(formatFieldError).join('; '));

@@ -3,12 +3,12 @@ import { setTimeout as sleep } from 'node:timers/promises';
 const INTERVAL_MS = 500;
 
 export interface Attempt {
-  /** No further attempt fits into the time limit. */
+  /** Whether this is the last attempt, because no further attempt fits into the time limit. */
   readonly isLast: boolean;
   readonly waitedMs: number;
 }
 
-/** Calls `check` at least once, until it returns a value. Returns undefined when the time is over. */
+/** Calls `check` repeatedly, and at least once, until it returns a value. Returns undefined after `timeoutMs`. */
 export async function poll<T>(
   timeoutMs: number,
   check: (attempt: Attempt) => Promise<T | undefined>,

@@ -1,15 +1,16 @@
-// How each printed command begins: with its program, and the options with which the user chose the cluster. Pasted, the
-// command then acts on that cluster, whatever the current context is. The browser loads this file too.
+// This file provides the beginning of each command that the plugin suggests: the program, followed by the user's
+// options that select the cluster, such as `--context`. A pasted command then acts on the same cluster, whatever the
+// current context is. The browser page loads this file too.
 //
-// A process runs one command line, and calls `setClusterOptions` before the command starts. So ask for a prefix when
-// a message is made, not at import, and keep it out of objects and exported files. No output is searched for commands:
-// a tenant's text can look like one.
+// `setClusterOptions` is called once, just before the command runs. So ask for a prefix when you build a message, not
+// at import time, and keep prefixes out of stored objects and exported files. The options are not inserted by searching
+// the output for commands, because a tenant's text can look like a command.
 
-/** Words of a shell, already quoted. */
+/** The options that select the user's cluster, for each program. They are already quoted for the shell. */
 export interface ClusterOptions {
-  /** Also for the plugin. */
+  /** The options for kubectl and for this plugin. */
   readonly kubectl: readonly string[];
-  /** For the commands that list or repair the entries of a kubeconfig. */
+  /** The options for `kubectl config` commands, which list or repair the entries of a kubeconfig. */
   readonly config: readonly string[];
   readonly helm: readonly string[];
 }
@@ -23,13 +24,13 @@ export function setClusterOptions(chosen: ClusterOptions): void {
 }
 
 export const currentClusterOptions = (): ClusterOptions => options;
-/** kubectl accepts no option before the name of a plugin. */
+/** Returns `kubectl runtime-enforcer` and the cluster options. kubectl accepts no option before a plugin's name. */
 export const pluginPrefix = (): string => [PLUGIN_NAME, ...options.kubectl].join(' ');
 export const kubectlPrefix = (): string => ['kubectl', ...options.kubectl].join(' ');
 export const kubectlConfigPrefix = (): string => ['kubectl', ...options.config, 'config'].join(' ');
 export const helmPrefix = (): string => ['helm', ...options.helm].join(' ');
 
-/** The arguments of a command of the plugin. Any other command stays whole. */
+/** Removes a leading `kubectl runtime-enforcer` from a command line. Any other command is returned unchanged. */
 export function withoutPluginName(command: string): string {
   return command.startsWith(`${PLUGIN_NAME} `) ? command.slice(PLUGIN_NAME.length + 1) : command;
 }

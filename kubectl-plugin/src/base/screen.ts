@@ -1,32 +1,40 @@
-// Lays lines out for a terminal. This is the only place that wraps prose, apart from commander's help.
+// This file wraps lines for a terminal. Apart from commander's help, no other code wraps prose.
 //
-// Messages have the texts of users inside their sentences, so the words of a sentence are not all ours. A line breaks
-// only outside quotes and outside the texts that the command has read, and a user's text never becomes a line that looks
-// like a command.
+// Messages contain paths and shell commands that tenants control. Wrapping must never put such a text at the start of a
+// line, where it could look like a command that the plugin suggests. So a line breaks only outside quotes, and outside
+// the paths and shell commands that `keepWhole` has seen.
 import { stripVTControlCharacters } from 'node:util';
 import { TEMPORARY_EXCEPTIONS_KEY } from '@runtime-enforcer/api/resources/api-names';
 import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
 import type { Line } from './line.ts';
 
-/** A command, unlike the sentence "kubectl exec may start it". */
+/** Matches the start of a suggested kubectl or helm command, but not prose such as "kubectl exec may start it". */
 const COMMAND =
   /^(?:kubectl (?:runtime-enforcer|annotate|apply|auth|cluster-info|config|create|delete|describe|edit|get|label|logs|patch|rollout|version|wait)(?: |$)|kubectl (?:(?:exec|debug) )?-|helm (?:install |upgrade |--kube))/;
 const PROGRAM = /^(?:kubectl|helm)\b/;
 const PATH = /(?:^|[^\w.-])\//;
-/** The fields of resources that hold shell texts. */
+/** The names of the fields in our resources that hold shell commands or arguments. */
 const TEXT_FIELDS = new Set(['arguments', 'allowedShellCommands']);
-/** Neither has a space, nor can it be taken for a quotation or a command. */
+/**
+ * Matches a text that wrapping cannot harm, because it has no space and cannot be taken for a quotation or a command.
+ */
 const PLAIN = /^[\w./-]*$/;
-/** The paths in the JSON of an annotation. */
+/** Matches the paths in the JSON of the annotation that stores temporary exceptions. */
 const STORED_PATHS = /(?<=")\/[^"]*/g;
-/** `formatSettings` does not quote these texts, so their end is not known. */
+/**
+ * Matches the shell commands that `formatSettings` prints. They are not quoted, so the match runs to the line's end.
+ */
 const LISTED_TEXTS = /allowedShellCommands: .*/;
 /**
- * A string of JSON, a word of a shell, or a text in backticks. The last two can contain their own quote, so they extend
- * to the last one. A quotation that was cut extends to the end of the line.
+ * Matches quoted text: a JSON string, a shell word in single quotes, or text in backticks. The last two can contain
+ * their own quote character, so they extend to its last occurrence. A quotation without an end extends to the line's
+ * end.
  */
 const QUOTATION = /"(?:[^"\\]|\\.)*"?|(?<!\w)'(?:.*'(?![\w\\])|.*)|`(?:.*`|.*)/g;
-/** In the shape of a text, these stand for each character of a quotation, and of a user's text outside of one. */
+/**
+ * The characters with which `#toShape` masks the parts of a message that must not be broken: `QUOTED` masks a
+ * quotation, and `UNQUOTED` masks a user's path or shell command outside quotes.
+ */
 const QUOTED = '_';
 const UNQUOTED = '\0';
 
@@ -36,7 +44,7 @@ const WIDE =
 const COMBINING = /\p{Mn}/gu;
 const ASCII = /^[ -~]*$/;
 
-/** The width of each stream. Undefined: it is no terminal. */
+/** The terminal width in columns for each output stream. It is undefined if the stream is not a terminal. */
 export interface Widths {
   readonly stdout?: number | undefined;
   readonly stderr?: number | undefined;
@@ -44,14 +52,17 @@ export interface Widths {
 
 export class Screen {
   readonly widths: Widths;
-  /** As they are printed. Of a path, each name with its slash, because a pattern repeats only some of them. */
+  /**
+   * The paths and shell commands that must not be broken, escaped as they are printed. A path is stored as separate
+   * components, each with its slash, because a printed pattern may repeat only some of them.
+   */
   readonly #userTexts = new Set<string>();
 
   constructor(widths: Widths) {
     this.widths = widths;
   }
 
-  /** Finds the paths and shell texts in a value, such as a response of the API server. No line will break inside them. */
+  /** Remembers the paths and shell commands in a value, such as an API response, so that no line breaks inside them. */
   keepWhole(value: unknown, field = ''): void {
     if (typeof value === 'string') {
       for (const text of findUserTexts(value, field))
@@ -63,7 +74,10 @@ export class Screen {
     }
   }
 
-  /** The lines for a terminal of this width. Only a word, a user's text or a command makes one longer. */
+  /**
+   * Wraps a line for a terminal of this width. A resulting line can still be too long, because words, suggested
+   * commands and users' paths and shell commands are never broken.
+   */
   layOut(line: Line, width: number): string[] {
     if (typeof line === 'string')
       return line.split('\n').flatMap((each) => this.#layOutProse('', each, width));
@@ -73,13 +87,16 @@ export class Screen {
     return command === undefined ? lines : [...lines, `${marginOf(label + indentOf(text))}  ${command}`];
   }
 
-  /** How many rows of a terminal the lines take, including those into which the terminal itself folds a long command. */
+  /** Returns how many terminal rows the lines take, including the rows into which the terminal folds a long command. */
   countLines(lines: readonly Line[], width: number): number {
     const laidOut = lines.flatMap((line) => this.layOut(line, width));
     return laidOut.reduce((sum, text) => sum + Math.max(1, Math.ceil(widthOf(text) / width)), 0);
   }
 
-  /** A command after a colon gets a line of its own. It ends with the text, or at a semicolon. Any other stays whole. */
+  /**
+   * Wraps one line of prose. A suggested command after a colon gets a line of its own, and ends at a semicolon or at
+   * the end of the text. A command in any other position stays in its sentence, and is not broken.
+   */
   #layOutProse(label: string, indented: string, width: number): string[] {
     const text = indented.slice(indentOf(indented).length);
     const start = label + indentOf(indented);
@@ -89,12 +106,13 @@ export class Screen {
     const at = [...shape.matchAll(/(?<= )\S/g)].find(({ index }) => COMMAND.test(shape.slice(index)))?.index;
     if (at === undefined) return wrap(start, text, shape, width);
     const colon = at - 2;
-    // A path may be one that `keepWhole` has not seen, and the command a part of it. Such a message needs a Sentence.
+    // After a path, what looks like a command may be part of a tenant's file name that `keepWhole` has not seen, so it
+    // gets no line of its own. A message that needs such a line must use the `command` field of `Sentence`.
     if (shape[colon] !== ':' || hasPath(text.slice(0, colon)))
       return wrap(start, text, shape.slice(0, at).padEnd(text.length, QUOTED), width);
 
     const margin = marginOf(start);
-    // In PowerShell, `; if ($?)` joins two commands.
+    // A semicolon ends the command, except in `; if ($?)`, which is how PowerShell chains two commands.
     const semicolon = shape.replaceAll('; if ($?)', '  if ($?)').indexOf('; ', colon);
     const end = semicolon === -1 ? text.length : semicolon;
     return [
@@ -104,7 +122,10 @@ export class Screen {
     ];
   }
 
-  /** The text with the users' texts and the quotations hidden. A line can break only at the spaces that remain. */
+  /**
+   * Returns the text with its quotations, and users' paths and shell commands, masked by characters other than spaces.
+   * The result has the same length, and a line may break only at its remaining spaces.
+   */
   #toShape(text: string): string {
     let shape = text;
     for (const whole of this.#userTexts) {
@@ -126,7 +147,10 @@ function splitPath(path: string): string[] {
   return path.split(/(?=\/)/);
 }
 
-/** Breaks the text at the spaces of its shape, but never before a word with which a line would look like a command. */
+/**
+ * Wraps `text` after the prefix `start`. It breaks only where `shape`, a masked copy of the text, has a space. It never
+ * breaks before `kubectl`, `helm` or a user's unquoted text, because the new line could look like a command.
+ */
 function wrap(start: string, text: string, shape: string, width: number): string[] {
   const words: string[] = [];
   for (const { 0: part, index } of shape.matchAll(/ *[^ ]+/g)) {
@@ -155,12 +179,12 @@ function marginOf(start: string): string {
   return ' '.repeat(widthOf(start));
 }
 
-/** Whether a text may have an absolute path in it. */
+/** Returns whether a text may contain an absolute path. */
 export function hasPath(text: string): boolean {
   return PATH.test(text);
 }
 
-/** The columns that a text takes on a terminal. */
+/** Returns how many terminal columns a text takes, ignoring colour codes. */
 export function widthOf(painted: string): number {
   if (ASCII.test(painted)) return painted.length;
   const text = stripVTControlCharacters(painted);

@@ -1,4 +1,4 @@
-// The streams of a command. Results go to standard output; notes, warnings and prompts go to standard error.
+// This file gives commands their input and output. Results go to stdout; notes, warnings and prompts go to stderr.
 import { isatty } from 'node:tty';
 import colors from 'picocolors';
 import { type Line, toPlainText } from './line.ts';
@@ -6,9 +6,9 @@ import { Screen, type Widths } from './screen.ts';
 
 export interface Warning {
   readonly warning: string;
-  /** Follows the warning, as in a `Sentence`. */
+  /** A suggested command to print after the warning. On a terminal, it gets a line of its own. */
   readonly command?: string | undefined;
-  /** The lines that follow it, with their indentation. */
+  /** Further lines to print below the warning. They must include their own indentation. */
   readonly details?: readonly Line[];
 }
 
@@ -17,23 +17,25 @@ export type Note = Line | Warning;
 
 /** The standard streams of a command. */
 export interface Terminal {
-  /** Colours for standard output. */
+  /** Functions that colour text for stdout. They do nothing if stdout is not a terminal, or NO_COLOR is set. */
   readonly colors: ReturnType<typeof colors.createColors>;
   /** Whether the user can answer a prompt. */
   readonly interactive: boolean;
-  /** Absent if neither stream is a terminal. */
+  /** Wraps lines to the terminal's width. It is absent if neither stdout nor stderr is a terminal. */
   readonly screen?: Screen | undefined;
   /** Writes data or a table to standard output, without escaping or wrapping. Prose goes through {@link printLine}. */
   readonly write: (text: string) => void;
-  /** Receives the lines of {@link printLine} in place of `write`, before they are laid out. */
+  /** If this is set, {@link printLine} passes its lines here, unwrapped, instead of to `write`. */
   readonly print?: ((line: Line) => void) | undefined;
-  /** Receives the line for each finished task of a batch, which otherwise goes to standard output. */
+  /** If this is set, it receives the progress line for each finished task of a batch, instead of stdout. */
   readonly progress?: ((line: Line) => void) | undefined;
   /** Writes a line to standard error. */
   readonly note: (line: Line) => void;
-  /** Receives the warnings of {@link writeNote} in place of `note`, to show them apart. */
+  /** If this is set, {@link writeNote} passes warnings here instead of to `note`, so they can be shown separately. */
   readonly warn?: ((warning: Warning) => void) | undefined;
-  /** Reads a line from standard input; undefined at its end. Prompts only if interactive. */
+  /**
+   * Reads a line from stdin, or returns undefined at its end. The question is printed only if `interactive` is true.
+   */
   readonly ask: (question: string) => Promise<string | undefined>;
 }
 
@@ -64,7 +66,10 @@ export function createTerminal(): Terminal {
   };
 }
 
-/** A pseudo-terminal without a size reports 0. */
+/**
+ * Returns the width of a terminal, or undefined for a pipe. A pseudo-terminal without a size reports 0, and counts as a
+ * pipe.
+ */
 function columnsOf({ isTTY, columns }: NodeJS.WriteStream): number | undefined {
   return isTTY && columns > 0 ? columns : undefined;
 }
@@ -73,7 +78,7 @@ export function createScreen(widths: Widths): Screen | undefined {
   return (widths.stdout ?? widths.stderr) === undefined ? undefined : new Screen(widths);
 }
 
-/** What a stream gets for a line, with the newline. */
+/** Returns the text to write for a line, with its final newline. It is wrapped only if the stream is a terminal. */
 export function formatLine(line: Line, screen: Screen | undefined, stream: keyof Widths): string {
   const width = screen?.widths[stream];
   if (screen === undefined || width === undefined) return `${toPlainText(line)}\n`;
@@ -93,7 +98,7 @@ export function isWarning(note: Note): note is Warning {
   return typeof note === 'object' && 'warning' in note;
 }
 
-/** Does not escape the text. */
+/** Writes a note or a warning to stderr. The caller must have escaped the text. */
 export function writeNote(terminal: Pick<Terminal, 'note' | 'warn'>, note: Note): void {
   if (!isWarning(note)) terminal.note(note);
   else if (terminal.warn !== undefined) terminal.warn(note);
@@ -109,8 +114,8 @@ export async function confirm({ ask }: Terminal, question: string): Promise<bool
 }
 
 /**
- * Lets a command and the API server share a terminal. The command prints to `terminal`, and `noteOfServer` omits each
- * warning that the command has shown.
+ * Returns a terminal for the command, and a function `noteOfServer` for the API server's warnings. That function drops
+ * each warning that the command has already printed, so that the user does not see it twice.
  */
 export function withoutRepeatedWarnings(shared: Terminal) {
   const shown: string[] = [];
@@ -124,7 +129,10 @@ export function withoutRepeatedWarnings(shared: Terminal) {
   return { terminal: { ...shared, note }, noteOfServer };
 }
 
-/** Whether a warning of the API server repeats one that the plan has shown, with or without the object's name. */
+/**
+ * Returns whether an API server warning repeats a line in `shown`. The server's prefix "OBJECT lowers protection:" is
+ * ignored in the comparison.
+ */
 export function repeatsWarning(line: string, shown: readonly string[]): boolean {
   const [, text] = /^warning: (?:.* lowers protection: )?(.+)/.exec(line) ?? [];
   return text !== undefined && shown.some((each) => each.includes(text));

@@ -31,7 +31,7 @@ export function normalizeArguments(given: readonly string[], root: CommandSpec):
   return result;
 }
 
-/** `protect deploy/web` becomes `protect workloads deploy/web`. */
+/** Inserts the subcommand that users may omit, so that `protect deploy/web` becomes `protect workloads deploy/web`. */
 function withImpliedCommand(args: readonly string[], root: CommandSpec): readonly string[] {
   const [first, ...others] = [...args.entries()].filter(
     ([index, arg]) => !arg.startsWith('-') && !isGlobalFlagWithValue(args[index - 1] ?? ''),
@@ -48,7 +48,7 @@ function withImpliedCommand(args: readonly string[], root: CommandSpec): readonl
   return args.toSpliced(groupIndex + 1, 0, group.implied);
 }
 
-/** The command path of `help policy list` or `policy help list`; otherwise undefined. */
+/** Returns `['policy', 'list']` for `help policy list` or `policy help list`, and undefined if no help is requested. */
 function askedHelp(args: readonly string[], root: CommandSpec): readonly string[] | undefined {
   const [first = '', second] = args;
   if (first === HELP) return args.slice(1);
@@ -56,7 +56,10 @@ function askedHelp(args: readonly string[], root: CommandSpec): readonly string[
   return isGroup && second === HELP ? [first, ...args.slice(2)] : undefined;
 }
 
-/** `--wait=false` becomes `--no-wait` if that flag exists, and is dropped otherwise. */
+/**
+ * Translates `--FLAG=true` or `--FLAG=false`. `--wait=false` becomes `--no-wait` if that flag exists, and is dropped
+ * otherwise.
+ */
 function switchOf(name: string, isOn: boolean, switches: ReadonlySet<string>): string[] {
   if (isOn) return [name];
   const opposite = name.replace('--', '--no-');
@@ -67,7 +70,7 @@ function isGlobalFlagWithValue(word: string): boolean {
   return KUBE_FLAGS.some((option) => takesValue(option) && option.flags.split(/[ ,]+/).includes(word));
 }
 
-/** The long names of the boolean flags of the selected command. */
+/** Returns the long names of the boolean flags of the command that the arguments select. */
 function switchNames(args: readonly string[], root: CommandSpec): ReadonlySet<string> {
   const options = [...KUBE_FLAGS];
   let command = root;

@@ -3,7 +3,7 @@ import type { CompletionSource, OptionSpec } from '../base/option-spec.ts';
 
 /** A positional argument. */
 export interface OperandSpec {
-  /** In capitals: `POLICY`. */
+  /** The name that the help shows, in capitals, such as `POLICY`. */
   readonly name: string;
   readonly optional?: boolean;
   /** Consumes all remaining arguments. Valid only for the last operand. */
@@ -14,7 +14,7 @@ export interface OperandSpec {
 /** Defines a command or group for parsing, help, completion and documentation. */
 export interface CommandSpec {
   readonly name: string;
-  /** One line without a full stop. */
+  /** A one-line description of the command, without a full stop. */
   readonly summary: string;
   /** Sentences that follow the summary at the top of the command's help, because no user should miss them. */
   readonly lead?: string;
@@ -22,15 +22,18 @@ export interface CommandSpec {
   readonly details?: string;
   readonly operands?: readonly OperandSpec[];
   readonly options?: readonly OptionSpec[];
-  /** The long flags of the options that the help shows first, in this order. */
+  /** The long names of the options that the help shows first, under "Main options", in this order. */
   readonly mainOptions?: readonly string[];
-  /** Only for the help of a group: the main options of its subcommands. */
+  /** For a group such as `protect`, the main options of its subcommands. They appear only in the group's help. */
   readonly subcommandOptions?: readonly OptionSpec[];
-  /** Commands omit the leading `kubectl runtime-enforcer`. */
+  /** The examples in the help, as pairs of a command line without `kubectl runtime-enforcer` and what it does. */
   readonly examples?: readonly (readonly [command: string, effect: string])[];
   readonly subcommands?: readonly CommandSpec[];
-  /** The subcommand that may be omitted before an operand of the form `TYPE/NAME`. */
+  /**
+   * The subcommand that is assumed if the user types `TYPE/NAME` without one. For example, `workloads` makes
+   * `protect deploy/web` mean `protect workloads deploy/web`.
+   */
   readonly implied?: string;
-  /** Loads the command when it is run. */
+  /** Imports the command's implementation when the command runs. A group that only has subcommands omits it. */
   readonly load?: () => Promise<RunCommand>;
 }

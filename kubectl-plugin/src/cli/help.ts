@@ -1,4 +1,4 @@
-// The texts of `--help`. The help of a command has its examples first, then its main options, and the details last.
+// This file formats `--help`. The help of a command shows its examples first, then its options, and the details last.
 import { Help } from 'commander';
 import { longFlagOf, type OptionSpec } from '../base/option-spec.ts';
 import type { Line } from '../base/line.ts';
@@ -22,8 +22,8 @@ const ROOT_FOOTER = [
 type Row = readonly [term: string, text: string];
 
 /**
- * The help of a command or a group.
- * @param path the words that select it, such as `policy allow`
+ * Returns the help of a command or a group of commands.
+ * @param path the words that select the command, such as `policy allow`
  * @param layout commander's formatter, which wraps text to the width of the terminal
  */
 export function formatCommandHelp(spec: CommandSpec, path: string, layout: Help): string {
@@ -52,7 +52,10 @@ export function formatCommandHelp(spec: CommandSpec, path: string, layout: Help)
   return `${sections.join('\n\n')}\n`;
 }
 
-/** Replaces commander's wrapping. An indented line is a command or a file to copy, so it stays whole. */
+/**
+ * Wraps help text in place of commander's own wrapping. An indented line is a command or a file to copy, so it is never
+ * wrapped.
+ */
 export function wrapHelpText(text: string, width: number): string {
   const layout = new Help();
   return text
@@ -67,7 +70,7 @@ function formatComment(text: string, layout: Help): string {
   return layout.boxWrap(text, width).replaceAll(/^/gm, COMMENT_PREFIX);
 }
 
-/** The options by heading, in the order of the help. */
+/** Groups a command's options under their headings, in the order in which the help shows them. */
 function groupOptions(spec: CommandSpec): ReadonlyMap<string, readonly OptionSpec[]> {
   if (spec.load === undefined) return new Map([['Main options', spec.subcommandOptions ?? []]]);
   const { options = [], mainOptions = [] } = spec;
@@ -95,13 +98,13 @@ function describeUsage({ load, operands = [] }: CommandSpec, path: string): stri
   return `Usage: ${usage}\nUse "${PROGRAM} options" for the global options, such as -n.`;
 }
 
-/** In commander's syntax, such as `<POLICY>` or `[EXECUTABLE...]`. */
+/** Formats an operand in commander's syntax, such as `<POLICY>` or `[EXECUTABLE...]`. */
 export function formatOperand({ name, optional = false, repeated = false }: OperandSpec): string {
   const inner = repeated ? `${name}...` : name;
   return optional ? `[${inner}]` : `<${inner}>`;
 }
 
-/** What the top page shows after its options: the commands by tier, and the exit codes. */
+/** Returns the end of the top-level help: the everyday, further and older commands, and then the exit codes. */
 export function formatTiers(
   root: CommandSpec,
   { includesOlder }: { readonly includesOlder: boolean },

@@ -1,5 +1,5 @@
-// Builds commander's program from the tree of CommandSpecs, runs one command line, and turns its mistakes into usage
-// errors.
+// This file builds a commander program from the tree of `CommandSpec`s, and runs one command line with it. Mistakes in
+// the command line become UsageErrors.
 import { Command, CommanderError, Option } from 'commander';
 import { PRODUCT_VERSION } from '@runtime-enforcer/api/platform/version';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
@@ -60,7 +60,7 @@ export async function runProgram(
       })
       .helpCommand(false);
     for (const subcommand of spec.subcommands ?? []) add(command, subcommand, `${path} ${subcommand.name}`);
-    // Defining the options of every command would slow down each start.
+    // Options are defined only for commands that the arguments mention, because defining all would slow every start.
     if (!args.includes(spec.name)) return;
     for (const operand of spec.operands ?? []) command.argument(formatOperand(operand));
     for (const option of spec.options ?? []) command.addOption(createOption(option));
@@ -70,7 +70,7 @@ export async function runProgram(
       const flags = kubeFlags(program.opts());
       setClusterOptions(toClusterOptions(flags));
       const context = withUserTexts(openContext(flags), terminal, command.args);
-      // If the parent command has the same option, commander stores the value there.
+      // If a parent command has an option of the same name, commander stores the value there, so parents are read too.
       const options = createCommandOptions(command.optsWithGlobals());
       const run = await load();
       exitCode = (await run(context, command.args, options)) ?? EXIT_OK;
@@ -88,14 +88,17 @@ export async function runProgram(
   return exitCode;
 }
 
-/** Lets the screen see the operands and each response of the API server, so that it breaks no path and no shell text. */
+/**
+ * Wraps a command's context so that `Screen.keepWhole` sees the operands and every API response. The screen then knows
+ * the paths and shell commands that it must not break when it wraps a message.
+ */
 function withUserTexts(
   context: CommandContext,
   { screen }: Pick<Terminal, 'screen'>,
   operands: readonly string[],
 ): CommandContext {
   if (screen === undefined) return context;
-  // The value of a setting such as `allowedShellCommands+=TEXT` is printed without its name.
+  // Messages print the value of a setting such as `allowedShellCommands+=TEXT` without its name, so drop the name.
   screen.keepWhole({ arguments: operands.map((operand) => operand.replace(/^\w+[+-]?=/, '')) });
   return {
     ...context,
@@ -122,7 +125,7 @@ function usageError(error: CommanderError, program: Command, args: readonly stri
   const [message = '', ...more] = error.message.replace(USAGE_PREFIX, '').split('\n');
   const command = commandOf(program, args);
   const remedy = `see ${fullName(command)} --help`;
-  // `protect web` means `policy protect web`.
+  // The user may have left out a group, as in `ack` for `policy ack` or `protect web` for `policy protect web`.
   const elsewhere =
     error.code === 'commander.unknownCommand' && (command === program || more.length === 0)
       ? [...findInGroups(command, message), ...findInGroups(program, `'${command.name()}'`)]
@@ -131,7 +134,7 @@ function usageError(error: CommanderError, program: Command, args: readonly stri
   return new UsageError(`${message} (Did you mean ${elsewhere.join(' or ')}?)`, remedy);
 }
 
-/** Finds the unknown command's name in the command groups. */
+/** Returns the subcommands whose name is quoted in an error message, such as `policy ack` for `'ack'`. */
 function findInGroups({ commands }: Command, message: string): readonly string[] {
   return commands.flatMap((group) =>
     group.commands
@@ -140,7 +143,7 @@ function findInGroups({ commands }: Command, message: string): readonly string[]
   );
 }
 
-/** The subcommand that the arguments select. */
+/** Returns the innermost subcommand that the arguments select. */
 function commandOf(program: Command, args: readonly string[]): Command {
   let command = program;
   for (const arg of args) {

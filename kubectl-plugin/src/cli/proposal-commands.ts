@@ -43,7 +43,7 @@ const ENTRIES = {
   ],
 } as const;
 
-/** The options that decide which policy a proposal becomes. */
+/** The options of `promote` and `export` that decide what the policy made from a proposal contains. */
 export const PROMOTION_CHOICES: readonly OptionSpec[] = [
   MODE,
   {

@@ -1,4 +1,5 @@
-// Each command is in one tier. A path stands for its subcommands too.
+// This file sorts the commands into the three lists of the top-level help: everyday, further and older commands. Each
+// command is in exactly one list, and an entry such as `protect` includes its subcommands.
 
 /** The commands that cover the everyday jobs. The top page of the help lists them first. */
 export const EVERYDAY: readonly string[] = [
@@ -27,7 +28,10 @@ export const EXPERT: Readonly<Record<string, readonly string[]>> = {
   'This plugin': ['version', 'completion', 'options'],
 };
 
-/** Commands that are kept for existing scripts, each with what to use instead. No hint or example names them. */
+/**
+ * The commands that are kept only for existing scripts, each with its replacement. Hints and examples must not suggest
+ * them.
+ */
 export const OLDER: Readonly<Record<string, string | undefined>> = {
   'protect-namespace': 'protect namespace',
   'unprotect-namespace': 'unprotect namespace',
@@ -40,7 +44,7 @@ export const OLDER: Readonly<Record<string, string | undefined>> = {
   migrate: undefined,
 };
 
-/** For the help and the reference of a command. Undefined unless it is an older one. */
+/** Returns the sentence that marks an older command in the help and the reference, or undefined for other commands. */
 export function describeOlder(path: string): string | undefined {
   if (!Object.hasOwn(OLDER, path)) return undefined;
   return OLDER[path] === undefined

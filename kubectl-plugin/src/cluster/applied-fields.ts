@@ -1,8 +1,10 @@
-// Records what a command writes as applied by the tool that applies the policy, so that the next version of the file decides.
-//
-// A server-side apply neither changes nor removes a field that has another owner in `managedFields`. So a change of a
-// spec passes to the tool. A client-side apply restores the fields of the file, such as the list of exceptions, and leaves
-// all others alone. Added rules would then stay without their exceptions, so they are recorded in its annotation.
+// This file records the plugin's changes to a policy as if they came from the tool that applies the policy's file, such
+// as Argo CD or `kubectl apply`. The next version of that file can then change or remove them.
+// - A server-side apply neither changes nor removes a field that has another owner in `managedFields`. So the plugin
+// makes the tool the owner of the fields that it changed.
+// - A client-side apply restores the fields that the file has, such as the list of exceptions, and leaves other fields
+// alone. Rules that the plugin added would then stay without their exceptions. So the plugin writes those rules into
+// the last-applied-configuration annotation, which makes the next apply remove them too.
 import { isDeepStrictEqual } from 'node:util';
 import { compareText } from '@runtime-enforcer/api/base/text-order';
 import { PLUGIN_MANAGER, TEMPORARY_EXCEPTIONS_MANAGER } from '@runtime-enforcer/api/resources/api-names';
@@ -11,7 +13,7 @@ import { recordOf, type Stored } from '../base/kube-types.ts';
 import { pluginPrefix } from '../base/programs.ts';
 
 const OWN_MANAGERS: readonly unknown[] = [PLUGIN_MANAGER, TEMPORARY_EXCEPTIONS_MANAGER];
-/** Of the resource `kubernetes_manifest`, also under OpenTofu. */
+/** The field manager of the Terraform resource `kubernetes_manifest`. OpenTofu uses the same name. */
 const TERRAFORM_MANAGER = 'Terraform';
 const TOOL_MANAGERS: readonly unknown[] = [
   'argocd-controller',
@@ -20,22 +22,25 @@ const TOOL_MANAGERS: readonly unknown[] = [
   'helm',
   TERRAFORM_MANAGER,
 ];
-/** Of `kubectl apply --server-side`. */
+/** The field manager of `kubectl apply --server-side`. */
 const KUBECTL_MANAGER = 'kubectl';
 const LAST_APPLIED = 'kubectl.kubernetes.io/last-applied-configuration';
-/** The API server allows 256 KiB for all annotations of an object. This leaves room for the rest of the file. */
+/**
+ * The largest spec that fits into the annotation of a client-side apply. The API server allows 256 KiB for all
+ * annotations of an object, and this limit leaves room for the rest of the file.
+ */
 const MAX_APPLIED_SPEC_BYTES = 254 * 1024;
 const RULE_FIELDS = ['executables', 'defaultRules', 'rulesByContainer'];
 const CONTAINERS = 'f:rulesByContainer';
 
-/** The names that lead from an object to one of its fields. */
+/** The path to a field of an object, such as `['spec', 'mode']`. */
 export type FieldPath = readonly string[];
 
 type Json = Readonly<Record<string, unknown>>;
 
 export type FieldsEntry = NonNullable<Stored['metadata']['managedFields']>[number];
 
-/** The settings that a change of a policy adds or replaces. */
+/** Returns the paths of the rule fields that `after` adds or changes. Removed fields are not included. */
 export function findChangedRules(before: KubeObject, after: KubeObject): readonly FieldPath[] {
   return RULE_FIELDS.flatMap((field) => findChanged(before, after, ['spec', field]));
 }
@@ -47,12 +52,18 @@ function findChanged(before: Json, after: Json, path: FieldPath): FieldPath[] {
   return next === undefined || isDeepStrictEqual(previous, next) ? [] : [path];
 }
 
-/** Whether its rules were applied in one of the two ways. Helm 3 uses neither, and compares only its own revisions. */
+/**
+ * Returns whether the policy's rules came from a client-side or server-side apply. This is false for Helm 3, which uses
+ * neither and only compares its own revisions.
+ */
 export function hasApplyRecord(object: Stored): boolean {
   return readAppliedFile(object) !== undefined || findApplier(object) !== undefined;
 }
 
-/** The file of the last client-side apply, unless that has only single fields, such as the mode. */
+/**
+ * Returns the manifest of the last client-side apply, from its annotation. Returns undefined if there is none, or if
+ * the manifest sets neither rules nor exceptions, for example only the mode.
+ */
 export function readAppliedFile(object: Stored): Json | undefined {
   const applied = readLastApplied(object);
   if (applied?.['kind'] === undefined) return undefined;
@@ -63,8 +74,8 @@ export function readAppliedFile(object: Stored): Json | undefined {
 }
 
 /**
- * Records the fields in the annotation of a client-side apply. A policy that no tool has applied yet gets the
- * annotation too.
+ * Returns the policy with the fields at `paths` copied into its last-applied-configuration annotation, so that the next
+ * client-side apply removes them unless its file has them. A policy that was never applied gets the annotation too.
  */
 export function withLastApplied(object: Stored, paths: readonly FieldPath[]): KubeObject {
   let applied = readLastApplied(object);
@@ -77,10 +88,9 @@ export function withLastApplied(object: Stored, paths: readonly FieldPath[]): Ku
 }
 
 /**
- * For a server-side apply: passes the fields of the spec that the plugin owns to the applier, also those of earlier
- * commands. Undefined if there are none. The API server gives each changed field to the writer, so this takes a write of
- * its own.
- *
+ * Returns the policy with `managedFields` rewritten, so that the tool that applies it server-side owns the spec fields
+ * that the plugin wrote, also in earlier commands. Returns undefined if there is no such tool or field.
+ * This needs a write of its own, because the API server assigns every changed field to the client that changed it.
  * @param before the policy before the command changed it
  */
 export function withFieldsOfApplier(object: Stored, before: Stored): KubeObject | undefined {
@@ -89,12 +99,14 @@ export function withFieldsOfApplier(object: Stored, before: Stored): KubeObject 
 }
 
 /**
- * A tool that did not create a policy may apply only a part of it. Returns the fields of the spec, and the containers,
- * that others have written and of which the tool applies nothing. Its next apply would remove them if it owned them.
+ * Returns the spec fields and containers that other clients have written and that the tool's file does not mention. A
+ * tool that did not create a policy may apply only a part of it. The tool must not become the owner of the other parts,
+ * because its next apply would remove them.
  */
 function findUnappliedParts(object: Stored): FieldPath[] {
   const written = recordOf(listWriters(object).map(specFieldsOf).reduce(joinFields, undefined));
-  // The key `.` marks the writer that has created the spec.
+  // In `managedFields`, the key `.` marks the client that created the spec. If no other client has that key, the tool
+  // created the policy and its file covers all of it.
   if (written['.'] === undefined) return [];
   const applied = recordOf(specFieldsOf(findApplier(object) ?? {}));
   const containers = Object.keys(recordOf(written[CONTAINERS])).map((key) => [CONTAINERS, key]);
@@ -102,12 +114,12 @@ function findUnappliedParts(object: Stored): FieldPath[] {
   return parts.filter((path) => valueAt(applied, path) === undefined);
 }
 
-/** The entries of those that have written fields of the spec without applying them. */
+/** Returns the `managedFields` entries of clients that wrote spec fields by an update or a patch, not by an apply. */
 function listWriters(object: Stored): FieldsEntry[] {
   return listOtherOwners(object).filter(({ operation }) => operation !== 'Apply');
 }
 
-/** The entries of all that own fields of the spec, except that of {@link findApplier}. */
+/** Returns the `managedFields` entries that own spec fields, except the entry that {@link findApplier} returns. */
 export function listOtherOwners(object: Stored): FieldsEntry[] {
   const applier = findApplier(object);
   return (object.metadata.managedFields ?? []).filter(
@@ -115,7 +127,10 @@ export function listOtherOwners(object: Stored): FieldsEntry[] {
   );
 }
 
-/** Passes the writers' fields of the spec to the applier, except the `kept` keys. Undefined without applier or writer. */
+/**
+ * Returns the object with the spec fields of `writers` moved, in `managedFields`, to the tool that applies it
+ * server-side. The fields in `kept` stay with their owners. Returns undefined if there is no such tool or no writer.
+ */
 export function withPassedFields(
   object: Stored,
   writers: readonly FieldsEntry[],
@@ -147,9 +162,10 @@ export function withPassedFields(
 }
 
 /**
- * The entry of the latest server-side apply of the policy's rules. A manager that applies only single fields, such as the
- * mode, does not count: its next apply would remove all rules that it was given. One apply by hand does not take
- * the policy from the tool that applies it at each sync.
+ * Returns the `managedFields` entry of the client that applies the policy's rules server-side, if there is one.
+ * A client that applies only single fields, such as the mode, does not count, because its next apply would remove all
+ * rules that were handed to it. A tool such as Argo CD is preferred to `kubectl`, so that one manual apply does not
+ * take the policy away from the tool. Among equal candidates, the latest apply wins.
  */
 export function findApplier(object: Stored): FieldsEntry | undefined {
   const appliers = (object.metadata.managedFields ?? []).filter((entry) => {
@@ -164,7 +180,11 @@ export function findApplier(object: Stored): FieldsEntry | undefined {
   return isAppliedOnClient(object) ? undefined : appliers.at(-1);
 }
 
-/** `kubectl apply --server-side` takes the annotation from a client-side apply, and the next one takes it back. */
+/**
+ * Returns whether the policy is currently maintained by client-side apply. The owner of the last-applied-configuration
+ * annotation shows that: `kubectl apply --server-side` takes the annotation over, and the next client-side apply takes
+ * it back.
+ */
 function isAppliedOnClient({ metadata }: Stored): boolean {
   const keys = ['f:metadata', 'f:annotations', `f:${LAST_APPLIED}`];
   return (
@@ -175,7 +195,10 @@ function isAppliedOnClient({ metadata }: Stored): boolean {
   );
 }
 
-/** Terraform's provider applies the stored value of each field that its file never had, and so removes no such field. */
+/**
+ * Returns whether Terraform applies the policy. Unlike other tools, Terraform never removes a field that was not in its
+ * file, because its provider sends the stored value of such a field back with each apply.
+ */
 export function isAppliedByTerraform(object: Stored): boolean {
   return findApplier(object)?.manager === TERRAFORM_MANAGER;
 }
@@ -184,7 +207,10 @@ export function specFieldsOf({ fieldsV1 }: { readonly fieldsV1?: unknown }): unk
   return recordOf(fieldsV1)['f:spec'];
 }
 
-/** The union of two sets in the format FieldsV1. A field itself is `{}`, or the key `.` beside its members. */
+/**
+ * Returns the union of two field sets in the FieldsV1 format of `managedFields`. In that format, owning a field itself
+ * is written as `{}`, or as the key `.` if the set also contains members of the field.
+ */
 function joinFields(one: unknown, other: unknown): unknown {
   if (!isJsonObject(one) || !isJsonObject(other)) return one ?? other;
   const joined: Record<string, unknown> = { ...one };
@@ -213,7 +239,10 @@ function withValue(object: Json, [field = '', ...rest]: FieldPath, value: unknow
   return { ...object, [field]: rest.length === 0 ? value : withValue(recordOf(object[field]), rest, value) };
 }
 
-/** Whether a tool has applied the field, so that it removes the field when its file no longer has it. */
+/**
+ * Returns whether a client-side or server-side apply has set the field. If so, the next apply removes the field when
+ * the file no longer has it.
+ */
 export function isAppliedField(object: Stored, path: FieldPath): boolean {
   if (valueAt(readLastApplied(object) ?? {}, path) !== undefined) return true;
   const keys = path.map((field) => `f:${field}`);
@@ -222,7 +251,10 @@ export function isAppliedField(object: Stored, path: FieldPath): boolean {
   );
 }
 
-/** A warning if the policy does not fit the annotation of a client-side apply, unless a server-side apply has it. */
+/**
+ * Returns a warning if the policy is too large for the annotation that a client-side apply writes. A policy that is
+ * already applied server-side gets no warning.
+ */
 export function describeApplyLimit(object: Stored): string[] {
   if (findApplier(object) !== undefined) return [];
   if (Buffer.byteLength(JSON.stringify(object['spec'] ?? {})) <= MAX_APPLIED_SPEC_BYTES) return [];
@@ -231,7 +263,7 @@ export function describeApplyLimit(object: Stored): string[] {
   ];
 }
 
-/** The command that passes all fields of a policy to the tool that applies it. */
+/** Returns the `policy handover` command line, which makes the tool that applies the policy the owner of its spec. */
 export function toHandoverCommand({ metadata: { name, namespace } }: KubeObject): string {
   const operands = namespace === undefined ? `clusterworkloadpolicy/${name}` : `${name} -n ${namespace}`;
   return `${pluginPrefix()} policy handover ${operands}`;

@@ -1,12 +1,13 @@
-// Decides which of the user's options the printed commands repeat.
+// The plugin suggests kubectl and helm commands in its output. This file decides which of the user's connection
+// options, such as `--context`, those commands repeat so that they reach the same cluster.
 import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
 import type { ClusterOptions } from '../base/programs.ts';
 import { shellWord } from '../output/shell-word.ts';
 import type { KubeFlags } from './kube-flags.ts';
 
 /**
- * The options that chose the cluster, and those without which a command would not connect to it. Empty if the current
- * context chose the cluster. The result has no token and no password.
+ * Returns the options that suggested commands need to reach the cluster that the user selected. The lists are empty if
+ * the user relied on the current context. They never contain a real token or password.
  */
 export function toClusterOptions(flags: KubeFlags): ClusterOptions {
   const { kubeconfig, context, cluster } = flags;
@@ -15,9 +16,11 @@ export function toClusterOptions(flags: KubeFlags): ClusterOptions {
   if ((kubeconfig ?? context ?? cluster ?? server ?? proxyUrl) === undefined)
     return { kubectl: [], config: [], helm: [] };
 
-  // Without a token, the command would send the credentials of the context to a cluster for which they are not meant.
+  // The user's token must not be printed, so `TOKEN` stands in for it. Without any `--token`, the suggested command
+  // would send the context's credentials to a cluster for which they are not meant.
   const token = flags.token !== undefined && (server ?? cluster) !== undefined ? 'TOKEN' : undefined;
-  // Helm lacks these options. Until the user names a context, its command fails rather than change another cluster.
+  // Helm has no equivalent of `--cluster` and `--proxy-url`. The suggested command therefore gets the stand-in
+  // `CONTEXT`, so that it fails until the user fills in a context, instead of changing the wrong cluster.
   const needsOwnContext = (cluster ?? proxyUrl) !== undefined;
   return {
     kubectl: toWords({
@@ -56,7 +59,7 @@ function toWords(options: Readonly<Record<string, string | boolean | undefined>>
   return words;
 }
 
-/** Removes the user, the password and the query, also from a text that is no valid URL. */
+/** Removes the user, the password and the query from a URL. It also works on a string that is not a valid URL. */
 function withoutCredentials(url: string | undefined): string | undefined {
   return url?.replace(/^(\w+:\/\/)?[^/]*@/, '$1').replace(/[?#].*/s, '');
 }

@@ -8,30 +8,33 @@ import type { Terminal } from '../base/terminal.ts';
 export interface CommandContext {
   readonly terminal: Terminal;
   readonly flags: KubeFlags;
-  /** Loads the API client on first use. The connection is closed when the command ends. */
+  /** Returns the connection to the API server, which is created on first use and closed when the command ends. */
   readonly connect: () => Promise<Connection>;
-  /** The time of the API server, once it has answered a request. */
+  /** Returns the current time by the API server's clock. Before the first response, it uses the local clock. */
   readonly now: () => Date;
-  /** Takes over SIGINT and SIGTERM: they abort the returned signal instead of ending the process. */
+  /** Returns a signal that SIGINT and SIGTERM abort. After this call, those signals no longer end the process. */
   readonly interruption: () => AbortSignal;
 }
 
-/** Runs a command. Without an exit code it has succeeded. Thrown errors are printed for the user. */
+/**
+ * The function that implements a command. It returns the exit code, where undefined means success. An error that it
+ * throws is printed for the user.
+ */
 export type RunCommand = (
   context: CommandContext,
   operands: readonly string[],
   options: CommandOptions,
 ) => Promise<ExitCode | undefined>;
 
-/** The options of a command, by long name. */
+/** Gives access to a command's options by their long names without the dashes, such as `all-namespaces`. */
 export interface CommandOptions {
   text(name: string): string | undefined;
-  /** The values of a repeatable option. */
+  /** Returns all values of an option that can be given several times. */
   texts(name: string): readonly string[];
   flag(name: string): boolean;
 }
 
-/** @param given commander's option values, keyed in camel case */
+/** Wraps the option values that the commander library has parsed, whose keys are in camel case (`allNamespaces`). */
 export function createCommandOptions(given: Readonly<Record<string, unknown>>): CommandOptions {
   const value = (name: string) =>
     given[name.replaceAll(/-(.)/g, (_, letter: string) => letter.toUpperCase())];
@@ -53,14 +56,14 @@ export function modeOf(options: CommandOptions): PolicyMode | undefined {
   throw new UsageError(`invalid mode ${JSON.stringify(mode)}, expected "monitor" or "protect"`);
 }
 
-/** Parses the `--mode` of `unprotect`. Throws a UsageError. */
+/** Parses the `--mode` of `unprotect`, where only `monitor` is valid. Throws a UsageError for any other value. */
 export function relaxedModeOf(options: CommandOptions): 'monitor' | undefined {
   const mode = options.text('mode');
   if (mode === undefined || mode === 'monitor') return mode;
   throw new UsageError(`invalid mode ${JSON.stringify(mode)}, expected "monitor"`);
 }
 
-/** Parses `--output`, whose default is the first format. Throws a UsageError. */
+/** Parses `--output`, which defaults to the first of `formats`. Throws a UsageError for a format that is not listed. */
 export function outputOf<const Format extends string>(
   options: CommandOptions,
   formats: readonly Format[],

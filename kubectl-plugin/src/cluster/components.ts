@@ -16,17 +16,20 @@ import { ignoreForbidden, listObjects, PODS } from './objects.ts';
 type ComponentName = 'agent' | 'controller' | 'debugger';
 
 const COMPONENT_LABEL = 'app.kubernetes.io/component';
-/** Selects all Runtime Enforcer objects, whatever the release name. */
+/** The label selector for all objects of Runtime Enforcer, whatever the name of the Helm release is. */
 export const PRODUCT_SELECTOR = 'app.kubernetes.io/part-of=runtime-enforcer';
 
-/** The chart's configuration names the namespace of the controller. Unlike a pod's labels, no tenant can write it. */
+/**
+ * The resource that the plugin reads to find the controller's namespace. Pod labels cannot be trusted for that, because
+ * a tenant can set them, whereas no tenant can write a webhook configuration.
+ */
 export const MUTATING_WEBHOOKS: Resource = {
   group: 'admissionregistration.k8s.io',
   version: 'v1',
   plural: 'mutatingwebhookconfigurations',
 };
 
-/** A ValidatingAdmissionPolicy guards nothing without its binding. */
+/** The resource of the bindings that activate the chart's ValidatingAdmissionPolicies. */
 export const GUARD_BINDINGS: Resource = { ...MUTATING_WEBHOOKS, plural: 'validatingadmissionpolicybindings' };
 
 function namespacesOf(configurations: readonly KubeObject[]): readonly string[] {
@@ -36,15 +39,16 @@ function namespacesOf(configurations: readonly KubeObject[]): readonly string[] 
 }
 
 export interface Components extends Readonly<Record<ComponentName, Pod[]>> {
-  /** Why the statuses of all policies may be out of date. */
+  /** A message that is set if Runtime Enforcer is absent or no controller is ready, so that statuses may be stale. */
   readonly outage: string | undefined;
-  /** The nodes with an agent, ready or not. */
+  /** The names of the nodes that have an agent pod, whether or not that pod is ready. */
   readonly installedNodes: ReadonlySet<string>;
 }
 
 /**
- * Lists the pods of each component, without those that Kubernetes has already replaced. The controller that best shows the
- * current settings comes first. Throws an ApiError if listing pods in all namespaces is forbidden.
+ * Lists the pods of the agent, the controller and the debugger, without those that Kubernetes has already replaced. The
+ * newest ready controller comes first, because it best shows the current settings. Throws an ApiError if the user may
+ * not list pods in all namespaces.
  */
 export async function findComponents(client: ApiClient): Promise<Components> {
   const [labelled, configurations = []] = await Promise.all([
@@ -54,10 +58,14 @@ export async function findComponents(client: ApiClient): Promise<Components> {
   return toComponents(labelled, configurations);
 }
 
-/** Both arguments are the objects that {@link PRODUCT_SELECTOR} selects. */
+/**
+ * Groups the product's pods by component. The arguments are the pods and the MutatingWebhookConfigurations that
+ * {@link PRODUCT_SELECTOR} selects.
+ */
 export function toComponents(labelled: readonly Pod[], configurations: readonly KubeObject[]): Components {
   const homes = namespacesOf(configurations);
-  // Without a configuration that names a namespace, the product may be installed in any.
+  // A tenant can copy our labels, so only pods in the namespace of the webhook's Service count. If no webhook
+  // configuration names a namespace, pods in any namespace are accepted.
   const pods = labelled.filter(
     ({ metadata }) => homes.length === 0 || homes.includes(metadata.namespace ?? ''),
   );
@@ -66,10 +74,10 @@ export function toComponents(labelled: readonly Pod[], configurations: readonly 
   const controller = select('controller')
     .filter((pod) => !isLeftover(pod))
     .sort(compareControllers);
-  // A controller that runs outside the cluster has neither a pod nor a Service.
+  // A controller that runs outside the cluster has neither a pod nor a Service, and must not count as an outage.
   const isExpected = controller.length > 0 || homes.length > 0;
   let outage: string | undefined;
-  // After an uninstallation, kubelet can report the pods as ready for minutes.
+  // After an uninstallation, kubelet can report the deleted pods as ready for minutes, so deletion is checked first.
   if ([...agent, ...controller].every(isTerminating))
     outage = 'the cluster has no agent and no controller of Runtime Enforcer';
   else if (isExpected && !controller.some(isReady))
@@ -84,14 +92,18 @@ export function toComponents(labelled: readonly Pod[], configurations: readonly 
 }
 
 /**
- * Whether a pod only remains in the API. An evicted pod of a Deployment stays as `Failed` or `Succeeded`, and a deleted pod
- * stays for as long as its node is unreachable. Both outlast upgrades, with their old image and arguments.
+ * Returns whether a pod has ended but is still listed. An evicted pod of a Deployment stays as `Failed` or `Succeeded`,
+ * and a deleted pod stays while its node is unreachable. Both outlast upgrades, and show an old image and old
+ * arguments.
  */
 function isLeftover(pod: Pod): boolean {
   return isFinished(pod) || (isTerminating(pod) && !isReady(pod));
 }
 
-/** Keeps an agent that has ended only if it is the newest of its node, because its status then says why no new agent runs. */
+/**
+ * Leaves out the agent pods that have ended and been replaced. An ended pod is kept if it is the newest on its node,
+ * because its status then says why no agent runs there.
+ */
 function withoutReplacedAgents(agents: readonly Pod[]): Pod[] {
   const byNode = Map.groupBy(agents, nodeOf);
   const isNewest = (pod: Pod): boolean =>
@@ -102,7 +114,7 @@ function withoutReplacedAgents(agents: readonly Pod[]): Pod[] {
   return agents.filter((pod) => !isFinished(pod) || isNewest(pod));
 }
 
-/** Sorts the ready pods first, and among equals the newest. */
+/** Orders the controller pods so that ready pods come first, and newer pods come before older ones. */
 function compareControllers(one: Pod, other: Pod): number {
   return Number(isReady(other)) - Number(isReady(one)) || createdMs(other) - createdMs(one);
 }
@@ -111,15 +123,20 @@ function createdMs({ metadata }: Pod): number {
   return Date.parse(metadata.creationTimestamp ?? '') || 0;
 }
 
-/** The chart's `admission.exemptNamespaces`. During an upgrade, the pods of the controller can have different lists. */
+/**
+ * The namespaces in the chart value `admission.exemptNamespaces`, to which no cluster policy applies. During an
+ * upgrade, the controller's pods can have different lists.
+ */
 interface ExemptNamespaces {
-  /** No controller applies a cluster policy in these namespaces. */
+  /** The namespaces that every controller pod exempts. */
   readonly byAll: readonly string[];
-  /** At least one controller leaves these namespaces out. */
+  /** The namespaces that at least one controller pod exempts. */
   readonly byAny: readonly string[];
 }
 
-/** Reads the arguments of the controller. Both lists are empty if the user may not see its pods. */
+/**
+ * Reads the exempt namespaces from the controller's arguments. Both lists are empty if the user may not list its pods.
+ */
 export async function findExemptNamespaces(client: ApiClient): Promise<ExemptNamespaces> {
   const pods = (await findComponents(client).catch(ignoreForbidden))?.controller ?? [];
   const lists = pods.map(({ spec }) => {
@@ -130,7 +147,7 @@ export async function findExemptNamespaces(client: ApiClient): Promise<ExemptNam
   return { byAll: byAny.filter((name) => lists.every((list) => list.includes(name))), byAny };
 }
 
-/** Whether the agents run with this argument. False if the user may not see them. */
+/** Returns whether all agents run with this command-line argument. Returns false if no agent is visible to the user. */
 export async function hasAgentArgument(client: ApiClient, argument: string): Promise<boolean> {
   const pods = ((await findComponents(client).catch(ignoreForbidden))?.agent ?? []).filter(
     (pod) => !isFinished(pod),

@@ -1,5 +1,5 @@
-// The connection of a command to the API server: TLS, proxy, login and impersonation, with timeouts and retries as in
-// kubectl.
+// This file connects a command to the API server. It sets up TLS, the proxy, the login and impersonation, and handles
+// timeouts and retries as kubectl does.
 import { existsSync, readFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { setFlagsFromString } from 'node:v8';
@@ -24,37 +24,38 @@ import { clusterNowMs, observeServerTime } from '../base/cluster-clock.ts';
 import { PLUGIN_MANAGER } from '@runtime-enforcer/api/resources/api-names';
 
 const REQUEST_TIMEOUT_MS = 30_000;
-/** An interactive login may involve a password or a second device. */
+/** How long a credential program may run by default. A login may wait for a password or a second device. */
 const LOGIN_TIMEOUT_MS = 300_000;
-/** As in client-go. */
+/** How often a request is retried when the server answers with Retry-After. client-go has the same limit. */
 const MAX_RETRIES = 10;
 const MAX_RETRY_AFTER_MS = 60_000;
 const REQUEST_LOG_LEVEL = 6;
 const ACCOUNT_DIRECTORY = '/var/run/secrets/kubernetes.io/serviceaccount';
 
-/** A command can open several connections. */
+/** The API server's warnings that were already printed. All connections share the set, so none is printed twice. */
 const printedWarnings = new Set<string>();
 
 /** An API server, and the namespace that commands work in. */
 export interface Connection {
   readonly client: ApiClient;
   readonly namespace: string;
-  /** The kubeconfig context, if one is used. */
+  /** The name of the kubeconfig context, if one is used. */
   readonly contextName?: string | undefined;
   close(): Promise<void>;
 }
 
 export interface ConnectionOptions {
   readonly flags: KubeFlags;
-  /** Prints the API server's warnings, and each request at `-v 6`. */
+  /** Prints a line for the user. It receives the API server's warnings, and with `-v 6` a line for each request. */
   readonly note: (line: string) => void;
-  /** Whether a credential program may prompt. */
+  /** Whether the kubeconfig's credential program may prompt the user on the terminal. */
   readonly interactive: boolean;
 }
 
-/** Creates the client without sending a request. Throws like {@link resolveTarget}. */
+/** Creates the API client without sending a request. Throws the errors of {@link resolveTarget}. */
 export function connect(options: ConnectionOptions): Connection {
-  // Node would wait at exit until V8 has optimized undici's HTTP parser, which is WebAssembly.
+  // The HTTP parser of undici is WebAssembly, which V8 optimizes in the background. Node would wait for that work
+  // before it exits, so these flags turn it off.
   setFlagsFromString('--no-wasm-tier-up --no-wasm-dynamic-tiering');
   const { flags } = options;
   const kubeconfig = readKubeconfig(flags.kubeconfig, process.env);
@@ -85,14 +86,17 @@ export function connect(options: ConnectionOptions): Connection {
   };
 }
 
-/** A proxy from the kubeconfig or a flag overrides the environment. */
+/** Adds the proxy from the environment variables, unless the kubeconfig or `--proxy-url` already sets a proxy. */
 function withProxy(target: Target): Target {
   const { cluster } = target;
   const proxyUrl = cluster.proxyUrl ?? proxyFromEnvironment(cluster.server, process.env);
   return proxyUrl === undefined ? target : { ...target, cluster: { ...cluster, proxyUrl } };
 }
 
-/** The client library fails to refresh such a token, with an error that names no cause. */
+/**
+ * Throws a clear error if the token of the kubeconfig's `oidc` auth provider has expired. The client library would try
+ * to refresh the token, and fail with an error that names no cause.
+ */
 function checkOidcToken({ user }: Target): void {
   const provider = user.authProvider as { name?: string; config?: Record<string, unknown> } | undefined;
   if (provider?.name !== 'oidc' || provider.config?.['refresh-token'] === undefined) return;
@@ -111,7 +115,7 @@ function ownNamespace(): string {
   return existsSync(file) ? readFileSync(file, 'utf8').trim() : 'default';
 }
 
-/** The client library can impersonate a user, but not groups. */
+/** Adds the impersonation headers to every request. The client library can impersonate only a user, not groups. */
 function impersonate(config: KubeConfig, { user, uid, groups, extra }: Impersonation): void {
   const authenticate = config.applySecurityAuthentication.bind(config);
   config.applySecurityAuthentication = async (context) => {
@@ -141,7 +145,7 @@ function credentialsOf(
   });
 }
 
-/** `--request-timeout` in milliseconds; undefined if unset or 0. */
+/** Returns `--request-timeout` in milliseconds, or undefined if the option is unset or 0. */
 function timeoutOf({ requestTimeout }: KubeFlags): number | undefined {
   const given = requestTimeout === undefined ? 0 : parseDuration(requestTimeout, '--request-timeout');
   return given > 0 ? given : undefined;

@@ -1,5 +1,6 @@
-// client-go's protocol for credential plugins. The program gets an ExecCredential in KUBERNETES_EXEC_INFO, and prints
-// one with a token or a client certificate. The credential is cached until it expires or the server rejects it.
+// This file implements client-go's protocol for credential plugins. The program gets an ExecCredential in
+// KUBERNETES_EXEC_INFO, and prints an ExecCredential with a token or a client certificate. The credential is cached
+// until it expires or the server rejects it.
 import { spawn } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import type { RequestOptions } from 'node:https';
@@ -35,29 +36,33 @@ interface Credential {
 /** A client-go credential plugin: the `exec` entry of a kubeconfig user. */
 export interface CredentialProgram extends Authenticator {
   /**
-   * Fetches a credential ahead of a request, so that login does not count towards the request timeout.
-   * After `expire`, the program runs again, once for all requests that used this credential.
+   * Fetches a credential before a request starts, so that the login does not count towards the request's timeout. Call
+   * `expire` if the server rejects the credential. The program then runs again, only once for all requests that used
+   * that credential.
    */
   ready(): Promise<{ expire(): void }>;
 }
 
 export interface CredentialProgramOptions {
-  /** `exec` of the kubeconfig's user. */
+  /** The `exec` section of the user in the kubeconfig. */
   readonly exec: unknown;
   readonly cluster: KubeconfigCluster;
-  /** Whether the program may prompt. */
+  /** Whether the program may prompt the user on the terminal. */
   readonly interactive: boolean;
   readonly timeoutMs: number;
 }
 
-/** Routes the authentication of a user to {@link createCredentialProgram}. */
+/**
+ * Returns a copy of the kubeconfig user for which the client library calls {@link createCredentialProgram}'s
+ * authenticator, instead of running the `exec` program itself.
+ */
 export function createCredentialProgramUser(user: User): User {
   return { ...user, exec: null, authProvider: { name: PROVIDER } };
 }
 
 /**
- * Runs the program on demand and caches the credential. The client library's implementation hides the
- * program's stderr, gives it no terminal and has no timeout.
+ * Creates an authenticator that runs the credential program on demand and caches the credential. It replaces the client
+ * library's implementation, which hides the program's stderr, gives it no terminal and has no timeout.
  */
 export function createCredentialProgram(options: CredentialProgramOptions): CredentialProgram {
   /** The run of the program that all requests share. Undefined before the first run, and after a failed one. */
@@ -73,7 +78,7 @@ export function createCredentialProgram(options: CredentialProgramOptions): Cred
     const awaited = run;
     const cached = await awaited;
     if (cached.endsAtMs > Date.now()) return cached;
-    // Another request may have started the next run meanwhile.
+    // The credential has expired. If another request has already started the program again, share that run.
     if (run === awaited) run = undefined;
     run ??= startRun();
     return await run;
@@ -121,7 +126,8 @@ async function runCredentialProgram(options: CredentialProgramOptions): Promise<
   child.stdout.setEncoding('utf8').on('data', (text: string) => (answer += text));
   child.on('error', (cause: NodeJS.ErrnoException) => {
     const hint = textOf(exec.installHint) || 'install it, or select another user with --user';
-    // The search for a name ends with EACCES if PATH has a directory that the user may not enter.
+    // Looking up a missing program ends with EACCES instead of ENOENT if PATH has a directory that the user may not
+    // enter.
     const isMissing = cause.code === 'ENOENT' || (cause.code === 'EACCES' && !command.includes('/'));
     fail(isMissing ? 'is not installed' : `cannot be run (${cause.code ?? ''})`, hint, cause);
   });
@@ -139,7 +145,7 @@ async function runCredentialProgram(options: CredentialProgramOptions): Promise<
     return await promise;
   } finally {
     clearTimeout(timer);
-    // Do not wait for descendants that keep the pipe open.
+    // A child process of the program may keep its stdout open, which would keep the plugin from exiting.
     child.kill();
     child.stdout.destroy();
     child.unref();
@@ -162,7 +168,10 @@ function parseCredential(answer: string): Credential | undefined {
   return { token, certificate, key: textOf(status?.clientKeyData), endsAtMs };
 }
 
-/** The kubeconfig's `env`, plus KUBERNETES_EXEC_INFO as client-go sets it. */
+/**
+ * Returns the variables for the credential program: the kubeconfig's `env`, and KUBERNETES_EXEC_INFO as client-go sets
+ * it.
+ */
 function environmentOf(
   options: CredentialProgramOptions,
   interactive: boolean,

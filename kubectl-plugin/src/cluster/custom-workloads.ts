@@ -29,7 +29,10 @@ export async function findCustomWorkload(
   return found[0];
 }
 
-/** The versions of a group are in order of preference, and need not serve the same resources. */
+/**
+ * Finds the namespaced resource called `name` in one API group. The group's versions are tried in their order of
+ * preference, because they need not all serve the same resources.
+ */
 async function findInGroup(
   client: ApiClient,
   apiGroup: Unchecked<V1APIGroup>,
@@ -38,7 +41,7 @@ async function findInGroup(
   const group = textOf(apiGroup.name);
   for (const version of listOf(apiGroup.versions).map((each) => textOf(each.version))) {
     const served = await client.request({ path: `/apis/${group}/${version}` }).catch((error: unknown) => {
-      // An unavailable aggregated API must not hide the others.
+      // An aggregated API can be unavailable. Its error is ignored, so that the other groups are still searched.
       if (!(error instanceof ApiError)) throw error;
     });
     for (const resource of listOf(unchecked<V1APIResourceList>(served).resources)) {

@@ -4,7 +4,7 @@ import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import type { Terminal } from '../base/terminal.ts';
 import { CLUSTER_POLICIES, ignoreForbidden, isMissingKind, listObjects, POLICIES } from './objects.ts';
 
-/** The policies that users write: those of one namespace, or of all, without the managed ones. */
+/** Lists the WorkloadPolicies of a namespace, or of all if it is undefined, without the copies of cluster policies. */
 export async function listOwnPolicies(
   client: ApiClient,
   namespace: string | undefined,
@@ -18,7 +18,10 @@ export async function listClusterPolicies(client: ApiClient): Promise<readonly K
   return objects.map((object) => ({ ...object, kind: CLUSTER_POLICIES.kind }));
 }
 
-/** The policies that users write, in the whole cluster. Warns if the user may not list cluster policies. */
+/**
+ * Lists the cluster policies and the WorkloadPolicies of all namespaces, without the copies of cluster policies. If the
+ * user may not list cluster policies, it warns and leaves them out.
+ */
 export async function listAllPolicies(client: ApiClient, { note }: Terminal): Promise<readonly KubeObject[]> {
   const clusterWide = await listClusterPolicies(client).catch((error: unknown) =>
     isMissingKind(error) ? [] : ignoreForbidden(error),

@@ -15,7 +15,10 @@ import { findApplier, hasApplyRecord, isAppliedByTerraform } from './applied-fie
 import type { Connection } from './connection.ts';
 import { findBuiltInWorkload, templatePolicy } from './workloads.ts';
 
-/** Argo CD and Flux can install Helm charts, so they come first. */
+/**
+ * The tools that apply objects from a repository, with the labels, annotations and field manager that identify each.
+ * The first match wins. Argo CD and Flux can install Helm charts, so they come before Helm.
+ */
 const MANAGERS = [
   {
     tool: 'Argo CD',
@@ -30,7 +33,10 @@ const MANAGERS = [
   { tool: 'Helm', keys: ['meta.helm.sh/release-name'], fieldManager: 'helm' },
 ];
 
-/** The labels and annotations by which these tools claim an object, and Velero marks a restored one. */
+/**
+ * Matches the keys of the labels and annotations that Argo CD, Flux and Helm put on the objects that they manage, and
+ * that Velero puts on restored objects.
+ */
 const MARK =
   /^(?:argocd\.argoproj\.io\/(?:tracking-id|instance|installation-id)|(?:kustomize|helm)\.toolkit\.fluxcd\.io\/name(?:space)?|meta\.helm\.sh\/.*|helm\.sh\/(?:chart|hook.*)|velero\.io\/(?:backup|restore)-name)$/;
 
@@ -40,8 +46,9 @@ const POLICY_KINDS: ReadonlySet<string | undefined> = new Set([
 ]);
 
 /**
- * Warns when a command changes the spec of an object that a tool applies from a repository. For a policy it prints the file
- * to commit, and with `showsChange` the change instead. Every command reads an object before it changes it.
+ * Wraps a connection so that it warns when a command changes the spec of an object that a tool such as Argo CD applies
+ * from a repository. For a policy, the warning includes the file to commit. With `showsChange`, it includes a diff
+ * instead. The wrapper recognizes such objects in GET responses, so a command must read an object before changing it.
  */
 export function withGitWarnings(
   connection: Connection,
@@ -82,7 +89,10 @@ export function withGitWarnings(
   return { ...connection, client: { ...client, request } };
 }
 
-/** What to commit in place of the policy label that a command has set. Empty for any other change. */
+/**
+ * Returns the end of a sentence that asks the user to commit a workload's policy label. Returns an empty string if the
+ * changed object is not a workload with that label.
+ */
 function describeBinding(changed: unknown): string {
   if (!isKubeObject(changed)) return '';
   const resource = findBuiltInWorkload(changed.kind ?? '');
@@ -90,7 +100,7 @@ function describeBinding(changed: unknown): string {
   return policy === undefined ? '' : `, so commit ${describeCommittedLabel(policy)}`;
 }
 
-/** What binds a workload from its repository. */
+/** Returns a phrase that says what to commit to a repository in order to bind a workload to `policy`. */
 export function describeCommittedLabel(policy: string): string {
   return `the label ${POLICY_LABEL}=${policy} in the pod template (or, if you cannot edit that, spec.binding.autoBind in the policy)`;
 }
@@ -101,7 +111,10 @@ function isFromFile(object: Stored): boolean {
   );
 }
 
-/** What the next sync does to a change. Helm 3 patches a custom resource only with the difference of its own revisions. */
+/**
+ * Returns a sentence on whether the tool that manages the object will undo the plugin's change. Helm 3 usually will
+ * not, because it patches a custom resource only with the difference between its own revisions.
+ */
 function describeFate(object: Stored, write: 'changed' | 'deleted'): string {
   const title = `${object.kind ?? 'object'} ${quote(object.metadata.name)}`;
   const tool = findTool(object);
@@ -114,7 +127,7 @@ function describeFate(object: Stored, write: 'changed' | 'deleted'): string {
   return `${tool} manages ${title} and can undo this change`;
 }
 
-/** The tool that applies an object from a repository. */
+/** Returns "Argo CD", "Flux" or "Helm" if that tool manages the object, and otherwise undefined. */
 export function findTool({
   metadata: { labels, annotations, managedFields = [] },
 }: Stored): string | undefined {
@@ -125,29 +138,35 @@ export function findTool({
   )?.tool;
 }
 
-/** Whether Helm has installed an object, by itself or for Flux. */
+/** Returns whether Helm installed the object, either directly or on behalf of Flux. */
 export function isOfHelm({ metadata }: Stored): boolean {
   return metadata.annotations?.['meta.helm.sh/release-name'] !== undefined;
 }
 
-/** A policy as its repository keeps it. Like {@link describeChange}, it loads its modules on demand. */
+/**
+ * Returns the lines of the YAML file that the user should commit for a policy. The YAML modules are imported on demand,
+ * because every command with a connection loads this file.
+ */
 export async function toFileLines(policy: Stored): Promise<readonly Verbatim[]> {
   const [{ yamlText }, { toExported }] = await Promise.all([
     import('@runtime-enforcer/api/schema/yaml-text'),
     import('@runtime-enforcer/api/resources/exported-policy'),
   ]);
-  // A changed object can have fields that are undefined.
+  // An object that the plugin has edited can have undefined fields, which the round trip through JSON removes.
   const stored = JSON.parse(JSON.stringify(withoutMarks(policy))) as Stored;
   return toVerbatimLines(escapeInQuotes(yamlText(toExported(stored))));
 }
 
-/** A copy without the labels and annotations by which a tool claims an object, so that no tool prunes the copy. */
+/**
+ * Returns a copy of the object without the labels and annotations by which Argo CD, Flux or Helm track it. With them,
+ * the tool could take the copy for one of its own objects and prune it.
+ */
 export function withoutMarks<T extends Stored>(object: T): T {
   const isOfArgo = findTool(object) === 'Argo CD';
   const isMark = ([key, value]: readonly [string, string]): boolean =>
     MARK.test(key) ||
     (key === 'app.kubernetes.io/managed-by' && value === 'Helm') ||
-    // Argo CD 2 tracks by this label.
+    // Argo CD 2 tracks its objects by this common label.
     (key === 'app.kubernetes.io/instance' && isOfArgo);
   const kept = (texts: Readonly<Record<string, string>> = {}) =>
     Object.fromEntries(Object.entries(texts).filter((entry) => !isMark(entry)));
@@ -158,7 +177,10 @@ export function withoutMarks<T extends Stored>(object: T): T {
   };
 }
 
-/** Loaded on demand, because every command with a connection loads this file. */
+/**
+ * Returns a diff of two specs as YAML. Its modules are imported on demand, because every command with a connection
+ * loads this file.
+ */
 async function describeChange(before: unknown, after: unknown): Promise<readonly Verbatim[]> {
   const [{ yamlText }, { diffLines }] = await Promise.all([
     import('@runtime-enforcer/api/schema/yaml-text'),

@@ -25,7 +25,7 @@ export interface KubeFlags {
   readonly verbosity?: number;
 }
 
-/** kubectl's global flags. Those without effect are accepted for compatibility with scripts. */
+/** kubectl's global flags. Some have no effect, and are accepted only so that scripts which pass them still work. */
 export const KUBE_FLAGS: readonly OptionSpec[] = [
   { flags: '-n, --namespace <name>', help: 'the namespace to use', completes: 'namespaces' },
   { flags: '--kubeconfig <file>', help: 'the kubeconfig file to use', completes: 'files' },

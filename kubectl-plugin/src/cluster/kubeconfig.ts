@@ -32,7 +32,7 @@ export interface Kubeconfig {
 }
 
 export interface KubeconfigCluster extends Cluster {
-  /** The extension that holds settings for credential programs. */
+  /** The cluster's extension `client.authentication.k8s.io/exec`, which holds settings for credential programs. */
   readonly execConfig?: unknown;
 }
 
@@ -69,11 +69,10 @@ const EXEC_EXTENSION = 'client.authentication.k8s.io/exec';
 const EMPTY: Kubeconfig = { clusters: [], contexts: [], users: [], currentContext: undefined, files: [] };
 
 /**
- * Reads the kubeconfig as kubectl does: the file of `--kubeconfig`, else those of KUBECONFIG, else `~/.kube/config`.
- * The first entry of a name wins. An entry may be incomplete; only one that is in use is checked.
- * Missing files are skipped, except that of `--kubeconfig`.
- *
- * @throws PluginError with the file's name when one cannot be read
+ * Reads the kubeconfig as kubectl does: the file of `--kubeconfig`, or else the files in KUBECONFIG, or else
+ * `~/.kube/config`. If several files define the same name, the first wins. Incomplete entries are accepted here,
+ * because only the entries in use are checked later. A missing file is skipped, unless `--kubeconfig` names it.
+ * @throws PluginError with the file's name if a file cannot be read
  */
 export function readKubeconfig(flag: string | undefined, environment: NodeJS.ProcessEnv): Kubeconfig {
   const fromEnvironment = environment['KUBECONFIG']?.split(delimiter).filter((file) => file !== '') ?? [];
@@ -104,8 +103,8 @@ function readFile(file: string, need: 'optional' | 'required'): Kubeconfig {
 }
 
 function readText(text: string, file: string): Kubeconfig {
-  // The client library's parser: loading a second one would slow every command.
-  // With `json`, the last of two equal keys counts, as for kubectl.
+  // This is the YAML parser that the client library already loads; a second parser would slow down every command. With
+  // the `json` option, the last of two equal keys wins, as it does in kubectl.
   const [raw] = loadAll(text, { json: true });
   if (raw === null || raw === undefined) return { ...EMPTY, files: [file] };
   const { clusters, contexts, users, 'current-context': current } = unchecked<KubeconfigFile>(raw);
@@ -130,7 +129,10 @@ function readText(text: string, file: string): Kubeconfig {
   };
 }
 
-/** The client library drops a cluster without a server, which `--server` can complete, and all extensions. */
+/**
+ * Converts a `clusters` entry of a kubeconfig. The client library is not used for this, because it drops all
+ * extensions, and also drops a cluster without a server, although `--server` can supply one.
+ */
 function toCluster(name: string, entry: Unchecked<ClusterEntry>, directory: string): KubeconfigCluster {
   const cluster: Writable<KubeconfigCluster> = {
     name,
@@ -149,7 +151,10 @@ function toCluster(name: string, entry: Unchecked<ClusterEntry>, directory: stri
   return cluster;
 }
 
-/** Adds what the client library omits: `tokenFile`, all `exec` fields, and relative command paths. */
+/**
+ * Adds what the client library omits from a kubeconfig user: `tokenFile` and all fields of `exec`. A relative path in
+ * `exec.command` is resolved against the kubeconfig's directory.
+ */
 function completedUser(
   user: User,
   { token, tokenFile, exec }: Unchecked<UserEntry>,

@@ -1,5 +1,5 @@
-// Reads, parses and updates the objects of the cluster. An update reads, changes and writes the object, and starts
-// again after a conflict.
+// This file reads, parses and updates Kubernetes objects for the commands. An update reads the object, changes it and
+// writes it back, and starts again after a conflict.
 import { isDeepStrictEqual } from 'node:util';
 import { compareText } from '@runtime-enforcer/api/base/text-order';
 import { managerOf } from '@runtime-enforcer/api/policy/applied-policies';
@@ -56,9 +56,9 @@ import type { Connection } from './connection.ts';
 import { toClusterPolicyOutline, toPolicyOutline } from '@runtime-enforcer/api/resources/policy-outline';
 import { kubectlPrefix } from '../base/programs.ts';
 
-/** A resource whose objects are read as `T`. */
+/** An API resource, together with the TypeScript type `T` of its objects. */
 export interface TypedResource<T extends KubeObject = Stored> extends Resource {
-  /** Never set; it only carries the type. */
+  /** This field is never set. It exists only so that the compiler can infer `T`. */
   readonly objectType?: T;
 }
 
@@ -76,7 +76,10 @@ export const CLUSTER_POLICIES = withKind(CLUSTER_WORKLOAD_POLICIES, 'ClusterWork
 export const PODS: NamedResource<Pod> = { group: '', version: 'v1', plural: 'pods', singular: 'pod' };
 export const NODES: TypedResource<Node> = { group: '', version: 'v1', plural: 'nodes' };
 
-/** Without strict validation, an earlier CRD would silently drop fields such as `allPods` and `extendsDefault`. */
+/**
+ * The query that makes the API server reject unknown fields. Without it, the CRD of an earlier release would silently
+ * drop fields such as `allPods` and `extendsDefault`.
+ */
 const STRICT = { fieldValidation: 'Strict' };
 
 export const UNREADABLE_REMEDY =
@@ -86,7 +89,7 @@ function withKind(resource: Resource, kind: string): KindResource {
   return { ...resource, kind, singular: kind.toLowerCase() };
 }
 
-/** `workloadpolicy.runtimeenforcer.kubewarden.io`, as `-o name` writes it. */
+/** Returns the resource's name as `-o name` prints it, such as `workloadpolicy.runtimeenforcer.kubewarden.io`. */
 export function typeName({ singular, group }: NamedResource): string {
   return group === '' ? singular : `${singular}.${group}`;
 }
@@ -96,10 +99,10 @@ export interface NamespacedName {
   readonly name: string;
 }
 
-/** Without a namespace, it names a cluster-scoped object. */
+/** Identifies an object. The namespace is absent for a cluster-scoped object. */
 type ObjectName = Pick<ObjectReference, 'namespace' | 'name'>;
 
-/** Returns undefined if the object does not exist. */
+/** Fetches an object, and returns undefined if it does not exist. */
 export async function findObject<T extends KubeObject = Stored>(
   client: ApiClient,
   resource: NamedResource<T>,
@@ -116,7 +119,7 @@ export async function findObject<T extends KubeObject = Stored>(
   throw new PluginError(`${path}: the response is not a Kubernetes object; check the server address`);
 }
 
-/** @throws PluginError if the object does not exist */
+/** Fetches an object, and throws a PluginError if it does not exist. */
 export async function getObject<T extends KubeObject = Stored>(
   client: ApiClient,
   resource: NamedResource<T>,
@@ -136,7 +139,7 @@ export function notFound(
   return new PluginError(`${singular} ${quote(name)} not found${place}`, remedy);
 }
 
-/** Lists one namespace, or all if it is undefined. Sorted by namespace and name. */
+/** Lists the objects in a namespace, or in all namespaces if it is undefined, sorted by namespace and name. */
 export async function listObjects<T extends KubeObject = Stored>(
   client: ApiClient,
   resource: TypedResource<T>,
@@ -148,26 +151,33 @@ export async function listObjects<T extends KubeObject = Stored>(
   return objects.toSorted(byNamespaceAndName) as T[];
 }
 
-/** An idempotent change of an object. Undefined: nothing changes. */
+/**
+ * A function that returns the changed object, or undefined if nothing needs to change. It must be idempotent, because
+ * it runs again after a conflict.
+ */
 export type Change = (current: KubeObject) => KubeObject | undefined;
 
-/** One object of the cluster, which need not exist. `get` and `update` throw a PluginError if it does not. */
+/**
+ * A handle to read and write one Kubernetes object, which need not exist. `get` and `update` throw a PluginError if the
+ * object does not exist.
+ */
 export interface ObjectHandle<T extends KubeObject = Stored> extends NamespacedName {
   readonly client: ApiClient;
-  /** Its kind, name and namespace, for sentences. */
+  /** The object's kind, name and namespace, as they are written in messages. */
   readonly title: string;
   readonly find: () => Promise<T | undefined>;
   readonly get: () => Promise<T>;
   readonly create: (body: KubeObject) => Promise<unknown>;
   /**
-   * On a conflict, `change` runs again with the current object. Throws a PluginError if conflicts persist. A change of a
-   * policy's spec passes to the tool that applies the policy on the server.
+   * Reads the object, applies `change` and writes the result. After a conflict, `change` runs again on the current
+   * object, and a PluginError is thrown if conflicts persist. If a tool applies a policy server-side, a second write
+   * makes that tool the owner of the changed spec fields.
    */
   readonly update: (change: Change) => Promise<KubeObject>;
   readonly remove: () => Promise<unknown>;
 }
 
-/** Sends no request. A cluster policy ignores the namespace. */
+/** Creates a handle for an object without sending a request. For a cluster policy, the namespace is ignored. */
 export function objectAt<T extends KubeObject = Stored>(
   { client, namespace }: Pick<Connection, 'client' | 'namespace'>,
   resource: KindResource<T>,
@@ -175,7 +185,7 @@ export function objectAt<T extends KubeObject = Stored>(
 ): ObjectHandle<T> {
   const isClusterWide = resource === CLUSTER_POLICIES;
   const reference = { resource, namespace: isClusterWide ? undefined : namespace, name };
-  /** `result` is the previous object, if the write has changed the spec. */
+  /** Updates the object. If the spec changed, the returned `result` is the object as it was before the write. */
   async function write(edit: Change) {
     let fieldManager = PLUGIN_MANAGER;
     const decide = (current: KubeObject) => {
@@ -227,23 +237,31 @@ function fieldManagerFor(current: KubeObject, wanted: KubeObject): string {
   return writesExceptions ? TEMPORARY_EXCEPTIONS_MANAGER : PLUGIN_MANAGER;
 }
 
-/** Ignores fields that are undefined, and the order of fields. */
+/** Returns whether two objects have equal specs, ignoring undefined fields and the order of fields. */
 export function hasSameSpec(one: KubeObject, other: KubeObject): boolean {
   const specOf = (object: KubeObject): unknown => JSON.parse(JSON.stringify(object['spec'] ?? {}));
   return isDeepStrictEqual(specOf(one), specOf(other));
 }
 
-/** Replaces fields of the spec, and keeps those that this version does not know. */
+/**
+ * Returns the object with the given spec fields replaced. All other fields stay, even those unknown to this release.
+ */
 export function withSpec(object: KubeObject, fields: object): KubeObject {
   return { ...object, spec: { ...recordOf(object['spec']), ...fields } };
 }
 
-/** Parses a policy. Its status may be a newer version's. One that cannot be read is omitted: see {@link statusErrorOf}. */
+/**
+ * Parses a WorkloadPolicy, and throws a PluginError if its spec cannot be read. The status may come from a newer
+ * release. If the status cannot be read, it is left out, and {@link statusErrorOf} returns the reason.
+ */
 export function policyOf(object: KubeObject): WorkloadPolicy {
   return withCurrentObservation(readable(object, parseWorkloadPolicy, workloadPolicyStatus));
 }
 
-/** For a caller that needs no rules. A policy that cannot be read still exists, and is returned as an outline. */
+/**
+ * Parses a WorkloadPolicy like {@link policyOf}, for callers that do not need its rules. If the spec cannot be read, it
+ * returns a stand-in (an "outline") whose field `unreadable` has the reason, so that the policy is not overlooked.
+ */
 export function policyOrOutlineOf(object: KubeObject): WorkloadPolicy {
   return withCurrentObservation(readable(object, parseWorkloadPolicy, workloadPolicyStatus, toPolicyOutline));
 }
@@ -254,7 +272,10 @@ export function clusterPolicyOrOutlineOf(object: KubeObject): ClusterWorkloadPol
   );
 }
 
-/** A policy of either kind, or its outline. Only a cluster policy has no namespace. */
+/**
+ * Parses a WorkloadPolicy or, if the object has no namespace, a cluster policy. A policy whose spec cannot be read is
+ * returned as a stand-in whose field `unreadable` has the reason.
+ */
 export function anyPolicyOf(object: KubeObject): WorkloadPolicy | ClusterWorkloadPolicy {
   return object.metadata.namespace === undefined
     ? clusterPolicyOrOutlineOf(object)
@@ -265,7 +286,7 @@ export function isNamespaced(policy: WorkloadPolicy | ClusterWorkloadPolicy): po
   return 'namespace' in policy.metadata;
 }
 
-/** Why a parsed object is only an outline. */
+/** Returns the error that says why a policy's spec could not be parsed, or undefined if it was parsed. */
 export function specErrorOf({
   unreadable,
 }: {
@@ -274,19 +295,25 @@ export function specErrorOf({
   return unreadable && new PluginError(unreadable.cause, UNREADABLE_REMEDY);
 }
 
-/** Sets the mode of a policy or cluster policy. */
+/** Returns a change that sets the mode of a policy or a cluster policy. */
 export function toMode(mode: PolicyMode): Change {
   return (policy) => (recordOf(policy['spec'])['mode'] === mode ? undefined : withSpec(policy, { mode }));
 }
 
-/** Only the status, so that a field of a newer version in the spec hides nothing. Throws a PluginError. */
+/**
+ * Parses only the status of a policy, so that a spec field from a newer release does not make it unreadable. Throws a
+ * PluginError if the status cannot be read.
+ */
 export function policyStatusOf({ metadata, status }: KubeObject): WorkloadPolicyStatus {
   const parsed = parseWith(tolerant(workloadPolicyStatus), status ?? {});
   if (parsed.ok) return parsed.value;
   throw unreadableStatus({ kind: POLICIES.kind, metadata }, parsed.errors);
 }
 
-/** {@link managerOf} for a policy that need not be readable. */
+/**
+ * Returns the name of the cluster policy of which this WorkloadPolicy is a copy, if it is one. Unlike
+ * {@link managerOf}, it works on an object that has not been parsed.
+ */
 export function storedManagerOf(object: KubeObject): string | undefined {
   return managerOf({ metadata: { labels: labelsOf(object) } });
 }
@@ -296,8 +323,9 @@ export function clusterPolicyOf(object: KubeObject): ClusterWorkloadPolicy {
 }
 
 /**
- * A change of the temporary exceptions does not raise the generation. So a status counts as current only if it
- * describes the present ones.
+ * Removes `observedGeneration` from a status that was written for other temporary exceptions than the policy has now,
+ * so that the status counts as out of date. Temporary exceptions are stored in an annotation, so changing them does not
+ * raise the generation.
  */
 function withCurrentObservation<T extends WorkloadPolicy | ClusterWorkloadPolicy>(policy: T): T {
   const { spec, status } = policy;
@@ -310,14 +338,20 @@ export function proposalOf(object: KubeObject): WorkloadPolicyProposal {
   return readable(object, parseWorkloadPolicyProposal, proposalStatus);
 }
 
-/** Why the status of a parsed object could not be read. Such an object must not be shown as if it had no status. */
+/**
+ * Returns the error that says why the status of a parsed policy or proposal could not be read, if there is one. Callers
+ * must not show such an object as if it simply had no status.
+ */
 export function statusErrorOf(parsed: object): PluginError | undefined {
   return 'statusError' in parsed && parsed.statusError instanceof PluginError
     ? parsed.statusError
     : undefined;
 }
 
-/** For a command whose answer depends on the status. Throws a PluginError if that cannot be read. */
+/**
+ * Returns its argument, or throws a PluginError if the object's status could not be read. Commands whose answer depends
+ * on the status call this first.
+ */
 export function withReadStatus<T extends object>(parsed: T): T {
   const error = statusErrorOf(parsed);
   if (error !== undefined) throw error;
@@ -333,12 +367,15 @@ export async function getProposal(connection: Connection, name: string): Promise
   return proposalOf(await getObject(client, PROPOSALS, { namespace, name }));
 }
 
-/** For `catch`: turns 403 Forbidden into undefined and rethrows every other error. */
+/** Turns 403 Forbidden into undefined, and rethrows every other error. Pass it to a promise's `catch`. */
 export function ignoreForbidden(error: unknown): undefined {
   if (!(error instanceof ApiError) || error.code !== 403) throw error;
 }
 
-/** A 404 for an object quotes its name; a 404 for an unknown resource type does not. */
+/**
+ * Returns whether an error means that the object does not exist. The API server also answers 404 for an unknown
+ * resource type, but only the message for a missing object contains a quoted name.
+ */
 function isMissingObject(error: unknown): boolean {
   return error instanceof ApiError && error.code === 404 && error.serverMessage.includes('"');
 }
@@ -365,7 +402,10 @@ function readable<T extends { readonly status?: unknown }>(
   return { ...value, statusError: unreadableStatus(object, status.errors) };
 }
 
-/** Temporary exceptions that this version cannot parse are in force all the same if the controller reports them. */
+/**
+ * Returns an error message if the policy has temporary exceptions that this plugin cannot parse, while the controller
+ * reports temporary exceptions in the status. They are then in force, so the plugin must not ignore them.
+ */
 function findLaterExceptions({ kind = 'object', metadata, status }: KubeObject): string | undefined {
   if (recordOf(status)['observedTemporaryExceptions'] === undefined) return undefined;
   const { invalidEntry } = readStoredExceptions(metadata);

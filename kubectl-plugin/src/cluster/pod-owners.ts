@@ -14,10 +14,13 @@ import { ignoreUnreadable } from '@runtime-enforcer/kube/api-error';
 import { isKubeObject, type KubeObject } from '@runtime-enforcer/kube/kube-object';
 import type { Pod } from '../base/kube-types.ts';
 
-/** With more owners of one kind than this, one list is cheaper than a request for each. */
+/** The most owners of one kind that are fetched one by one. For more owners, a single list request is cheaper. */
 const MAX_SINGLE_READS = 8;
 
-/** The ReplicaSets and Jobs that decide the workloads of pods, by {@link toOwnerKey}. */
+/**
+ * The ReplicaSets and Jobs that own some pods, keyed by {@link toOwnerKey}. They lead from a pod to its workload, such
+ * as a Deployment or a CronJob.
+ */
 export type PodOwners = ReadonlyMap<string, ReadOwner>;
 
 interface WantedOwner extends OwnerToRead {
@@ -28,7 +31,7 @@ export function toOwnerKey(namespace: string | undefined, kind: string, name: st
   return `${namespace ?? ''}/${kind}/${name}`;
 }
 
-/** The workload of a pod, or of a pod template that is named `Kind/name`. */
+/** Returns the workload of a pod. It also accepts a pod template that stands in for a pod and is named `Kind/name`. */
 export function findWorkloadOf({ metadata }: Pod, owners: PodOwners | undefined): PodWorkload {
   const [kind = '', name] = metadata.name.split('/');
   if (name !== undefined) return { kind, name };
@@ -38,7 +41,10 @@ export function findWorkloadOf({ metadata }: Pod, owners: PodOwners | undefined)
   return workloadOfPod(pod, owner);
 }
 
-/** Reads the owners that the workloads of these pods depend on. Omits those that are missing or forbidden. */
+/**
+ * Fetches the ReplicaSets and Jobs that are needed to find the workloads of these pods. Owners that do not exist, or
+ * that the user may not read, are left out.
+ */
 export async function readPodOwners(client: ApiClient, pods: readonly Pod[]): Promise<PodOwners> {
   const wanted = new Map<string, WantedOwner>();
   for (const { metadata } of pods) {
@@ -57,7 +63,7 @@ export async function readPodOwners(client: ApiClient, pods: readonly Pod[]): Pr
   return owners;
 }
 
-/** @param wanted of one kind */
+/** Fetches the metadata of the `wanted` owners, which must all be of the same kind. */
 async function readOwners(client: ApiClient, wanted: readonly WantedOwner[]): Promise<readonly KubeObject[]> {
   const [first] = wanted;
   if (first === undefined) return [];

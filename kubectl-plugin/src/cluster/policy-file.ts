@@ -20,7 +20,9 @@ import type { Terminal } from '../base/terminal.ts';
 
 export interface FilePolicy {
   readonly policy: WorkloadPolicy;
-  /** Empty if the file sets no namespace; `policy` then has `default`. */
+  /**
+   * The namespace that the file sets. If the file sets none, this is empty and `policy` has the namespace `default`.
+   */
   readonly writtenNamespace: string;
 }
 
@@ -50,7 +52,7 @@ export async function policiesFromFile(
     note(
       `warning: ${CLUSTER_WORKLOAD_POLICY_KIND} ${quote(name)} is ignored by this command. In the namespaces that it selects, a program must be allowed by that cluster policy too`,
     );
-  // Without a policy, the error names the kind of the first object.
+  // If the file has no policy, its first object is parsed anyway, so that the error names the kind that was found.
   const manifests = found.length > 0 ? found : objects.slice(0, 1);
   const parsed = parseResources(manifests, parseWorkloadPolicy, file === '-' ? 'standard input' : file);
   if (!parsed.ok) throw new PluginError(parsed.errors.map(formatDocumentError).join('\n'));
@@ -72,7 +74,10 @@ export function isClusterPolicy({ group, kind }: Manifest): boolean {
   return group === GROUP && kind === CLUSTER_WORKLOAD_POLICY_KIND;
 }
 
-/** Includes a policy whose kind or API version is mistyped or missing, so that it is reported. */
+/**
+ * Returns whether a manifest looks like a policy. That includes a manifest whose kind or API version is mistyped or
+ * missing, so that validation reports the mistake instead of skipping the manifest.
+ */
 export function isMeantAsPolicy({ group, kind }: Manifest): boolean {
   if (kind === WORKLOAD_POLICY_PROPOSAL_KIND || kind === POLICY_TEST_KIND) return false;
   return group === GROUP || kind === '' || kind.toLowerCase() === WORKLOAD_POLICY_KIND.toLowerCase();
@@ -94,7 +99,10 @@ export async function policyFromFile(
   );
 }
 
-/** The namespace of the file, else that of the command line. Throws a UsageError if they conflict. */
+/**
+ * Returns the namespace that a policy file sets, or else that of `--namespace` or of the current context. Throws a
+ * UsageError if the file and `--namespace` disagree.
+ */
 export function namespaceOf(
   { writtenNamespace: written }: Pick<FilePolicy, 'writtenNamespace'>,
   { namespace: flag }: KubeFlags,

@@ -20,10 +20,10 @@ import { isClusterPolicyOperand, policyName } from './resource-names.ts';
 type Place = Pick<Connection, 'client' | 'namespace'>;
 
 /**
- * The policies of a namespace that an operand names. That is the WorkloadPolicy with this name, or else the managed
- * policies of the cluster policy with this name: the enforced one, and then that of its trial.
- *
- * @throws PluginError if there is none
+ * Returns the policies in a namespace that a command's operand refers to. That is the WorkloadPolicy with this name if
+ * there is one. Otherwise it is the namespace's copies of the cluster policy with this name: first the enforced copy,
+ * and then the copy for its trial, if any.
+ * @throws PluginError if there is no such policy
  */
 export async function findPolicies(
   place: Place,
@@ -46,18 +46,24 @@ export async function findPolicies(
   );
 }
 
-/** The first of {@link findPolicies}. */
+/** Returns the policy that an operand refers to, like {@link findPolicies} but without the copy for a trial. */
 export async function findPolicy(place: Place, operand: string): Promise<KubeObject> {
   const [policy] = await findPolicies(place, operand);
   return policy;
 }
 
-/** The name of the WorkloadPolicy that an operand stands for. Throws a PluginError if there is none. */
+/**
+ * Returns the name of the WorkloadPolicy that an operand refers to, such as `cluster-policy` for `only-images`. Throws
+ * a PluginError if there is none.
+ */
 export async function findPolicyName(place: Place, operand: string): Promise<string> {
   return (await findPolicy(place, operand)).metadata.name;
 }
 
-/** For a command about all namespaces: moves to a namespace of the named cluster policy, unless it is in one. */
+/**
+ * Returns a connection whose namespace has a copy of the named cluster policy. A command with `-A` needs that when the
+ * cluster policy does not select the user's current namespace. If there is no copy, the connection is unchanged.
+ */
 export async function inNamespaceOf(connection: Connection, operand: string): Promise<Connection> {
   const copies = await listManagedPolicies(connection.client, policyName(operand), undefined);
   const namespaces = copies.flatMap(({ metadata }) => metadata.namespace ?? []);
@@ -67,7 +73,10 @@ export async function inNamespaceOf(connection: Connection, operand: string): Pr
     : { ...connection, namespace: first };
 }
 
-/** The managed policies of a cluster policy in one namespace or in all, those of its trial last. Empty if forbidden. */
+/**
+ * Lists the copies of a cluster policy in one namespace, or in all if `namespace` is undefined. The copies for its
+ * trial come last. The list is empty if the user may not list policies.
+ */
 export async function listManagedPolicies(
   client: Place['client'],
   clusterPolicy: string,
@@ -81,7 +90,10 @@ export async function listManagedPolicies(
     .toSorted((one, other) => Number(isOnTrial(one)) - Number(isOnTrial(other)));
 }
 
-/** For sentences. A managed policy goes by the name of its cluster policy, which the user has created and can change. */
+/**
+ * Returns how messages refer to a policy. A copy of a cluster policy is called by the name of the cluster policy,
+ * because that is the object that the user created and can change.
+ */
 export function describePolicy(policy: KubeObject): string {
   const { name, namespace = '' } = policy.metadata;
   const manager = storedManagerOf(policy);

@@ -17,11 +17,17 @@ import { containerNames, templateOf, WORKLOADS } from './workloads.ts';
 /** Kubernetes cuts the prefix of a generated pod name to this length. */
 const POD_NAME_PREFIX_MAX = 58;
 
-/** What the cluster has of a proposal's workload. Both are undefined if it is missing, or the user may not read it. */
+/**
+ * What the plugin reads from the workload of a proposal. Both fields are undefined if the workload does not exist, or
+ * the user may not read it.
+ */
 interface ProposalWorkload {
-  /** If the agents saw other probes than the template has, admission has changed them, and this is the spec of the newest pod. */
+  /**
+   * The spec of the workload's pod template. If the agents saw probes that the template lacks, an admission webhook has
+   * changed the pods, and this is the spec of the newest pod that has those probes.
+   */
   readonly podSpec: PodSpec | undefined;
-  /** The tool that applies the workload from a repository. */
+  /** The name of the tool, such as Argo CD, that applies the workload from a repository. */
   readonly tool: string | undefined;
 }
 
@@ -64,7 +70,10 @@ async function findAdmittedSpec(
   return newest === undefined ? spec : specWithHooks(newest);
 }
 
-/** The unfinished pods that are named after a proposal's workload. May include those of a workload with a longer name. */
+/**
+ * Lists the unfinished pods whose names start with the name of the proposal's workload. The result can include pods of
+ * another workload, such as those of `web-api` for `web`.
+ */
 async function listPods({ client, namespace }: Connection, proposal: WorkloadPolicyProposal): Promise<Pod[]> {
   const prefix = proposalWorkload(proposal)?.name.slice(0, POD_NAME_PREFIX_MAX) ?? '';
   const pods = await listObjects(client, PODS, namespace);
@@ -77,14 +86,14 @@ function createdMsOf({ metadata }: Pod): number {
 
 function toRunningPod(pod: Pod): RunningPod {
   const createdMs = createdMsOf(pod);
-  // A container that is not running is still starting.
+  // A container that is not running counts as still starting, so its start time is set to infinity.
   const starts = (pod.status?.containerStatuses ?? []).map(
     (status) => Date.parse(status.state?.running?.startedAt ?? '') || Number.POSITIVE_INFINITY,
   );
   return { name: pod.metadata.name, createdMs, startedMs: Math.max(createdMs, ...starts) };
 }
 
-/** @param unusedFor the value of `--unused-for` */
+/** Returns the learned paths that were not run within `unusedFor`, such as `14d`, and that no running pod needs. */
 export async function findUnused(
   connection: Connection,
   proposal: WorkloadPolicyProposal,

@@ -10,7 +10,7 @@ const POLICY_TYPES = new Set(['workloadpolicy', 'workloadpolicies', 'wp']);
 const CLUSTER_POLICY_TYPES = new Set(['clusterworkloadpolicy', 'clusterworkloadpolicies', 'cwp']);
 const PROPOSAL_TYPES = new Set(['workloadpolicyproposal', 'workloadpolicyproposals', 'wpp']);
 
-/** No container has such a name. */
+/** Returns whether an operand has the form `ns/NAME`. It cannot be a container name, because those have no slash. */
 export function isNamespaceOperand(operand: string): boolean {
   return NAMESPACE_PREFIX.test(operand);
 }
@@ -27,12 +27,15 @@ export function policyName(operand: string): string {
   return nameOf(operand, isClusterPolicyOperand(operand) ? CLUSTER_POLICY_TYPES : POLICY_TYPES, 'policy');
 }
 
-/** `cwp/NAME` names a cluster policy also where a WorkloadPolicy has the same name. */
+/**
+ * Returns whether an operand has the form `cwp/NAME`, which selects a cluster policy even if a WorkloadPolicy has the
+ * same name.
+ */
 export function isClusterPolicyOperand(operand: string): boolean {
   return CLUSTER_POLICY_TYPES.has(typeOf(operand));
 }
 
-/** Empty for a bare name. */
+/** Returns the type of a `TYPE/NAME` operand in lower case and without its API group, or "" for a bare name. */
 function typeOf(operand: string): string {
   const [type = ''] = operand
     .slice(0, Math.max(operand.indexOf('/'), 0))

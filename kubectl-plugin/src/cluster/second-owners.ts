@@ -1,5 +1,6 @@
-// Finds the fields of a policy that git cannot remove, because the tool that applies the policy did not write them first.
-// A sync then succeeds, and a path that a commit has removed stays allowed.
+// This file finds the spec fields that a commit to git cannot remove from a policy, because another field manager, such
+// as the controller during a promotion, wrote them first. The sync of such a commit succeeds, but a path that the
+// commit removed stays allowed.
 import { toExported } from '@runtime-enforcer/api/resources/exported-policy';
 import { isJsonObject, type KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { recordOf, type Stored } from '../base/kube-types.ts';
@@ -16,21 +17,24 @@ import {
 } from './applied-fields.ts';
 
 interface OwnedField {
-  /** Its keys in the format FieldsV1: `f:NAME`, and `v:VALUE` for an item of a set. */
+  /** The keys that lead to the field in `managedFields`: `f:NAME` for a field, and `v:VALUE` for an item of a set. */
   readonly keys: FieldPath;
-  /** The names that lead from the spec to the field, or to the set of an item. */
+  /** The field names that lead from the spec to the field. For an item of a set, they lead to the set. */
   readonly path: FieldPath;
   readonly text: string;
 }
 
 export interface HeldFields {
-  /** Those that the last applied file lacks. They are in force although git does not have them. */
+  /** The fields that are in force in the cluster, although the last applied file does not have them. */
   readonly removed: readonly string[];
-  /** Those that the file has too. They would stay if a commit removed them. */
+  /** The fields that the file has too, but that would stay in force if a commit removed them. */
   readonly shared: readonly string[];
 }
 
-/** Undefined if no tool applies the rules of the policy, or if it can remove every field. */
+/**
+ * Returns the spec fields that the tool which applies the policy cannot remove, because another field manager owns
+ * them. Returns undefined if there are none, or if no tool applies the policy's rules.
+ */
 export function findHeldFields(policy: Stored): HeldFields | undefined {
   const applier = findApplier(policy);
   if (applier === undefined) {
@@ -47,7 +51,7 @@ export function findHeldFields(policy: Stored): HeldFields | undefined {
   };
 }
 
-/** Explains the fields in sentences. The last one has no full stop, and the text is not escaped. */
+/** Returns a warning about fields that a sync cannot remove. The text has no final full stop and is not escaped. */
 export function describeHeldFields({ removed, shared }: HeldFields): string {
   const parts = [
     'the tool that applies this policy cannot remove fields that another field manager wrote first, such as a promotion',
@@ -59,7 +63,10 @@ export function describeHeldFields({ removed, shared }: HeldFields): string {
   return parts.join('. ');
 }
 
-/** The policy with all fields of its spec recorded as applied. The next sync then removes what its file lacks. */
+/**
+ * Returns the policy with all spec fields recorded as applied by its tool, so that the next sync removes the fields
+ * that the file lacks.
+ */
 export function withHandedOverFields(policy: Stored): KubeObject | undefined {
   if (findApplier(policy) !== undefined) return withPassedFields(policy, listOtherOwners(policy));
   const fields = new Set(findUnrecorded(policy).flatMap(({ path }) => path[0] ?? []));
@@ -69,7 +76,10 @@ export function withHandedOverFields(policy: Stored): KubeObject | undefined {
   );
 }
 
-/** A client-side apply replaces whole lists, but keeps each field that none of its files has had. */
+/**
+ * Returns the spec fields that other clients wrote and that the file of the last client-side apply lacks. Such an apply
+ * replaces whole lists, but never removes a field that was not in an earlier file.
+ */
 function findUnrecorded(policy: Stored): OwnedField[] {
   const file = readAppliedFile(policy);
   if (file === undefined) return [];
@@ -77,7 +87,10 @@ function findUnrecorded(policy: Stored): OwnedField[] {
   return fields.filter(({ path }) => valueAt(file, ['spec', ...path]) === undefined);
 }
 
-/** Leaves out the fields that have their default, which no file needs. */
+/**
+ * Lists the spec fields that the given `managedFields` sets own. Fields with their default value are left out, because
+ * a file does not need to mention them.
+ */
 function listOwnedFields(policy: Stored, sets: readonly unknown[]): OwnedField[] {
   if (sets.length === 0) return [];
   const spec = recordOf(toExported(policy)['spec']);

@@ -11,13 +11,13 @@ import type { KubeFlags } from './kube-flags.ts';
 import type { Impersonation, Kubeconfig, KubeconfigCluster, KubeconfigUser } from './kubeconfig.ts';
 import { kubectlConfigPrefix } from '../base/programs.ts';
 
-/** The server, identity and namespace of requests. */
+/** Where requests are sent and as whom: the API server, the user and the namespace. */
 export interface Target {
   readonly cluster: KubeconfigCluster;
   readonly user: User;
   readonly impersonation?: Impersonation | undefined;
   readonly namespace: string;
-  /** Undefined if only flags configure the connection. */
+  /** The name of the kubeconfig context. It is undefined if only flags configure the connection. */
   readonly contextName: string | undefined;
 }
 
@@ -60,12 +60,12 @@ function clusterOf(config: Kubeconfig, flags: KubeFlags, context: Context | unde
     name: known?.name ?? FLAG_ENTRY,
     ...known,
     server,
-    // The client library requires this for plain HTTP, as with kubectl proxy.
+    // The client library refuses a plain HTTP server, such as `kubectl proxy`, unless this is set.
     skipTLSVerify: protocol === 'http:' || (insecureSkipTlsVerify ?? known?.skipTLSVerify ?? false),
   };
   if (certificateAuthority !== undefined) {
     cluster.caFile = resolve(certificateAuthority);
-    // A file on the command line overrides inline data.
+    // The kubeconfig's inline CA data is cleared, because the file on the command line must take precedence.
     cluster.caData = '';
   }
   if (tlsServerName !== undefined) cluster.tlsServerName = tlsServerName;

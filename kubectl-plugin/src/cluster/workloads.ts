@@ -16,10 +16,10 @@ import {
 import { UsageError } from '../base/plugin-error.ts';
 import type { KindResource } from './objects.ts';
 
-/** A resource that creates pods from a template. */
+/** A kind of resource that creates pods from a template, such as Deployment. */
 export interface WorkloadResource extends KindResource<Workload> {
   readonly short: string;
-  /** Field path of the pod template. */
+  /** The path to the pod template in an object of this kind, such as `['spec', 'template']`. */
   readonly template: readonly string[];
 }
 
@@ -27,7 +27,7 @@ export type WorkloadName = Readonly<{ resource: WorkloadResource; name: string }
 
 export const POD_TEMPLATE = ['spec', 'template'];
 
-/** The stored revisions of StatefulSets and DaemonSets. */
+/** The resource in which StatefulSets and DaemonSets keep their earlier pod templates. */
 export const CONTROLLER_REVISIONS = {
   kind: 'ControllerRevision',
   group: 'apps',
@@ -68,7 +68,9 @@ export function isPodType(type: string): boolean {
   return /^(?:po|pods?)(?:\.|$)/i.test(type);
 }
 
-/** Like {@link splitTypeAndName}, for a workload whose pod template is to be changed. */
+/**
+ * Splits `TYPE/NAME` like {@link splitTypeAndName}, but throws a UsageError for a pod, whose policy cannot be changed.
+ */
 export function splitWorkload(operand: string): Readonly<{ type: string; name: string }> {
   const split = splitTypeAndName(operand);
   if (!isPodType(split.type)) return split;
@@ -78,15 +80,17 @@ export function splitWorkload(operand: string): Readonly<{ type: string; name: s
   );
 }
 
-/** Finds one of Kubernetes' own types, such as `deploy` or `deployments.v1.apps`. */
+/**
+ * Returns the built-in workload resource for a type as kubectl accepts it, such as `deploy` or `deployments.v1.apps`.
+ */
 export function findBuiltInWorkload(type: string): WorkloadResource | undefined {
   const [name = '', ...group] = type.toLowerCase().split('.');
-  // The group of a custom resource has a dot.
+  // A group with a dot, as in `deployments.example.com`, belongs to a custom resource and not to a built-in type.
   if (group.filter((part) => part !== 'v1').length > 1) return undefined;
   return WORKLOADS.find(({ singular, plural, short }) => [singular, plural, short].includes(name));
 }
 
-/** Parses `TYPE/NAME` of one of Kubernetes' own types. Throws a UsageError. */
+/** Parses `TYPE/NAME` where TYPE is a built-in workload type. Throws a UsageError for any other type. */
 export function parseWorkload(operand: string): WorkloadName {
   const { type, name } = splitWorkload(operand);
   const resource = findBuiltInWorkload(type);
@@ -95,7 +99,7 @@ export function parseWorkload(operand: string): WorkloadName {
   throw new UsageError(`unknown workload type ${quote(type)}; expected one of ${known}`);
 }
 
-/** The pod template; empty if the object has none. */
+/** Returns the pod template of a workload, or an empty object if it has none. */
 export function templateOf(
   object: KubeObject,
   { template }: Pick<WorkloadResource, 'template'>,
@@ -104,7 +108,7 @@ export function templateOf(
   return unchecked<V1PodTemplateSpec>(found);
 }
 
-/** The policy label of the pod template. */
+/** Returns the value of the policy label in a workload's pod template. */
 export function templatePolicy(object: KubeObject, resource: WorkloadResource): string | undefined {
   return labelsOf(templateOf(object, resource)).get(POLICY_LABEL);
 }
@@ -116,7 +120,7 @@ export function containerNames(podOrTemplate: unknown): readonly string[] {
   );
 }
 
-/** A merge patch that sets the policy label of the pod template; null removes it. */
+/** Returns a merge patch that sets the policy label in a workload's pod template, or removes it if `policy` is null. */
 export function templatePatch(
   object: KubeObject,
   { template }: WorkloadResource,
@@ -124,11 +128,11 @@ export function templatePatch(
 ): Readonly<Record<string, unknown>> {
   const label: unknown = { metadata: { labels: { [POLICY_LABEL]: policy } } };
   const patch = template.toReversed().reduce((inner, name) => ({ [name]: inner }), label);
-  // The resource version turns a concurrent change into a conflict.
+  // With the resource version in the patch, the API server reports a conflict if the workload has changed meanwhile.
   return { metadata: { resourceVersion: object.metadata.resourceVersion }, ...(patch as object) };
 }
 
-/** Describes how a template change affects running pods. */
+/** Returns a sentence that explains how a change of the pod template affects the workload's running pods. */
 export function describeRollout({ spec, status }: Workload, { kind }: WorkloadResource): string {
   const count =
     kind === 'DaemonSet' ? (numberOf(status?.desiredNumberScheduled) ?? 0) : (numberOf(spec?.replicas) ?? 1);

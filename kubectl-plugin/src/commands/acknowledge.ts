@@ -10,7 +10,10 @@ import { readViolationFilter } from '../views/violation-filter.ts';
 import { violationColumns } from '../views/violation-table.ts';
 import { findPolicies } from '../cluster/policy-lookup.ts';
 
-/** `policy ack`: without ids, it lists the violations that it has selected, and asks. */
+/**
+ * Implements `policy ack`, which marks violations as handled. If the user selects violations with filters or `--all`
+ * instead of by ID, the command lists them and asks for confirmation first.
+ */
 export const acknowledge = createWriteCommand(EDITING, async (context, [operand, ...idTexts], options) => {
   const name = operand === undefined ? undefined : policyName(operand);
   const ids = [...new Set(idTexts.map(parseId))];
@@ -28,7 +31,8 @@ export const acknowledge = createWriteCommand(EDITING, async (context, [operand,
     operand === undefined
       ? await listObjects(client, POLICIES, isEverywhere ? undefined : namespace)
       : await findPolicies(connection, operand);
-  // A trial has its own IDs.
+  // The name of a cluster policy can stand for two policies: its enforced copy, which comes first, and the copy for its
+  // trial. Each numbers its violations separately, so the IDs are looked up only in the first.
   const chosen = ids.length > 0 ? objects.slice(0, 1) : objects;
   const targets = chosen
     .map((object) => selectViolations(object, ids.length > 0 ? ids : (filter ?? (() => true))))

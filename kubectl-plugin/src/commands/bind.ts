@@ -6,7 +6,10 @@ import { findBuiltInWorkload, parseWorkload, splitWorkload } from '../cluster/wo
 import { createWriteCommand, ROLLING } from '../plans/apply-plan.ts';
 import { planBinding } from '../plans/protect/binding.ts';
 
-/** `bind WORKLOAD POLICY` sets the label of the pod template, and `unbind WORKLOAD` removes it. */
+/**
+ * Implements `bind WORKLOAD POLICY`, which sets the policy label in the workload's pod template, and `unbind WORKLOAD`,
+ * which removes that label.
+ */
 export const bind: RunCommand = createWriteCommand(
   { ...ROLLING, waits: false },
   async ({ connect }, [operand = '', given], options) => {

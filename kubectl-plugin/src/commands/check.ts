@@ -47,13 +47,16 @@ const PASSED_OVER: Finding = {
   message: 'this object has no pod template',
 };
 
-/** `--image` and `--container`. */
+/** The values of the options `--image` and `--container`. */
 interface GivenImage {
   readonly image: string;
   readonly container: string | undefined;
 }
 
-/** `check -f FILE...`: compares policies with workloads and images, without a cluster. Exit code 1 if a check fails. */
+/**
+ * Implements `check -f FILE...`, which checks policies against workload manifests and their images without a cluster.
+ * The exit code is 1 if a check fails.
+ */
 export const check: RunCommand = async ({ terminal, flags }, _operands, options) => {
   const format = outputOf(options, ['text', 'json', 'junit']);
   const files = options.texts('filename');
@@ -71,7 +74,8 @@ export const check: RunCommand = async ({ terminal, flags }, _operands, options)
   }));
   terminal.screen?.keepWhole(manifests.map(({ data }) => data));
   const [policies, workloads] = [findPolicies(manifests), findWorkloads(manifests)];
-  // These are no findings, so that `--strict` passes the files that it has passed before.
+  // A credential in a policy is only printed as a warning. If it were reported as a finding, `--strict` would fail on
+  // files that earlier releases passed.
   for (const policy of [...policies.namespaced, ...policies.cluster]) {
     for (const clause of describeListedCredentials(policy.spec))
       terminal.note(escapeUnprintable(`warning: ${titleOf(policy)}: ${clause}`));
@@ -118,7 +122,10 @@ export const check: RunCommand = async ({ terminal, flags }, _operands, options)
   return summary.failed > 0 ? EXIT_ERROR : EXIT_OK;
 };
 
-/** One report for each policy that has temporary exceptions, or an exception that can cover no workload. */
+/**
+ * Warns about exceptions that do not belong in a policy file: temporary exceptions, and exceptions that can match no
+ * workload. Returns one report for each policy that has such an exception.
+ */
 function checkExceptions({ namespaced, cluster }: ManifestPolicies): Report[] {
   const reports: Report[] = [];
   for (const policy of [...namespaced, ...cluster]) {
@@ -135,7 +142,10 @@ function checkExceptions({ namespaced, cluster }: ManifestPolicies): Report[] {
   return reports;
 }
 
-/** Applies `--ignore` and `--strict`. */
+/**
+ * Returns the finding with the user's options applied: `--ignore` turns a problem at an ignored path into "skipped",
+ * and `--strict` turns a warning into a failure.
+ */
 function withTolerance(
   finding: Finding,
   { ignored, isStrict }: Pick<CheckOptions, 'ignored'> & { readonly isStrict: boolean },
@@ -159,7 +169,10 @@ function describeSummary({ ok, failed, warning, skipped }: Summary): string {
   return `${ok} passed, ${failed} failed, ${counted(warning, 'warning')}, ${skipped} skipped.`;
 }
 
-/** Policies for all pods apply in addition to the one that is checked. */
+/**
+ * Checks the image of `--image` when the files contain no workload. The files may have only one policy that is bound by
+ * a label. The image must also pass any namespace-wide policy and cluster policy in the files.
+ */
 async function checkImage(
   all: ManifestPolicies,
   namespace: string | undefined,
@@ -191,12 +204,12 @@ async function checkImage(
   }));
   const ofCluster = checked.find((each) => each.policy === implicit.clusterWide);
   const analysis = analyze(createContainerView(await reader.read(given.image)));
-  // The paths of a cluster policy are for many images.
+  // A cluster policy serves many images, so it is no problem if this image lacks one of its allowed paths.
   const pathFindings =
     policy === implicit.clusterWide ? [] : checkPaths(rules.executables, container, [analysis]);
   return toReport(policy, [
     ...doubts.map((message): Finding => ({ check: 'binding', status: 'warning', message })),
-    // A pod can replace the image's command.
+    // A pod can replace the image's default command, so a problem with that command is only a warning.
     ...checkStarts({ container, image: given.image, policies: checked, ignored }, analysis).map(asWarning),
     ...pathFindings,
     ...checkLinks(ofCluster?.rules.executables, container, analysis),
@@ -204,7 +217,10 @@ async function checkImage(
   ]);
 }
 
-/** Gives the image to the named container, else to the only one, else to those of the same repository. */
+/**
+ * Returns the workloads with the image of `--image` put into the container that `--container` names. Without
+ * `--container`, the image goes into the only container, or into all containers whose image has the same repository.
+ */
 function replaceImage(
   workloads: readonly ManifestWorkload[],
   { image, container }: GivenImage,
@@ -232,7 +248,7 @@ function describe({ container, path, message }: Finding): string {
   return [container && `${container}:`, path, message].filter(Boolean).join(' ');
 }
 
-/** Paths that pass are only counted. */
+/** Prints the findings of each report. Allowed paths that passed the check are only counted, not listed. */
 function printReports(terminal: Terminal, reports: readonly Report[]): void {
   const { write, colors, screen } = terminal;
   screen?.keepWhole(reports);
@@ -252,7 +268,10 @@ function printReports(terminal: Terminal, reports: readonly Report[]): void {
   }
 }
 
-/** The annotation that acknowledges the open gaps of each subject. */
+/**
+ * Prints an annotation for each report that has scripts or commands whose programs the plugin could not determine. The
+ * user adds the annotation to the policy to acknowledge those warnings.
+ */
 function printAcknowledgements(terminal: Terminal, reports: readonly Report[]): void {
   for (const { subject, findings } of reports) {
     const entries = findings.flatMap(({ container = '', place, status }) =>
@@ -268,7 +287,10 @@ function printAcknowledgements(terminal: Terminal, reports: readonly Report[]): 
   }
 }
 
-/** A case keeps its name whether it passes or fails. JUnit has no warnings, so they count as skipped. */
+/**
+ * Formats the reports as JUnit XML. A test case is named by its container and path where it has a path, so that its
+ * name is the same whether it passes or fails. JUnit has no warnings, so warnings are reported as skipped.
+ */
 function toJunit(reports: readonly Report[]): string {
   const toCase = (finding: Finding) => {
     const { check, container, path, status, message } = finding;

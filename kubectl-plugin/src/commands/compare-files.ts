@@ -1,4 +1,5 @@
-// `policy diff -f PATH` for whole files: compares the text of each spec with the cluster's.
+// This file implements `policy diff -f PATH` for whole files, which compares each policy's spec with the cluster's as
+// text.
 import { compareText } from '@runtime-enforcer/api/base/text-order';
 import { API_VERSION, WORKLOAD_POLICY_KIND } from '@runtime-enforcer/api/resources/api-names';
 import {
@@ -39,13 +40,14 @@ interface FileComparison {
   readonly path: string;
   readonly format: OutputFormat;
   readonly isWholeCluster: boolean;
-  /** The name of the only cluster policy to compare. */
+  /** If this is set, only the cluster policy with this name is compared. */
   readonly only?: string;
 }
 
 /**
- * `policy diff -f PATH`: compares the specs of the policies in a file or directory with the cluster. It also names the
- * policies that the files lack: in the namespaces that they name, or with `-A` in the whole cluster.
+ * Compares the specs of the policies in a file or directory with those in the cluster, and prints the differences. It
+ * also reports policies that exist only in the cluster. It looks for those in the namespaces that the files name, or
+ * with `-A` in all namespaces.
  */
 export async function diffFiles(
   { terminal, flags, connect }: CommandContext,
@@ -120,7 +122,7 @@ function toBare(object: KubeObject): KubeObject {
   return { ...object, apiVersion: API_VERSION, status: undefined };
 }
 
-/** Throws a PluginError if no cluster policy has the name. */
+/** Returns the manifests of the cluster policy called `name`. Throws a PluginError if there is none. */
 function findClusterPolicy(policies: readonly Manifest[], name: string, path: string): readonly Manifest[] {
   const named = policies.filter((each) => isClusterPolicy(each) && each.name === name);
   if (named.length > 0) return named;
@@ -131,7 +133,10 @@ function findClusterPolicy(policies: readonly Manifest[], name: string, path: st
   );
 }
 
-/** Applying the file would not end all differences. */
+/**
+ * Warns if fields of the policy belong to another field manager than the tool that applies the policy's file. Applying
+ * the file would then not remove all differences, so the warning suggests `policy handover`.
+ */
 export function warnOfSecondOwner(terminal: Terminal, policy: KubeObject): void {
   const held = findHeldFields(policy);
   if (held === undefined) return;
@@ -139,7 +144,7 @@ export function warnOfSecondOwner(terminal: Terminal, policy: KubeObject): void 
   writeNote(terminal, { warning, command: toHandoverCommand(policy) });
 }
 
-/** Throws a PluginError with the errors of all policies. */
+/** Validates all policies, and throws one PluginError that lists every error found. */
 function validatePolicies(manifests: readonly Manifest[], path: string): void {
   const namespaced = manifests.filter((manifest) => !isClusterPolicy(manifest));
   const clusterWide = manifests.filter(isClusterPolicy);

@@ -30,7 +30,7 @@ import { diffFiles, warnOfSecondOwner } from './compare-files.ts';
 import { DOES_NOT_BELONG_IN_FILES } from '@runtime-enforcer/api/policy/changes/temporary-changes';
 import { diffTemporaryExceptions } from '../views/applied-exceptions.ts';
 
-/** `policy diff POLICY [PROPOSAL]`: what a proposal, or a file, would change in a policy. */
+/** Implements `policy diff POLICY [PROPOSAL]`, which shows what a proposal or a file would change in a policy. */
 export const diffPolicy: RunCommand = async (context, [operand = '', other], options) => {
   const { terminal, flags, connect } = context;
   const format = parseOutputFormat(options.text('output'), ['table', 'json', 'yaml']);
@@ -71,7 +71,7 @@ export const diffPolicy: RunCommand = async (context, [operand = '', other], opt
   return printComparison(terminal, format, { ...names, differences, temporaryExceptions });
 };
 
-/** `proposal diff PROPOSAL [POLICY]`: the same comparison, with the operands swapped. */
+/** Implements `proposal diff PROPOSAL [POLICY]`, which is `policy diff` with the two operands swapped. */
 export const diffProposal: RunCommand = async ({ terminal, connect }, [operand = '', other], options) => {
   const format = parseOutputFormat(options.text('output'), ['table', 'json', 'yaml']);
   const name = proposalName(operand);
@@ -82,7 +82,10 @@ export const diffProposal: RunCommand = async ({ terminal, connect }, [operand =
   return printComparison(terminal, format, { from: `wp/${policy}`, to: `wpp/${name}`, differences });
 };
 
-/** The temporary exceptions are compared separately, because most files leave them alone. */
+/**
+ * Returns the policy's spec without its temporary exceptions. Those are compared separately, because applying a file
+ * usually leaves them unchanged.
+ */
 function lastingRules({ spec }: WorkloadPolicy): WrittenRules {
   return { ...spec, exceptions: lastingExceptions(spec.exceptions) };
 }
@@ -95,7 +98,7 @@ interface Comparison {
   readonly from: string;
   readonly to: string;
   readonly differences: readonly PolicyDifference[];
-  /** See {@link diffTemporaryExceptions}. */
+  /** The temporary exceptions that the file would add or remove, as lines from {@link diffTemporaryExceptions}. */
   readonly temporaryExceptions?: readonly string[];
 }
 
@@ -140,7 +143,10 @@ function printDifferences(
   }
 }
 
-/** Whether an operand can only mean a cluster policy of the file. Standard input can be read only once. */
+/**
+ * Returns whether the operand of `policy diff NAME -f PATH` refers to a cluster policy, judging by the operand's type
+ * prefix or by the policies in the file. Standard input is not inspected, because it can be read only once.
+ */
 async function namesClusterPolicy(path: string, operand: string): Promise<boolean> {
   if (isClusterPolicyOperand(operand)) return true;
   if (path === '-') return false;

@@ -12,7 +12,10 @@ import { shellWord } from '../output/shell-word.ts';
 import { createWriteCommand, EDITING } from '../plans/apply-plan.ts';
 import { pluginPrefix } from '../base/programs.ts';
 
-/** `policy create`: validates all policies of a file, or copies presets, then creates them. */
+/**
+ * Implements `policy create`, which creates policies from a file or from presets. All policies of a file are validated
+ * before the first is created.
+ */
 export const createPolicies = createWriteCommand(
   EDITING,
   async ({ terminal, flags, connect }, _operands, options) => {

@@ -21,16 +21,16 @@ import { kubectlPrefix } from '../base/programs.ts';
 
 const DEFAULT_IMAGE = `localhost/runtime-enforcer/agent:${PRODUCT_VERSION}`;
 const LINUX_NODES = 'kubernetes.io/os=linux';
-/** The first two releases both report this version. */
+/** The first two releases both report this version, so `--rollback-to` calls the second one `0.1.0+2`. */
 const FIRST_VERSION = '0.1.0';
 
 interface Report {
   readonly findings: readonly Finding[];
-  /** Printed below the findings of a table. */
+  /** Further lines to print below the findings. Output as JSON or YAML leaves them out. */
   readonly lines: readonly string[];
 }
 
-/** `doctor`: prints findings and repair commands. Errors and warnings cause exit code 3. */
+/** Implements `doctor`, which prints findings with their repair commands. An error or warning causes exit code 3. */
 export const doctor: RunCommand = async (context, _operands, options) => {
   const { terminal } = context;
   const format = parseOutputFormat(options.text('output'), ['table', 'wide', 'json', 'yaml', 'jsonpath']);
@@ -80,7 +80,8 @@ const examineInstallation: Examine = async ({ connect }, options) => {
   );
   const isQuiet = waiting.length === 0 || findings.some(({ severity }) => severity === 'error');
   const rollout = `A rollout is in progress, so the nodes have not yet confirmed the policies of ${counted(waiting.length, 'pod')}.`;
-  // The lines about the startup of nodes are the same in each run, so for a healthy cluster only `-o wide` prints them.
+  // The lines on how nodes start are the same in every run. So they are printed only with `-o wide`, or if some
+  // containers run unchecked.
   const isWanted = options.text('output') === 'wide' || checkUncheckedContainers(facts).length > 0;
   const startup = isWanted ? startupLines(facts) : [];
   return { findings, lines: isQuiet ? startup : [...startup, rollout] };
@@ -106,7 +107,8 @@ const examineNodes: Examine = async ({ connect, flags, interruption }, options) 
       `${kubectlPrefix()} get nodes --show-labels`,
     );
   }
-  // Never the image of a pod in the cluster: a tenant can label a pod as an agent, and the check is privileged.
+  // The pods that check the nodes are privileged, so their image is never copied from an agent pod in the cluster.
+  // Otherwise a tenant could label a pod as an agent, and have its image run with those privileges.
   const image = options.text('image') ?? DEFAULT_IMAGE;
   const signal = interruption();
   const results = await checkNodes(nodes, { client, image, namespace: flags.namespace, signal }).catch(

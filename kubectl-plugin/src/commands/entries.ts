@@ -21,10 +21,16 @@ import { parseEnd, toTimestamp } from '../base/duration.ts';
 import { resolveWorkloadOption } from '../views/workload-names.ts';
 import { pluginPrefix } from '../base/programs.ts';
 
-/** Options that choose single violations or other changes than shell commands. */
+/**
+ * The flags that `policy allow --from-violations` rejects when it acts on all workloads of a namespace or cluster,
+ * because it then allows only shell commands.
+ */
 const SINGLE_FLAGS = ['allow-drift', 'foreign-root', 'pattern', 'library', 'add-container'];
 
-/** `policy allow`: appends entries to the allow-list of a container, or applies the remedies of violations. */
+/**
+ * Implements `policy allow`, which adds programs to a container's allow-list. With `--from-violations`, it adds the
+ * rules that allow the recorded violations.
+ */
 export const allow: RunCommand = async (context, operands, options) => {
   const hasScope = (options.text('workload') ?? options.text('image')) !== undefined;
   const isBulk = isNamespaceOperand(operands[1] ?? '') || (options.flag('all-namespaces') && !hasScope);
@@ -77,7 +83,7 @@ const allowInScope = createRuleCommand('allow', ([container, ...paths], options,
   return requestRemedies({ container, paths, ids, place, image, workload, scope, consents });
 });
 
-/** `policy deny`: removes entries from the allow-list of a container, and from its exceptions. */
+/** Implements `policy deny`, which removes programs from a container's allow-list and from the exceptions. */
 export const deny = createRuleCommand('deny', ([container, ...paths], options, scope) =>
   requestChanges([{ ...readEntries('deny', container, paths, options), scope }]),
 );
@@ -86,7 +92,10 @@ const setInNamespace = createRuleCommand('change', ([container = '', ...texts], 
   requestChanges(texts.map((text) => ({ ...parseChange(container, text), scope }))),
 );
 
-/** `policy set`: changes any setting of a container, or the recording of arguments for a whole cluster. */
+/**
+ * Implements `policy set`, which changes a setting of a container. With `-A` and `violationArguments`, it turns the
+ * recording of the arguments of violations on or off for a whole cluster policy.
+ */
 export const set: RunCommand = async (context, operands, options) => {
   const [operand = '', ...change] = operands;
   const value = (['Record', 'Omit'] as const).find(
@@ -103,7 +112,7 @@ export const set: RunCommand = async (context, operands, options) => {
   return await run(context, operands, options);
 };
 
-/** `proposal allow` or `proposal deny`. */
+/** Creates the command `proposal allow` or `proposal deny`, which adds programs to a proposal or removes them. */
 export function createProposalCommand(verb: 'allow' | 'deny'): RunCommand {
   return createWriteCommand(
     EDITING,
@@ -143,12 +152,13 @@ function createRuleCommand(
       const isTemporary = readPeriod(options, now()).exception?.until !== undefined;
       const given = await connect();
       const connection = isEverywhere ? await inNamespaceOf(given, operand) : given;
-      // The end is computed after a response has set the clock.
+      // The end of a temporary exception is computed with the API server's clock. The plugin learns that clock from a
+      // response, so one request must be sent first.
       if (isTemporary) await findPolicies(connection, operand);
       const update = { verb, request, addsContainer, isEverywhere, ...readPeriod(options, now()) };
       const planFor = async (name: string) => await planRuleUpdate(connection, { ...update, name }, terminal);
       if (!options.flag('from-violations') || options.texts('id').length > 0) return await planFor(operand);
-      // The name of a cluster policy stands for the violations of its trial too.
+      // The name of a cluster policy also covers the violations of its trial, which a second policy stores.
       const [enforced, trial] = await findPolicies(connection, operand);
       const isViolated = (policy: KubeObject) => policyStatusOf(policy).violations.length > 0;
       if (trial === undefined || !isViolated(trial)) return await planFor(operand);
@@ -159,7 +169,7 @@ function createRuleCommand(
   );
 }
 
-/** Reads `--for` and `--reason`. */
+/** Parses `--for` and `--reason` into the fields of an exception. `--for 0` withdraws the exception instead. */
 function readPeriod(options: CommandOptions, now: Date): Pick<RuleUpdate, 'exception' | 'withdraws'> {
   const [reason, time] = [options.text('reason'), options.text('for')];
   const exception = reason === undefined ? {} : { reason };
@@ -173,7 +183,7 @@ function readPeriod(options: CommandOptions, now: Date): Pick<RuleUpdate, 'excep
   return { withdraws: true };
 }
 
-/** The scope of `--workload` and `--image`. */
+/** Returns the workload and the image repository that `--workload` and `--image` select, or undefined without them. */
 export async function readScope(
   context: Pick<CommandContext, 'connect'>,
   options: CommandOptions,

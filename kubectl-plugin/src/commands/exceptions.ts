@@ -20,7 +20,7 @@ import type { Column } from '../output/table.ts';
 import { fetchCheckedContainers, findCovered } from '../views/exception-coverage.ts';
 
 interface ExceptionRow extends ListedException {
-  /** How many containers it covers now. Absent if the user may not list pods. */
+  /** The number of containers that the exception covers now. It is absent if the user may not list pods. */
   readonly containers?: number;
 }
 
@@ -47,7 +47,7 @@ const createColumns = (nowMs: number): readonly Column<ExceptionRow>[] => [
   { title: 'CONTAINERS', cell: describeCount },
 ];
 
-/** `policy exceptions`: lists the exceptions of cluster policies and of the other policies. */
+/** Implements `policy exceptions`, which lists the exceptions of cluster policies and of WorkloadPolicies. */
 export const exceptions: RunCommand = async ({ terminal, connect, now }, _operands, options) => {
   const format = parseOutputFormat(options.text('output'), ['table', 'wide', 'json', 'yaml', 'jsonpath']);
   const { client, namespace: own } = await connect();
@@ -97,7 +97,10 @@ export const exceptions: RunCommand = async ({ terminal, connect, now }, _operan
   });
 };
 
-/** The API server writes this default into the exceptions of a spec. A temporary exception is printed with the same fields. */
+/**
+ * Fills in the default of `otherMountNamespaces`. The API server does that for exceptions in a spec, but not for
+ * temporary exceptions, which are stored in an annotation. Both kinds should print with the same fields.
+ */
 function withServerDefault(row: ExceptionRow): ExceptionRow {
   if (row.executables === undefined) return row;
   const { otherMountNamespaces = SWITCHES.otherMountNamespaces.off } = row.executables;

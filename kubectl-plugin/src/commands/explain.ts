@@ -68,7 +68,10 @@ import { describeRecentlyDisplaced } from '../views/displaced-violations.ts';
 import { pluginPrefix } from '../base/programs.ts';
 import { adviseOnReleases, withoutRecording } from '../views/release-steps.ts';
 
-/** Memory files and deleted files. A violation can name them, but an allow-list cannot. */
+/**
+ * Matches the paths of memory files and deleted files, such as `/memfd:x` and `/tmp/x (deleted)`. A violation can have
+ * such a path, but an allow-list cannot.
+ */
 const UNLISTABLE = /^\/memfd:|^\/.* \(deleted\)$/;
 const DEFAULT_CONTAINER = 'kubectl.kubernetes.io/default-container';
 
@@ -81,7 +84,7 @@ const NOTHING_TO_DO = {
   releaseSteps: [],
 };
 
-/** What the user asks about. */
+/** The exec that the user asks `explain` about. */
 interface Question extends ExplainedPod {
   readonly container: string;
   readonly path: string;
@@ -92,21 +95,24 @@ interface Question extends ExplainedPod {
 interface Explanation {
   readonly exec: JudgedExec;
   readonly verdict: ExecVerdict;
-  /** Sentences about the past, in which the program ran or could run. */
+  /** Warnings that the program was found running in the container, or that the container ran unchecked for a time. */
   readonly undenied: readonly string[];
-  /** Undefined unless the exec is a violation, and one is stored. */
+  /** What the stored violations show about this exec. Undefined if the exec is allowed, or no violation is stored. */
   readonly evidence: ViolationEvidence | undefined;
-  /** Only if there is evidence. */
+  /** The pods of the namespace. They are fetched only if `evidence` is set. */
   readonly pods: NamespacePods;
-  /** One for each policy that objects. */
+  /** The advice on how to allow the exec, for each policy that does not allow it. */
   readonly nextSteps: readonly Advice[];
   readonly allowCommands: readonly string[];
-  /** For the records of the evidence. */
+  /** The advice for the stored violations in `evidence`, rather than for the exec that the user described. */
   readonly storedSteps: readonly StoredAdvice[];
   readonly releaseSteps: readonly Paragraph[];
 }
 
-/** `explain POD PATH [-- COMMAND]`: the verdict for an exec, its evidence, its steps and what to do. Exit code 3 for a violation. */
+/**
+ * Implements `explain POD PATH [-- COMMAND]`, which says whether a program would run in a pod, why, and what the user
+ * can do about it. The exit code is 3 if the exec would be a violation.
+ */
 export const explain: RunCommand = async (context, [operand = '', pathText = '', ...command], options) => {
   const { terminal } = context;
   const note = (line: Line) => terminal.note(escapeLine(line));
@@ -125,7 +131,8 @@ export const explain: RunCommand = async (context, [operand = '', pathText = '',
     caller,
     command,
   });
-  // Applications unpack new libraries, and rarely change those of the image.
+  // For a library, `--changed` is taken to mean a new file, because applications often unpack new libraries and rarely
+  // modify those of the image.
   if (options.flag('changed')) exec.fileState = options.flag('library') ? 'Created' : 'Modified';
   if (options.flag('library')) exec.loadedAs = 'Library';
   const verdict = judgeExec(exec);
@@ -155,11 +162,12 @@ export const explain: RunCommand = async (context, [operand = '', pathText = '',
 
 function parsePath(text: string): string {
   const path = UNLISTABLE.test(text) ? text : parseExecutableArgument(text);
-  // Unlike /bin, this is a link in practically every image.
+  // Policies compare resolved paths. In practically every image /var/run is a link to /run, so the link can be resolved
+  // without seeing the image. That does not hold for other links, such as /bin.
   return path.replace(/^\/var\/run\//, '/run/');
 }
 
-/** Completes the question with the policies, and with the state of the container and of its node. */
+/** Fetches what is needed to decide the exec: the policies, and the state of the container and of its node. */
 async function readExec(
   { terminal, now }: CommandContext,
   connection: Connection,
@@ -227,18 +235,21 @@ async function findNextSteps(
   };
   const [placed = exec] = await withImageReasons(client, namespace, [exec]);
 
-  // An exception of the cluster policy reaches its trial too.
+  // An exception in a cluster policy also applies to its trial. So if both reject the exec, the trial needs no advice
+  // of its own.
   const coversTrial = objecting.some((each) => managerOf(each) !== undefined && !isTrial(each));
   const policies = coversTrial ? objecting.filter((each) => !isTrial(each)) : objecting;
   const nextSteps = policies.flatMap((policy) => adviseNow(policy, neighbours, [placed]));
-  // An entry matches only the target of a link. Until a violation shows that target, only /usr is a safe guess.
+  // The path may be a symbolic link, and an allow-list must contain the link's target. If no violation shows that
+  // target, the only safe guess is the same path below /usr, such as /usr/bin/ls for /bin/ls.
   const targets = resolvedPath === path ? basis.link.possible : [];
   const twin = targets.find((each) => each === `/usr${path}`);
   const isTargetUnknown = targets.length > 0 && twin === undefined;
   const evidence = new NamespaceEvidence(neighbours).find(basis.records);
   const records = await withImageReasons(client, namespace, evidence?.records ?? []);
   const storedSteps = policies.flatMap((policy) => adviseNow(policy, neighbours, records));
-  // A command that the user has given needs no recording.
+  // `adviseOnReleases` is an alternative to recording the arguments of violations. If the user has given the command
+  // line of the exec, no recording is suggested, and so the alternative is not needed.
   const isUnknown = nextSteps.some(({ options }) => options.some(({ kind }) => kind === 'record'));
   return {
     storedSteps,
@@ -250,7 +261,7 @@ async function findNextSteps(
   };
 }
 
-/** When the exec happened, and in whose session. */
+/** Returns when a violation was first and last seen, and which users of `kubectl exec` were matched to it. */
 function pickOccurrence(record: ViolationRecord | undefined) {
   if (record === undefined) return {};
   const { firstObservedTimestamp, lastObservedTimestamp, matchedUsers = [] } = record;
@@ -291,7 +302,7 @@ function* adviceOn(explanation: Explanation, pod: Pod, namespace: string): Gener
   yield* remarksOn(verdict, path);
   if (exec.volume?.initMedium === 'memory' && verdict.basis.objecting.length > 0)
     yield 'note: init containers fill this volume, but initFiles covers only an emptyDir on disk. Remove "medium" from the volume';
-  // A pod template and a deleted pod have no UID.
+  // The advice on debugging needs a real pod. A pod template and a deleted pod are recognized by their missing UID.
   const podExists = pod.metadata.uid !== undefined;
   if (verdict.outcome === 'denied' && podExists && mayBeKubectlExec(verdict.basis.file, pod)) {
     const subject = { labels: exec.labels, isProductPod: exec.isProductPod === true, nowMs: exec.nowMs };
@@ -328,13 +339,17 @@ function* remarksOn({ basis, sameName, resolvedPath }: ExecVerdict, path: string
 
 interface ExplainedPod {
   readonly pod: Pod;
-  /** Undefined for a pod that no longer exists. */
+  /** The workload that the pod belongs to. It is undefined if the pod no longer exists. */
   readonly podWorkload?: PodWorkload;
-  /** Set if the question is about the whole workload. */
+  /** This is set only if the user named a workload, such as `deploy/web`, rather than a pod. */
   readonly workload?: WorkloadReference;
 }
 
-/** A workload stands for its newest pod, or for its pod template if it has none. Throws a UsageError. */
+/**
+ * Validates the POD operand of `explain`, and returns a function that fetches the pod. If the operand names a workload,
+ * that function returns its newest pod, or its pod template if it has no pod. Throws a UsageError for an invalid
+ * operand.
+ */
 function parseSubject(operand: string) {
   const podName = operand.replace(/^(pod|pods|po)\//, '');
   const isWorkload = podName.includes('/');
@@ -366,7 +381,10 @@ function parseSubject(operand: string) {
   };
 }
 
-/** The pod of something that no longer exists, as far as its violations describe it. */
+/**
+ * Reconstructs a deleted pod, or a pod of a deleted workload, from its stored violations. The result has only a name,
+ * the policy label and container names. Returns undefined if no violation matches `isOwn`.
+ */
 async function recallPod(
   connection: Connection,
   title: string,
@@ -394,7 +412,10 @@ function parseCaller(text: string | undefined): string | undefined {
   return validValue(parseWith(execCaller, text), (problems) => new UsageError(`--caller: ${problems}`));
 }
 
-/** The runtime also starts probes and hooks, which only their commands distinguish. */
+/**
+ * Returns whether the exec may have come from `kubectl exec`. The container runtime is also the caller of probes and
+ * lifecycle hooks, so an exec whose command matches one of those does not count.
+ */
 function mayBeKubectlExec(exec: RecordedExec, pod: Pod): boolean {
   const { caller, command } = toCallFacts(exec);
   const handlers = handlerCommandsOf(containersOf(pod.spec).get(exec.containerName));
@@ -404,7 +425,10 @@ function mayBeKubectlExec(exec: RecordedExec, pod: Pod): boolean {
   );
 }
 
-/** The policies of the namespace, or only the named one for a user who may not list them. */
+/**
+ * Returns the policies of the namespace. If the user may not list them, returns only the policy called `named`. Throws
+ * a PluginError if a policy that may apply to the pod cannot be parsed.
+ */
 async function readPolicies(
   { client, namespace }: Connection,
   named: string | undefined,

@@ -35,7 +35,7 @@ import { preparePromotion, type Promotion } from '../plans/proposals/promotion.t
 import { describeCommit } from '../views/binding-step.ts';
 import { readPromotion } from './promote.ts';
 
-/** The options of `promote` that change the policy of a proposal, or add to its review. */
+/** The options that `export --proposals` shares with `promote`. They affect how a proposal becomes a policy. */
 const CHOICES = [
   'mode',
   'deny-drift',
@@ -47,7 +47,7 @@ const CHOICES = [
   'name',
 ];
 
-/** `export [POLICY...]`: prints policies for a repository, or writes one file for each. */
+/** Implements `export [POLICY...]`, which prints policies as YAML to commit, or writes one file for each policy. */
 export const exportPolicies: RunCommand = async ({ terminal, connect }, operands, options) => {
   const names = operands.map(policyName);
   const directory = options.text('directory');
@@ -84,7 +84,8 @@ export const exportPolicies: RunCommand = async ({ terminal, connect }, operands
     all.push(policy);
     if (index >= 0) names[index] = policy.metadata.name;
   }
-  // An existing policy would be printed without the choices.
+  // Options such as `--mode` apply only to proposals. If a name matches no proposal, an existing policy of that name
+  // would be exported with those options silently ignored.
   const unproposed = operands.map(policyName).find((name) => !proposals.some((each) => isNamed(each, name)));
   if (hasChoices && unproposed !== undefined)
     throw new PluginError(
@@ -127,7 +128,10 @@ export const exportPolicies: RunCommand = async ({ terminal, connect }, operands
   terminal.write(`Wrote ${counted(files.length, 'file')} to ${quoteFile(directory)}.\n`);
 };
 
-/** Adds the cluster policies that are named as such, or whose name no policy of the namespace has. */
+/**
+ * Adds the cluster policies that the operands name to `all`. An operand names a cluster policy if it has that type
+ * prefix, as in `clusterworkloadpolicy/NAME`, or if `all` has no policy with its name.
+ */
 async function addClusterPolicies(
   client: ApiClient,
   all: KubeObject[],
@@ -143,7 +147,10 @@ async function addClusterPolicies(
   }
 }
 
-/** Warns about a policy that a tool manages: with a second source, the two would undo each other. */
+/**
+ * Returns true if no tool such as Argo CD or Helm manages the policy. Otherwise it warns that the policy is left out,
+ * because an exported file and the tool's own source would undo each other's changes.
+ */
 function isUnmanaged({ note }: Terminal, object: KubeObject): boolean {
   const tool = findTool(object);
   if (tool === undefined) return true;
@@ -160,14 +167,14 @@ function titleOf(object: KubeObject): string {
   return `${kind} ${metadata.namespace === undefined ? metadata.name : objectKey(object)}`;
 }
 
-/** A proposal goes by its own name, and by that of its policy. */
+/** Returns whether `name` refers to this proposal, by the proposal's name or by the name that its policy gets. */
 function isNamed({ metadata }: KubeObject, name: string): boolean {
   return [metadata.name, shortName(metadata.name), metadata.annotations?.[POLICY_NAME_ANNOTATION]].includes(
     name,
   );
 }
 
-/** The policy that a promotion would create. Throws a PluginError if it would fail. */
+/** Returns the policy that promoting the proposal would create. Throws a PluginError if the promotion would fail. */
 async function toPolicy(
   connection: Connection,
   terminal: Terminal,
@@ -196,7 +203,11 @@ async function toPolicy(
   return promoted;
 }
 
-/** One directory, so that `kubectl apply -f` needs no recursion. No namespace has a dot or an underscore. */
+/**
+ * Returns the file name for an exported policy: `NAMESPACE.NAME.yaml`, or `_cluster.NAME.yaml` for a cluster policy.
+ * All files share one directory, so that `kubectl apply -f` needs no recursion. The names cannot collide, because a
+ * namespace contains neither a dot nor an underscore.
+ */
 function fileNameOf({ metadata: { namespace = '_cluster', name } }: KubeObject): string {
   return `${encodeURIComponent(`${namespace}.${name}`)}.yaml`;
 }

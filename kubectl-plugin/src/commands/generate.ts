@@ -36,7 +36,9 @@ import { parseImageOptions } from '../image/image-options.ts';
 import { withImageReader, type ImageReader } from '../image/image-reader.ts';
 import type { Terminal } from '../base/terminal.ts';
 
-/** `generate image IMAGE`: prints a policy for the image's default command. */
+/**
+ * Implements `generate image IMAGE`, which prints a policy for the programs that the image's default command starts.
+ */
 export const generateForImage: RunCommand = async ({ terminal, flags }, [reference = ''], options) => {
   const { extent, format, settings } = parseDraftOptions(options);
   const container = options.text('container') ?? 'main';
@@ -58,8 +60,8 @@ export const generateForImage: RunCommand = async ({ terminal, flags }, [referen
 };
 
 /**
- * `generate workload -f FILE`: prints a policy for each workload. Workloads with the same label share one. Exit code 1
- * if a container was left out.
+ * Implements `generate workload -f FILE`, which prints a policy for each workload in the files. Workloads with the same
+ * policy label share one policy. The exit code is 1 if no rules could be generated for a container.
  */
 export const generateForWorkloads: RunCommand = async ({ terminal, flags }, _operands, options) => {
   const { extent, format, settings } = parseDraftOptions(options);
@@ -99,16 +101,19 @@ interface DrafterOptions {
   readonly settings: Pick<Draft, 'mode' | 'imageFiles'>;
   readonly isRestricting: boolean;
   readonly defaultNamespace: string;
-  /** The policies for all pods among the manifests. */
+  /** The cluster policies and namespace-wide policies that the files contain. */
   readonly policies: ManifestPolicies;
 }
 
-/** Collects the drafts of several workloads. Prints warnings at once, and keeps the errors for the end. */
+/** Generates draft policies for several workloads. It prints warnings at once, and collects errors in `errors`. */
 class WorkloadDrafter {
-  /** By `NAMESPACE/POLICY`. */
+  /** The policies generated so far, keyed by `NAMESPACE/POLICY`. */
   readonly drafts = new Map<string, Draft>();
   readonly errors: string[] = [];
-  /** By `NAMESPACE/POLICY/CONTAINER`. Containers that share an allow-list also share its conditions. */
+  /**
+   * The image analyses so far, keyed by `NAMESPACE/POLICY/CONTAINER`. Containers of several workloads can share one
+   * allow-list, so `--restrict` must derive its rules on callers and arguments from all of their analyses.
+   */
   readonly #analyses = new Map<string, readonly Analysis[]>();
   readonly #options: DrafterOptions;
   readonly #terminal: Terminal;
@@ -144,7 +149,10 @@ class WorkloadDrafter {
       warn(`the policy applies only after you give the pod template the label ${POLICY_LABEL}: ${name}`);
   }
 
-  /** Returns the warnings. Throws, and changes nothing, if the draft would become invalid. */
+  /**
+   * Adds a container's rules to the draft policy called `name`, and returns the warnings. If the policy would become
+   * invalid, it throws and changes nothing.
+   */
   #addContainer(namespace: string, name: string, container: string, analysis: Analysis): readonly string[] {
     const { extent, settings, isRestricting, policies } = this.#options;
     const draftKey = `${namespace}/${name}`;
@@ -177,7 +185,10 @@ function parseDraftOptions(options: CommandOptions) {
   return { extent, settings, format: outputOf(options, ['yaml', 'json']) };
 }
 
-/** The drafts replace all other policies among the manifests, so those are ignored. */
+/**
+ * Returns whether a manifest is a cluster policy, a namespace-wide policy, or a Namespace that a cluster policy can
+ * select. Other policies in the files are ignored, because the generated policies replace them.
+ */
 function concernsAllPods({ kind, data }: Manifest): boolean {
   return (
     kind === 'Namespace' ||
@@ -186,7 +197,10 @@ function concernsAllPods({ kind, data }: Manifest): boolean {
   );
 }
 
-/** What policies for all pods would stop, whatever the draft allows. */
+/**
+ * Returns a warning for each program of the container that a cluster policy or a namespace-wide policy does not allow.
+ * The generated policy cannot allow such a program, because an exec must pass every policy.
+ */
 function findObjections(
   { implicit }: PoliciesOfNamespace,
   container: string,

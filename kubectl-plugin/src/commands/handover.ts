@@ -14,7 +14,10 @@ import { findHeldFields, withHandedOverFields } from '../cluster/second-owners.t
 import { createWriteCommand, EDITING } from '../plans/apply-plan.ts';
 import { CONTINUE, reporting, saying } from '../plans/plan.ts';
 
-/** `policy handover POLICY`: makes the tool that applies a policy the only owner of its spec. It changes no rule. */
+/**
+ * Implements `policy handover POLICY`, which makes the tool that applies a policy, such as Argo CD, the only field
+ * manager of the policy's spec. The command changes no rule.
+ */
 export const handOver = createWriteCommand(EDITING, async ({ connect }, [operand = '']) => {
   policyName(operand);
   const { title, get, update } = await findHandle(await connect(), operand);
@@ -41,7 +44,10 @@ export const handOver = createWriteCommand(EDITING, async ({ connect }, [operand
   return { notes: [{ warning, details }], question: CONTINUE, steps };
 });
 
-/** As in other commands, a plain name means the cluster policy if the namespace has no policy of that name. */
+/**
+ * Returns a handle for the policy that the operand names. As in other commands, a name without a type prefix means the
+ * cluster policy if the namespace has no policy of that name.
+ */
 async function findHandle(connection: Connection, operand: string): Promise<ObjectHandle> {
   const ofCluster = objectAt(connection, CLUSTER_POLICIES, policyName(operand));
   if (isClusterPolicyOperand(operand)) return ofCluster;

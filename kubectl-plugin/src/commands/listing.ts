@@ -37,7 +37,7 @@ import { findPolicy } from '../cluster/policy-lookup.ts';
 
 interface Listing {
   readonly client: ApiClient;
-  /** Undefined for all. */
+  /** The namespace that is listed, or undefined for all namespaces. */
   readonly namespace: string | undefined;
   readonly objects: readonly Stored[];
   readonly now: Date;

@@ -13,7 +13,7 @@ import { planWorkloadOpening } from '../plans/unprotect/workload-opening.ts';
 
 const MAX_WINDOW_MS = 365 * 86_400_000;
 
-/** `policy protect` or `policy monitor`. */
+/** Creates the command `policy protect` or `policy monitor`, which switches a policy, or a part of it, to `mode`. */
 export function createModeCommand(mode: PolicyMode): RunCommand {
   return createWriteCommand(EDITING, async ({ connect }, [operand = ''], options) => {
     policyName(operand);

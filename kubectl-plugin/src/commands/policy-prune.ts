@@ -23,10 +23,13 @@ import { editPolicy, type RuleChange, toRemoval } from '../rules/rule-edits.ts';
 import { findPolicyName } from '../cluster/policy-lookup.ts';
 import { planRollback } from '../plans/rules/rollback.ts';
 
-/** Where programs unpack or download other programs. */
+/** The directories into which applications commonly unpack or download programs while they run. */
 const RUN_TIME_DIRECTORIES = ['/tmp', '/var/tmp', '/var/cache', '/run', '/home', '/root'];
 
-/** `policy prune NAME`: removes the paths that no image of the rollout history contains. Or prepares a rollback. */
+/**
+ * Implements `policy prune NAME`, which removes the allowed paths that exist in no image of the workloads' rollout
+ * history. With `--rollback-to`, it instead prepares all policies for a rollback to an earlier release.
+ */
 export const prunePolicy = createWriteCommand(
   ROLLING,
   async ({ terminal, connect }, [operand = ''], options) => {
@@ -90,15 +93,18 @@ export const prunePolicy = createWriteCommand(
   },
 );
 
-/** Equal for the replicas of one revision, which differ in the name of their service account volume. */
+/**
+ * Returns a key that is equal for containers with the same image and spec, such as the replicas of a Deployment. The
+ * name of the service account volume is left out, because it has a random suffix in each pod.
+ */
 function identityOf({ image, imageId, container }: PastContainer): string {
   return JSON.stringify([image, imageId, container]).replaceAll(/kube-api-access-\w+/g, '');
 }
 
 /**
- * The allowed paths that no image contains, each with the reason why a container may run it nevertheless.
- *
- * @throws PluginError if an image cannot be read, because it may contain any of the paths
+ * Returns the allowed paths that none of the containers' images contains. Each path maps to a reason to keep it anyway,
+ * such as being on a volume, or to undefined if the path can be removed.
+ * @throws PluginError if an image cannot be read, because that image may contain any of the paths
  */
 async function findAbsentPaths(
   { allowed, drift }: Pick<ExecutableRules, 'allowed' | 'drift'>,

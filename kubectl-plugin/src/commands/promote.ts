@@ -9,7 +9,7 @@ import { planPromotion, type Promotion } from '../plans/proposals/promotion.ts';
 import { compareWithDraft } from '../plans/proposals/proposal-draft.ts';
 import { planAmendments } from '../views/proposal-findings.ts';
 
-/** The choices that `promote` and `export --proposals` share. */
+/** Parses the options that `promote` and `export --proposals` share, such as `--mode` and `--restrict`. */
 export function readPromotion(terminal: Terminal, options: CommandOptions): Omit<Promotion, 'name'> {
   const newName = options.text('name');
   return {

@@ -14,7 +14,10 @@ const chooseCommands = createWriteCommand(
   },
 );
 
-/** `proposal allow`: adds executables, or with `--command` replaces the recorded texts of one. */
+/**
+ * Implements `proposal allow`, which adds programs to a proposal. With `--command`, it instead replaces the shell
+ * commands that were recorded for one program.
+ */
 export const allowInProposal: RunCommand = async (context, operands, options) => {
   const run = options.texts('command').length > 0 ? chooseCommands : createProposalCommand('allow');
   return await run(context, operands, options);

@@ -50,15 +50,18 @@ import type { Note } from '../base/terminal.ts';
 
 interface ProtectRequest {
   readonly mode: PolicyMode;
-  /** `--mode monitor` was given, and is not only the default. */
+  /** Whether the user typed `--mode monitor`, as opposed to getting monitor mode as the default. */
   readonly namesMonitor: boolean;
   readonly restricts: boolean;
   readonly ignoresGaps: boolean;
-  /** The namespaces that `-A` leaves out. */
+  /** The system namespaces whose workloads `-A` does not change. The list is empty without `-A`. */
   readonly spared: readonly string[];
 }
 
-/** `protect workloads`: gives workloads their learned allow-lists in monitor mode, or switches those to protect mode. */
+/**
+ * Implements `protect workloads`, which promotes the workloads' proposals and binds the workloads in monitor mode. With
+ * `--mode protect`, it switches their policies to protect mode.
+ */
 export const protectWorkloads = createWriteCommand(ROLLING, async (context, operands, options) => {
   const mode = modeOf(options) ?? 'monitor';
   const restricts = options.flag('restrict');
@@ -92,7 +95,7 @@ export const protectWorkloads = createWriteCommand(ROLLING, async (context, oper
 
 function findRequestedStep(workload: WorkloadDetails, request: ProtectRequest): WorkloadStep {
   const { row } = workload;
-  // `protect` never takes protection away.
+  // `protect` never lowers protection, so `--mode monitor` on a protected workload only points to `unprotect`.
   if (request.namesMonitor && isDenying(workload))
     return manual(
       'the policy is already in protect mode, and protect never lowers protection',
@@ -107,7 +110,7 @@ function findRequestedStep(workload: WorkloadDetails, request: ProtectRequest): 
   );
 }
 
-/** The options that a suggested command repeats. */
+/** Returns the user's flags that must be repeated in a command that the plugin suggests. */
 function toFlags({ restricts, ignoresGaps }: ProtectRequest): string[] {
   const flags: string[] = [];
   if (restricts) flags.push('--restrict');
@@ -115,7 +118,7 @@ function toFlags({ restricts, ignoresGaps }: ProtectRequest): string[] {
   return flags;
 }
 
-/** A workload that is left out is a finding only if the user has named it. */
+/** Returns exit code 3 if the user named workloads and one of them was left out, and otherwise 0. */
 function exitCodeOf({ leftOut }: WorkloadPlan, operands: readonly string[]): ExitCode {
   return operands.length > 0 && leftOut.length > 0 ? EXIT_FINDING : EXIT_OK;
 }
@@ -124,7 +127,10 @@ function isDenying({ own }: WorkloadDetails): boolean {
   return own?.spec.mode === 'protect';
 }
 
-/** Warns of the starts that were not seen, in the workloads that begin to deny or deny more. */
+/**
+ * Returns warnings for workloads whose startup was not observed under the rules that will be enforced, so that their
+ * next start may be denied. It checks the workloads that switch to protect mode or get stricter rules in it.
+ */
 async function previewStarts({ client }: Connection, { planned }: WorkloadPlan): Promise<readonly Note[]> {
   const checked: CheckedWorkload[] = [];
   for (const { workload, step } of planned) {
@@ -136,12 +142,15 @@ async function previewStarts({ client }: Connection, { planned }: WorkloadPlan):
     const rulesSinceMs = isRestricted ? Infinity : rulesSinceOf(own.metadata);
     checked.push({ title, namespace: row.namespace, pods, template: object?.template, rulesSinceMs });
   }
-  // The plan has its own warning for a workload without pods.
+  // The plan already warns about workloads without pods, so the warning about restarts skips them.
   const running = checked.filter(({ pods }) => pods.length > 0);
   return [...previewRestarts(running), ...(await previewFirstStarts(client, checked))];
 }
 
-/** `unprotect workloads`: returns workloads to monitor mode, and unbinds them. Their policies stay. */
+/**
+ * Implements `unprotect workloads`, which unbinds workloads and keeps their policies. With `--mode monitor` it only
+ * switches the workloads to monitor mode, and with `--for` it does so for a limited time.
+ */
 export const unprotectWorkloads = createWriteCommand(ROLLING, async (context, operands, options) => {
   const mode = relaxedModeOf(options);
   const opening = readOpening(options);
@@ -180,13 +189,13 @@ export const unprotectWorkloads = createWriteCommand(ROLLING, async (context, op
 interface Selection {
   readonly connection: Connection;
   readonly workloads: readonly Candidate[];
-  /** The workloads that the operands name. Empty without operands. */
+  /** The workloads that the user named, each with the reference that was parsed from its operand. */
   readonly found: readonly { readonly named: WorkloadReference; readonly workload: Candidate }[];
-  /** Undefined with `--no-wait`. */
+  /** The number of workloads to roll out at the same time. It is undefined with `--no-wait`. */
   readonly parallel: number | undefined;
-  /** The arguments that select the same workloads in another command. */
+  /** The arguments that select the same workloads in a suggested command, such as `deploy/web -n shop`. */
   readonly scope: string;
-  /** `-A`, or `-n NAMESPACE`. */
+  /** The namespace option for a suggested command: either `-A` or `-n NAMESPACE`. */
   readonly where: string;
 }
 
@@ -203,7 +212,7 @@ async function select(
   const isOpening = options.text('for') !== undefined;
   const wanted = new Map<string, WorkloadReference>();
   for (const operand of operands) {
-    // Only `--for` accepts a pod. This call throws for a pod.
+    // A single pod may be named only together with `--for`. `splitWorkload` is called because it throws for a pod.
     if (!isOpening) splitWorkload(operand);
     const named = await resolveWorkload(operand, connect);
     wanted.set(operandOf(named), named);
@@ -236,7 +245,7 @@ async function select(
   };
 }
 
-/** Throws a UsageError. */
+/** Parses `--parallel`, and returns undefined with `--no-wait`. Throws a UsageError for an invalid value. */
 function readParallel(options: CommandOptions): number | undefined {
   const text = options.text('parallel');
   if (text === undefined) return options.flag('no-wait') ? undefined : DEFAULT_PARALLEL;
@@ -251,8 +260,9 @@ function findRow(all: readonly Candidate[], { kind, name }: WorkloadReference): 
 }
 
 /**
- * The workload of the pods that a name stands for, such as one pod of an operator.
- * @throws PluginError with the command for the whole workload, if an exception with this name would cover no pod
+ * Finds the workload for an operand of `unprotect --for` that matches no listed workload, such as the name of a pod.
+ * Returns the workload of the first pod that the operand names, or undefined if there is no such pod.
+ * @throws PluginError if the operand names only a part of a workload, because an exception for it would cover no pod
  */
 async function findOpened(
   { client, namespace }: Connection,

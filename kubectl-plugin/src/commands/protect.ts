@@ -57,7 +57,10 @@ export const unprotectCluster = createWriteCommand(PROTECTING, async ({ connect 
   return await planClusterRelease(await connect(), name, mode);
 });
 
-/** Without `--mode` or `--for`, the command waits only with `--wait`. Scripts for earlier releases rely on that. */
+/**
+ * Implements `unprotect namespace`. Without `--mode` or `--for`, the command waits for the nodes only if `--wait` is
+ * given, because scripts that were written for earlier releases rely on that.
+ */
 export const unprotectNamespaces: RunCommand = async (context, operands, options) => {
   const names = [...new Set(operands.map(namespaceName))];
   const opening = readOpening(options);
@@ -106,7 +109,7 @@ function readProtection({ terminal }: CommandContext, options: CommandOptions): 
   };
 }
 
-/** @throws UsageError */
+/** Parses `--ready-after`. Throws a UsageError for an invalid duration or a conflicting option. */
 function readReadyAfter(
   terminal: CommandContext['terminal'],
   options: CommandOptions,
@@ -126,7 +129,7 @@ function readReadyAfter(
   return { text, ms };
 }
 
-/** @throws UsageError */
+/** Converts `--selector` to a cluster policy's `namespaceSelector`. Throws a UsageError for `<` and `>`. */
 function toNamespaceSelector(selector: LabelSelector): NamespaceSelector {
   const matchExpressions = selector.map((term) => {
     const { key, operator } = term;

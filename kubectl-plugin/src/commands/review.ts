@@ -50,7 +50,10 @@ interface Review extends ProposalReview {
   readonly conditions: readonly ContainerConditions[];
 }
 
-/** `proposal review`: prints the evidence and concerns for each path, and what learning missed. Exit code 3 on warnings. */
+/**
+ * Implements `proposal review`, which prints how each learned program was used, what is suspicious about it, and what
+ * learning may have missed. The exit code is 3 if there are warnings.
+ */
 export const review: RunCommand = async ({ terminal, connect, now }, [operand = ''], options) => {
   const format = parseOutputFormat(options.text('output'), ['table', 'wide', 'json', 'yaml', 'jsonpath']);
   const name = proposalName(operand);
@@ -147,7 +150,7 @@ function pathColumns(
 ): Column<ReviewedPath>[] {
   const age = (time: string | undefined) =>
     time === undefined ? '' : formatAge(now.getTime() - Date.parse(time));
-  // A minor concern is left out if every path has it.
+  // A minor concern that every path has would not help to distinguish the paths, so the table leaves it out.
   const isWorthShowing = (concern: Concern): boolean =>
     WARNINGS.has(concern) ||
     concern === 'unused' ||
@@ -175,7 +178,10 @@ function pathColumns(
   ];
 }
 
-/** What `-o wide` adds below the table: the background, and the effects of options that the user has not chosen. */
+/**
+ * Returns the notes that `-o wide` adds below the table: which program starts which, why a path is dangerous, and what
+ * `--restrict` and `--patterns` would change.
+ */
 function describeDetails({ paths, patterns, conditions }: Review): readonly string[] {
   return [
     ...conditions.flatMap((container) => [...treeNotes(container), ...restrictionNotes(container)]),
@@ -184,7 +190,11 @@ function describeDetails({ paths, patterns, conditions }: Review): readonly stri
   ];
 }
 
-/** The draft of a workload has the programs of a first start, so with it an empty volume is no gap. */
+/**
+ * Yields the notes and warnings that are always printed below the table of the review.
+ * A workload may need other programs on an empty persistent volume than on a filled one, so learning can miss some.
+ * That warning is left out with `--add-draft`, which adds the programs that the image is likely to start.
+ */
 function* findingNotes(
   { proposal, podSpec, full, containers, patterns, risks }: Review,
   { hasDraft }: { readonly hasDraft: boolean },

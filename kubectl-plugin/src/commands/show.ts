@@ -196,7 +196,7 @@ function describeRules(terminal: Terminal, rulesByContainer: RulesByContainer): 
     terminal.note(escapeUnprintable(`warning: ${warning}`));
 }
 
-/** Such as "4 paths, monitor mode, drift: Deny". */
+/** Summarizes a container's rules in one line, such as "4 paths, monitor mode, drift: Deny". */
 function summarizeRules({ mode, executables }: ContainerRules): string {
   const parts = [counted(executables.allowed.length, 'path')];
   if (mode !== undefined) parts.push(`${mode} mode`);
@@ -209,7 +209,7 @@ function summarizeRules({ mode, executables }: ContainerRules): string {
   return parts.join(', ');
 }
 
-/** Safe to print. */
+/** Returns one line for each path, pattern and command in a container's rules. Unprintable characters are escaped. */
 function entryLines({ executables }: ContainerRules): string[] {
   const labelled = (label: string, entries: readonly string[] = []) =>
     entries.map((entry) => `${label} ${escapeUnprintable(entry)}`);

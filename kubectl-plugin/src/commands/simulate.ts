@@ -48,12 +48,15 @@ import { describeDisplaced } from '../views/displaced-violations.ts';
 
 interface PolicySimulation extends Simulation {
   readonly policy: string;
-  /** Set only if the file contains several policies. */
+  /** The namespace that the file gives the policy. It is set only if the file contains several policies. */
   readonly namespace: string | undefined;
   readonly mode: PolicyMode;
 }
 
-/** `simulate POLICY`: evaluates recorded execs against a policy. Exit code 3 on violations. */
+/**
+ * Implements `simulate POLICY`, which evaluates recorded execs against a policy. The exit code is 3 if any exec would
+ * be a violation.
+ */
 export const simulatePolicy: RunCommand = async ({ terminal, flags, connect, now }, [operand], options) => {
   const format = parseOutputFormat(options.text('output'), ['table', 'json', 'yaml', 'jsonpath']);
   const file = options.text('filename');
@@ -92,7 +95,7 @@ export const simulatePolicy: RunCommand = async ({ terminal, flags, connect, now
   return simulations.some(({ violating }) => violating.execs > 0) ? EXIT_FINDING : EXIT_OK;
 };
 
-/** What the simulation had to assume, because it was not recorded. */
+/** Yields a warning for each fact that the simulation had to assume because the recorded execs lack it. */
 function* findAssumptions(spec: WrittenRules, { execs }: Simulation, nowMs: number): Generator<string> {
   if (execs.some((exec) => isStateAssumed(rulesForRecord(spec, exec, nowMs), exec)))
     yield 'the records do not show whether some files were changed, so the simulation treats those files as unchanged files of the image';
@@ -116,7 +119,7 @@ function isCallAssumed({ executables }: EffectiveRules, exec: SimulatedExec): bo
   );
 }
 
-/** A single simulation is printed without a title, and not as a list. */
+/** Prints the results. If there is only one policy, its table has no title, and its JSON is not wrapped in a list. */
 function printSimulations(
   terminal: Terminal,
   format: OutputFormat,
@@ -158,7 +161,7 @@ function execColumns(
     ...argumentColumns(execs, (exec) => exec),
   ];
   if (execs.some(describeExcepted)) columns.push({ title: 'EXCEPTION FOR', cell: describeExcepted });
-  // The command has no `-o wide`.
+  // `simulate` has no `-o wide`, so the columns that other commands show only with that option are always shown.
   return columns.map((column) => ({ ...column, wide: false }));
 }
 
@@ -173,13 +176,13 @@ function describeResult({ execs, mode }: PolicySimulation): string {
   return `${describeTotal(failing)} would be ${verb}, ${describeTotal(others)} would pass.`;
 }
 
-/** The workload and the image whose exceptions apply to an exec. Empty if there are none. */
+/** Returns the workload and the image whose exceptions apply to an exec, or an empty string if there are none. */
 function describeExcepted({ workloadKind, workloadName, image }: SimulatedExec): string {
   const workload = workloadName && `${workloadKind ?? ''}/${workloadName}`;
   return [workload, image].filter(Boolean).join(', ');
 }
 
-/** Such as "2 executables (5 execs) and 1 library (3 loads)". */
+/** Counts the execs for the summary line, as in "2 executables (5 execs) and 1 library (3 loads)". */
 function describeTotal(execs: readonly SimulatedExec[]): string {
   const uses = [...Map.groupBy(execs, ({ loadedAs = 'Program' }) => loadedAs)].map(([use, group]) => {
     const occurrences = group.reduce((sum, each) => sum + each.occurrences, 0);
@@ -211,7 +214,7 @@ async function execsOfCluster(
       image: latestImage(proposal, exec.containerName) ?? '',
     }));
   }
-  // A policy from a file is evaluated on the violations of the cluster's policy with the same name.
+  // A policy from a file has no status, so the violations come from the policy of the same name in the cluster.
   const status = policy.status ?? policyStatusOf(await objectAt(connection, POLICIES, name).get());
   const metadata = { namespace: connection.namespace, name };
   for (const line of describeDisplaced([{ metadata, status }])) note(`warning: ${line}`);

@@ -31,7 +31,9 @@ const POD_STATES = [
   'unknown',
 ] as const;
 
-/** `status`: prints a summary, or with `--pods` one line for each pod with a policy. */
+/**
+ * Implements `status`, which prints a summary of the protection, or with `--pods` one line for each pod with a policy.
+ */
 export const status: RunCommand = async (context, _operands, options) => {
   const { terminal } = context;
   const format = parseOutputFormat(options.text('output'), ['table', 'wide', 'json', 'yaml', 'jsonpath']);
@@ -62,8 +64,9 @@ export const status: RunCommand = async (context, _operands, options) => {
 };
 
 /**
- * All pods on a node without a ready agent are "not confirmed", although the kernel still checks most of them. This names
- * the containers that `doctor` suspects of running unchecked.
+ * Returns the pods with an explanation added for containers that may run unchecked, because they started while their
+ * node's agent was down. All pods on a node without a ready agent are "not confirmed", although the kernel still checks
+ * most of them, so the state alone does not reveal these containers.
  */
 async function markUncheckedContainers(
   client: ApiClient,
@@ -73,7 +76,8 @@ async function markUncheckedContainers(
   if (judged.every(({ state }) => state !== 'unknown')) return judged;
   const agents = (await findComponents(client).catch(ignoreForbidden))?.agent ?? [];
   const facts = { agents: { ok: true, value: agents }, boundPods: { ok: true, value: pods } } as const;
-  // An agent that is not ready may still be running. Only the agents in question are asked, because each can take seconds.
+  // An agent that is not ready may still be running, which its metrics show. Fetching them can take seconds for each
+  // agent, so only the agents on nodes with a suspected container are asked.
   const silent = new Set(
     findStartedWithoutAgent({ ...facts, agentMetrics: new Map() }).map(({ agent }) => nodeOf(agent)),
   );

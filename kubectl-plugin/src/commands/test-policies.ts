@@ -36,7 +36,10 @@ import { counted } from '../output/named.ts';
 
 const YAML = /\.ya?ml$/i;
 const MAX_FILES = 10_000;
-/** Only files that name the kind, in any case, or our API version are parsed. Others may be unrelated YAML. */
+/**
+ * A file is parsed only if it matches one of these two patterns, which find the kind PolicyTest and our API group. The
+ * directory may also contain unrelated YAML files.
+ */
 const NAMES_KIND = new RegExp(`\\bkind["']?\\s*:\\s*["']?${POLICY_TEST_KIND}\\b`, 'i');
 const NAMES_GROUP = new RegExp(`\\bapiVersion["']?\\s*:\\s*["']?${GROUP}/`);
 const OTHER_KINDS: readonly string[] = [
@@ -47,7 +50,10 @@ const OTHER_KINDS: readonly string[] = [
 
 type Output = Pick<Terminal, 'note' | 'screen'>;
 
-/** `test DIR`: runs every PolicyTest below a directory, without a cluster. Exit code 3 when one fails. */
+/**
+ * Implements `test DIR`, which runs every PolicyTest below a directory, without a cluster. The exit code is 3 if a test
+ * fails.
+ */
 export const testPolicies: RunCommand = async ({ terminal, now }, [operand = ''], options) => {
   const format = options.text('output') ?? 'text';
   if (format !== 'text' && format !== 'junit') {
@@ -81,7 +87,7 @@ export const testPolicies: RunCommand = async ({ terminal, now }, [operand = '']
   return failed > 0 ? EXIT_FINDING : EXIT_OK;
 };
 
-/** The file itself, or the YAML files below a directory, sorted. */
+/** Returns the sorted paths of the YAML files below a directory. If `path` is a file, returns only that path. */
 async function yamlFiles(path: string): Promise<readonly string[]> {
   try {
     if (!(await stat(path)).isDirectory()) return [path];
@@ -111,7 +117,8 @@ async function suitesOf(file: string, output: Output, nowMs: number): Promise<re
     const { apiVersion, kind, metadata } = unchecked<KubeObject>(document.data);
     const [group] = textOf(apiVersion).split('/');
     const isTest = textOf(kind).toLowerCase() === POLICY_TEST_KIND.toLowerCase();
-    // An unknown kind of our group is a misspelt test, which its validation reports.
+    // Documents that are not tests are skipped. An unknown kind in our API group is probably a misspelt PolicyTest, so
+    // it is kept, and its validation reports the mistake.
     if (group === GROUP ? OTHER_KINDS.includes(textOf(kind)) : group !== '' || !isTest) continue;
     const name = textOf(metadata?.name) || shown;
     output.screen?.keepWhole(document.data);
@@ -132,7 +139,7 @@ async function documentsOf(file: string, shown: string): Promise<readonly Resour
   if (!namesKind && !NAMES_GROUP.test(text)) return [];
   const yaml = readYaml(content);
   if (yaml.ok) return resourceDocuments(yaml.documents);
-  // A file that is no valid YAML and does not look like a test may be the template of a policy.
+  // A file that is not valid YAML may be a template of a policy, so it is an error only if it looks like a test.
   if (!namesKind && !/^\s*execs\s*:/m.test(text)) return [];
   const [error] = yaml.errors;
   const place = error === undefined ? shown : `${shown}:${error.line}:${error.column}`;
@@ -148,7 +155,10 @@ function notRun(error: unknown): PolicyTestCase {
   return { title: 'the test can be run', failure: lines.join('; ') };
 }
 
-/** In a file with both kinds, a cluster policy is tested only if `policyName` names it and no WorkloadPolicy. */
+/**
+ * Loads the policy that a test refers to. If the policy file has both WorkloadPolicies and cluster policies, a cluster
+ * policy is chosen only if the test's `policyName` matches it and matches no WorkloadPolicy.
+ */
 async function policyOfTest(file: string, test: PolicyTest, output: Output): Promise<TestedPolicy> {
   const path = resolve(dirname(file), test.policy);
   const manifests = (await readManifests([path])).filter(isMeantAsPolicy);

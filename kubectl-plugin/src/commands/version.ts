@@ -6,7 +6,7 @@ import { reportError } from '../base/error-text.ts';
 import { EXIT_ERROR, EXIT_OK } from '../base/exit-code.ts';
 import { isDataFormat, parseOutputFormat, printData } from '../output/print.ts';
 
-/** `version`: prints the versions of the plugin, the API server and the component images. */
+/** Implements `version`, which prints the versions of the plugin, the API server and the components' images. */
 export const version: RunCommand = async ({ terminal, connect }, _operands, options) => {
   const format = parseOutputFormat(options.text('output'), ['table', 'json', 'yaml', 'jsonpath']);
   const client = {

@@ -26,15 +26,18 @@ import { violationColumns, type ViolationRow } from '../views/violation-table.ts
 import { findPolicies, listManagedPolicies } from '../cluster/policy-lookup.ts';
 
 interface Wanted {
-  /** Select the named policies in a watch. */
+  /** The selectors that limit `--watch` to the policy that the user named, or to the copies of that cluster policy. */
   readonly selectors: { readonly fieldSelector?: string; readonly labelSelector?: string };
-  /** Undefined: all namespaces. */
+  /** The namespace to list, or undefined for all namespaces. */
   readonly namespace: string | undefined;
   readonly filter: ViolationFilter | undefined;
   readonly acknowledged: boolean;
 }
 
-/** `violations`: lists the violations in the status of policies, newest first. `-w` then watches. */
+/**
+ * Implements `violations`, which lists the violations in the statuses of policies, newest first. With `-w`, it then
+ * keeps printing new violations.
+ */
 export const listViolations: RunCommand = async (context, [operand], options) => {
   const { terminal, now } = context;
   const format = parseOutputFormat(options.text('output'), ['table', 'wide', 'json', 'yaml', 'jsonpath']);
@@ -99,8 +102,9 @@ export const listViolations: RunCommand = async (context, [operand], options) =>
 };
 
 /**
- * `rows` are the wanted violations, newest first. `others` are those of the policies that are not listed, which may
- * have denied the same execs.
+ * Reads the violations of the policies. In the result, `rows` has the requested violations of the `listed` policies,
+ * newest first. `others` has the violations of the remaining policies, which may have denied the same execs.
+ * `isComplete` is false if the status of a listed policy could not be read.
  */
 function readRows(
   listed: readonly KubeObject[],
@@ -117,7 +121,7 @@ function readRows(
   return { rows, others, isComplete: !byPolicy.includes(undefined) };
 }
 
-/** Returns a function that counts the lines that notes take on the screen. Undefined if they go to a pipe. */
+/** Returns a function that counts how many screen lines some notes take, or undefined if stderr is not a terminal. */
 function createLineCounter({ screen }: Terminal): ((lines: readonly Line[]) => number) | undefined {
   const width = screen?.widths.stderr;
   if (screen === undefined || width === undefined) return undefined;
@@ -135,7 +139,10 @@ function describeNone({ namespace, acknowledged }: Wanted): string {
   return `No violations found${inNamespace(namespace)}. ${latest} can take some seconds to appear.`;
 }
 
-/** @param namespace undefined for all, where only a cluster policy can be named */
+/**
+ * Returns the policies that the operand names, or all policies if there is no operand.
+ * @param namespace undefined means all namespaces, in which case the operand must name a cluster policy
+ */
 async function listNamedPolicies(
   { client }: Connection,
   namespace: string | undefined,
@@ -155,7 +162,10 @@ function toSelectors(name: string | undefined, kind: 'policy' | 'clusterPolicy')
     : { labelSelector: `${CLUSTER_POLICY_LABEL}=${name}` };
 }
 
-/** Marks each reported row whose exec was denied by a policy that is not listed. */
+/**
+ * Sets `deniedBy` on each violation that a policy in monitor mode only reported, if one of the `others` shows that a
+ * policy in protect mode denied the same exec.
+ */
 function withDenials(
   rows: readonly ViolationRow[],
   others: readonly ViolationRow[],
@@ -171,7 +181,10 @@ function withDenials(
   });
 }
 
-/** Undefined if the status cannot be read. The spec is not read, so a field of a newer version there hides nothing. */
+/**
+ * Returns the requested violations of one policy, or prints an error and returns undefined if its status cannot be
+ * read. The spec is not parsed, so that a spec field from a newer release does not hide the violations.
+ */
 function rowsOf(
   object: KubeObject,
   wanted: Wanted,
@@ -237,7 +250,7 @@ async function watchViolations(
   });
   const signal = interruption();
   reflector.start();
-  // The timer keeps the process alive between watch requests.
+  // Sleep until the user interrupts. Without a pending timer, Node could exit between two watch requests.
   while (!signal.aborted) await sleep(2 ** 31 - 1, undefined, { signal }).catch(() => undefined);
   await reflector.stop();
 }

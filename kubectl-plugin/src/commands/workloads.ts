@@ -26,7 +26,7 @@ import { UNCHECKED_NOTE } from '../views/workload-rows.ts';
 import { UNLISTABLE_NOTE, withUnlistableNotes } from '../views/unlistable-workloads.ts';
 import { describeRecentlyDisplaced } from '../views/displaced-violations.ts';
 
-/** `workloads`: lists every workload, the least protected first. */
+/** Implements `workloads`, which lists every workload with its state, the least protected first. */
 export const workloads: RunCommand = async ({ terminal, connect, now }, _operands, options) => {
   const output = options.text('output');
   const format =
@@ -54,7 +54,8 @@ export const workloads: RunCommand = async ({ terminal, connect, now }, _operand
   const states = STATES.filter((state) => wanted.length === 0 || wanted.includes(state));
   const showsAllMonitored =
     states.includes('monitored') && (policy ?? options.text('selector')) === undefined;
-  // The plain table has no notes. Its warnings stand in for them, unless a workload has a verdict.
+  // This decides which workloads are checked for shell commands that no rule can allow. The default table has no column
+  // for notes, so it prints a warning instead, but not for a workload whose readiness is shown.
   const showsNote = ({ readiness }: ListedWorkload): boolean =>
     format?.kind !== 'table' || format.wide || readiness === undefined;
   const found = namespaces
@@ -111,7 +112,7 @@ export const workloads: RunCommand = async ({ terminal, connect, now }, _operand
   }
 };
 
-/** The notes below the table on a terminal, which explain what the rows cannot show. */
+/** Returns the notes to print below a table that was fitted to the terminal, such as which columns were hidden. */
 function describeFittedTable(rows: readonly ListedWorkload[], hiddenTitles: readonly string[]): string[] {
   const notes: string[] = [];
   const partlyMonitored = rows
@@ -126,7 +127,7 @@ function describeFittedTable(rows: readonly ListedWorkload[], hiddenTitles: read
   return notes;
 }
 
-/** Accepts `without-policy` and `withoutPolicy`, and `not-confirmed` for `unknown`. */
+/** Parses a value of `--state`, ignoring case and hyphens. `not-confirmed` is accepted for the state `unknown`. */
 function parseState(text: string): WorkloadState {
   const word = text.toLowerCase().replaceAll('-', '').replace('notconfirmed', 'unknown');
   const state = STATES.find((each) => each.toLowerCase() === word);

@@ -42,7 +42,7 @@ export function checkAgents(facts: ClusterFacts): readonly Finding[] {
     .map(({ metadata }) => metadata.name)
     .filter((name) => !isLeaving(name, facts) && !isJoining(name, facts));
   const findings: Finding[] = [...refusals, ...reportUnreachableNodes(unreachable)];
-  // `checkImages` reports pending pods without an image.
+  // A pending agent whose image cannot be pulled is skipped here, because `checkImages` reports it.
   const lacksImage = (pod: Pod): boolean =>
     pod.status?.phase === 'Pending' && findPullFailures(pod).length > 0;
   const isExpected = (agent: Pod): boolean =>
@@ -132,7 +132,10 @@ function whyNotReady(agent: Pod, samples: readonly Sample[], advice: string): Ca
   return role === 'owner' ? enforcementFailures(agent, samples, advice)[0] : undefined;
 }
 
-/** Failures between the agent and the kernel or runtime. They appear before the readiness probe fails. */
+/**
+ * Returns the problems between an agent and the kernel or the container runtime that its metrics show. The metrics show
+ * these problems before the readiness probe fails.
+ */
 function enforcementFailures(agent: Pod, samples: readonly Sample[], advice: string): Cause[] {
   const { name, namespace = '' } = agent.metadata;
   const causes: Cause[] = [];
@@ -157,7 +160,10 @@ function enforcementFailures(agent: Pod, samples: readonly Sample[], advice: str
   return causes;
 }
 
-/** An agent cannot register while the runtime's container list exceeds the NRI message size limit. */
+/**
+ * Reports pods whose environment variables are so large that the runtime's list of containers exceeds the size limit of
+ * an NRI message. The agent cannot register with the runtime while such pods exist.
+ */
 function oversizedPods(samples: readonly Sample[], consequence: string): Cause | undefined {
   const count = valueOf(samples, 'oversized_pods') ?? 0;
   if (count === 0) return undefined;
@@ -182,7 +188,9 @@ function runtimeOf(node: Node | undefined): ContainerRuntime | undefined {
   return parseNodeRuntime(node?.status?.nodeInfo?.containerRuntimeVersion ?? '');
 }
 
-/** A further sentence on how to enable NRI, if the runtime on the agent's node disables it by default. */
+/**
+ * Returns a sentence on how to enable NRI if the runtime on the agent's node disables it by default, and otherwise "".
+ */
 function nriAdvice(nodes: ClusterFacts['nodes'], agent: Pod): string {
   const runtime = runtimeOf(itemsOf(nodes).find(({ metadata }) => metadata.name === nodeOf(agent)));
   const setting = runtime && nriSetting(runtime);
@@ -198,7 +206,7 @@ function execIn({ metadata }: Pod): string {
   return `${kubectlPrefix()} exec -n ${metadata.namespace ?? ''} ${metadata.name} -- agent`;
 }
 
-/** Checks the metrics of ready agents. */
+/** Reports the problems that the metrics of ready agents show, such as a detached eBPF program. */
 export function checkAgentMetrics(facts: ClusterFacts): readonly Finding[] {
   const check = 'agent-metrics';
   const scraped = itemsOf(facts.agents)
@@ -225,7 +233,8 @@ export function checkAgentMetrics(facts: ClusterFacts): readonly Finding[] {
     const failures = enforcementFailures(agent, samples.value, nriAdvice(facts.nodes, agent));
     const warnings = enforcementWarnings(agent, samples.value);
     const expiry = certificateProblem(samples.value, facts.nowMs);
-    // The pod's volumes show the source of the certificate, and its Events show why it is missing.
+    // `describe pod` is suggested for certificate problems, because the pod's volumes show where the certificate comes
+    // from, and its Events show why it is missing.
     const repair = `${kubectlPrefix()} describe pod -n ${agent.metadata.namespace ?? ''} ${agent.metadata.name}`;
     const findings = failures.map((cause): Finding => ({ check, severity: 'error', subject, ...cause }));
     if (expiry !== undefined) findings.push({ check: 'certificates', subject, ...expiry, repair });
@@ -275,7 +284,7 @@ function overrideIn(samples: readonly Sample[]): string | undefined {
   return override === '' || override === 'none' ? undefined : override;
 }
 
-/** Whether the metrics of the node's agent show an override, which {@link checkAgentMetrics} reports. */
+/** Returns whether the metrics of the node's agent show that `agent override` has replaced the mode of all policies. */
 export function showsOverride(facts: ClusterFacts, nodeName: string): boolean {
   return itemsOf(facts.agents).some((agent) => {
     if (nodeOf(agent) !== nodeName || !isReady(agent)) return false;
@@ -294,7 +303,10 @@ function certificateProblem(samples: readonly Sample[], nowMs: number): Problem 
   return endSeconds === undefined ? undefined : checkExpiry(endSeconds * 1_000, nowMs);
 }
 
-/** Finds runtimes without the NRI validator, which refuses containers while no agent is connected. */
+/**
+ * Reports container runtimes that are too old for the NRI validator, which refuses containers while no agent is
+ * connected.
+ */
 export function checkRuntimes({ nodes }: ClusterFacts): readonly Finding[] {
   const runtimes = itemsOf(nodes).flatMap((node) => runtimeOf(node) ?? []);
   return Object.entries(VALIDATOR_SINCE).flatMap(([name, since]): readonly Finding[] => {
@@ -306,7 +318,7 @@ export function checkRuntimes({ nodes }: ClusterFacts): readonly Finding[] {
   });
 }
 
-/** One line for each distinct container runtime configuration, from node status and agent metrics. */
+/** Returns one line for each distinct container runtime configuration, taken from node statuses and agent metrics. */
 export function runtimeLines({ nodes, agents, agentMetrics }: ClusterFacts): readonly string[] {
   const agentOn = new Map(itemsOf(agents).map((agent) => [nodeOf(agent), agent]));
   const runtimes = itemsOf(nodes).map((node) => {

@@ -1,5 +1,6 @@
-// The repairs that apply the chart again. Helm upgrades a release to any chart, and deletes the objects that the new chart
-// lacks. So a command is printed only for a release of this chart itself, and only if no other tool controls that release.
+// This file builds the repair commands of `doctor` that apply the Helm chart again. `helm upgrade` accepts any chart
+// for a release, and deletes the objects that the new chart lacks. So the command is suggested only if the release was
+// installed from this chart itself, not from a parent chart, and no other tool controls the release.
 import { ROOT_CHART_ANNOTATION } from '@runtime-enforcer/api/resources/api-names';
 import { type Stored, textsOf } from '../base/kube-types.ts';
 import { PRODUCT_SELECTOR } from '../cluster/components.ts';
@@ -12,15 +13,15 @@ import { helmPrefix, kubectlPrefix } from '../base/programs.ts';
 const RELEASE_NAME = 'meta.helm.sh/release-name';
 const RELEASE_NAMESPACE = 'meta.helm.sh/release-namespace';
 
-/** Values of the chart, as an option of Helm. */
+/** Chart values to set, as a Helm option and its argument. */
 interface ChartValues {
   readonly option: '--set' | '--set-string' | '--set-json' | '-f';
   readonly text: string;
 }
 
 /**
- * Adds the Helm command that repairs a problem. If another tool installed the chart, adds the values to set instead, and a
- * command that only reads.
+ * Returns a problem's message together with the Helm command that repairs it. If another tool installed the chart, the
+ * message names the values to set instead, and the command only shows which tool that is.
  * @param problem one or more whole sentences
  */
 export function withChartRepair(
@@ -42,7 +43,11 @@ export function withChartRepair(
   };
 }
 
-/** CRDs outlast their release, and tenants can forge objects in namespaces. So neither kind counts. */
+/**
+ * Returns the `helm upgrade` command if the chart's webhook configurations and admission policies all name the same
+ * release. Other objects are not consulted, because CRDs outlast their release, and tenants can forge namespaced
+ * objects.
+ */
 function findUpgradeCommand({ webhooks, admissionPolicies }: ClusterFacts): string | undefined {
   const objects = [...itemsOf<Stored>(webhooks), ...itemsOf<Stored>(admissionPolicies)];
   const commands = new Set(objects.map(toUpgradeCommand));

@@ -1,7 +1,7 @@
 import { type CheckedProperty, nodeCheckReport } from '@runtime-enforcer/api/platform/node-check';
 import { parseWith } from '@runtime-enforcer/api/schema/validators';
 
-/** Agents up to 0.3.0 print only text, in a form that no longer changes. */
+/** Matches a result line of `agent check` in releases up to 0.3.0, which print text instead of JSON. */
 const RELEASED_LINE = /^(limited|MISSING|unknown) +(\S+) +(.*)$/gm;
 const RELEASED_VERDICT = /^This node can(not)? run the agent/m;
 const RELEASED_STATES = new Map<string, CheckedProperty['state']>([
@@ -9,7 +9,10 @@ const RELEASED_STATES = new Map<string, CheckedProperty['state']>([
   ['MISSING', 'missing'],
 ]);
 
-/** Reads the log of `agent check`, which also has its standard error. Undefined if the check did not finish. */
+/**
+ * Parses the pod log of `agent check`, in which stderr is mixed with the report. Returns undefined if the log has no
+ * complete report.
+ */
 export function readCheckOutput(log: string): readonly CheckedProperty[] | undefined {
   for (const line of log.split('\n')) {
     const report = parseWith(nodeCheckReport, parseJson(line));

@@ -31,7 +31,9 @@ const INSTALLATION_CHECKS = [
   checkPrometheusSelectors,
 ];
 
-/** Facts that RBAC may hide from the user. */
+/**
+ * The parts of the cluster snapshot that RBAC may hide from the user. `doctor` warns about each that it cannot read.
+ */
 const RESTRICTED_FACTS = [
   'customResources',
   'webhooks',
@@ -61,8 +63,9 @@ function reportNotInstalled(): Finding {
 const RANK: Readonly<Record<Severity, number>> = { error: 0, warning: 1, note: 2 };
 
 /**
- * Returns all findings, most severe first. A fact that cannot be read is a warning.
- * @param namespace the user's, for the advice to a user who may not check the cluster
+ * Runs all checks of `doctor` and returns their findings, the most severe first. Objects that could not be read cause a
+ * warning.
+ * @param namespace the user's namespace, which is suggested to a user who may not check the whole cluster
  */
 export function diagnose(facts: ClusterFacts, namespace = 'default'): readonly Finding[] {
   const blind = checkPermissions(facts, namespace);
@@ -75,7 +78,10 @@ export function diagnose(facts: ClusterFacts, namespace = 'default'): readonly F
   return [...installation, ...checkRollouts(facts, installation), ...others, ...blind].toSorted(bySeverity);
 }
 
-/** All facts that RBAC hides are reported in one finding, because they have one cause. */
+/**
+ * Warns about the kinds of objects that could not be read. All kinds that RBAC hides share one finding, because they
+ * have the same cause.
+ */
 function checkPermissions(facts: ClusterFacts, namespace: string): readonly Finding[] {
   const base = {
     check: 'permissions',
@@ -100,7 +106,7 @@ function checkPermissions(facts: ClusterFacts, namespace: string): readonly Find
   return [{ ...base, subject: 'cluster', message, repair }, ...failed];
 }
 
-/** The custom resources outlast an uninstallation. */
+/** Returns whether Runtime Enforcer is not installed. The CRDs are ignored, because they outlast an uninstallation. */
 function isAbsent({ agents, controllers, webhooks, admissionPolicies }: ClusterFacts): boolean {
   return [agents, controllers, webhooks, admissionPolicies].every(
     (fact) => fact.ok && fact.value.length === 0,

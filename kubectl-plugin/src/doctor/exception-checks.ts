@@ -23,10 +23,13 @@ import { kubectlPrefix, pluginPrefix } from '../base/programs.ts';
 
 type Policy = ClusterWorkloadPolicy | WorkloadPolicy;
 
-/** These have no pod between their runs. */
+/** The kinds of workloads that have no pod most of the time, so an exception for them is never reported as unused. */
 const INTERMITTENT_KINDS: readonly (string | undefined)[] = ['CronJob', 'Job'];
 
-/** A managed policy shows the exceptions of a cluster policy that the user may not read. */
+/**
+ * Reports exceptions that are invalid, unused or about to end, as well as temporary monitor mode and credentials in
+ * policies. If the user may not read cluster policies, their copies in the namespaces are checked instead.
+ */
 export function checkExceptions(facts: ClusterFacts): readonly Finding[] {
   const { clusterPolicies, policies, boundPods, owners, nowMs } = facts;
   const holders: readonly Policy[] = [
@@ -69,7 +72,7 @@ export function checkExceptions(facts: ClusterFacts): readonly Finding[] {
   return findings;
 }
 
-/** A note, because temporary monitor mode is intended and ends by itself. */
+/** Reports that temporary monitor mode is active. This is only a note, because it is intended and ends by itself. */
 function describeOpening(
   policy: Policy,
   opening: ListedException,
@@ -82,7 +85,7 @@ function describeOpening(
   if (namespace !== undefined && (container ?? image) === undefined) {
     const operand = workload ? `${workloadOperand(workload)} -n ${namespace}` : `namespace ${namespace}`;
     repair = `${pluginPrefix()} unprotect ${operand} --for 0`;
-    // `unprotect` refuses a workload that does not exist.
+    // `unprotect` refuses a workload that does not exist, so `policy monitor` is suggested if no container matches.
     const name = isNamespaced(policy) ? policy.metadata.name : `cwp/${policy.metadata.name}`;
     if (workload && findCovered(containers, opening, opening).length === 0)
       repair = monitorCommand(name, namespace, workload, '0');
@@ -96,11 +99,14 @@ function describeOpening(
   };
 }
 
-/** Reports an exception that ends soon or has ended. One that was granted for a short time is expected to end. */
+/**
+ * Warns about an exception that ends soon. An exception that was added for only a short time is expected to end, and
+ * gets no warning.
+ */
 function checkEnd(policy: Policy, exception: ListedException, grants: Grants, nowMs: number): Finding[] {
   const { until, reason, namespace } = exception;
   if (until === undefined || !hasEnded(exception, nowMs + END_NOTICE_MS)) return [];
-  // The exceptions in the spec of a WorkloadPolicy have no namespace.
+  // `listExceptions` added the namespace. It is removed again to match the exception in a WorkloadPolicy's spec.
   const { namespace: _listed, ...unplaced } = exception;
   const since = exception.since ?? grants.timeOf(exception.key);
   if (!isEndAnnounced(isNamespaced(policy) ? unplaced : exception, policy.spec, since)) return [];
@@ -128,7 +134,10 @@ function checkStored(policy: Policy): Finding[] {
   return [{ check: 'invalid-exceptions', severity: 'error', subject: subjectOf(policy), message, repair }];
 }
 
-/** Notes, because enforcement works, and the exit code stays. */
+/**
+ * Reports credentials in the rules of a policy. These are only notes, because enforcement works and the exit code of
+ * `doctor` should not change.
+ */
 function checkCredentials(policy: Policy): Finding[] {
   return Array.from(describeListedCredentials(policy.spec), (message) => ({
     check: 'credentials',

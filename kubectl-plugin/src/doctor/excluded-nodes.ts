@@ -28,18 +28,19 @@ export function separateExcludedNodes(facts: ClusterFacts): ClusterFacts {
 }
 
 function readPlacement(facts: ClusterFacts): AgentPlacement | undefined {
-  // Only the webhooks name the controller's namespace. Without them, the pod of a tenant could pass for a controller.
+  // Only the webhook configurations name the controller's namespace. Without them, a tenant's pod could pass for the
+  // controller, and its arguments could exclude nodes from the checks.
   if (itemsOf(facts.webhooks).length === 0) return undefined;
   const flag = controllerFlag(facts, 'agent-placement');
   try {
     return flag === undefined ? undefined : parseAgentPlacement(flag);
   } catch {
-    // The controller does not start with this value, which another check reports.
+    // The controller cannot start with an invalid value, and another check reports that it is not ready.
     return undefined;
   }
 }
 
-/** One note for each reason. */
+/** Reports the nodes on which no agent is expected, with one note for each reason. */
 export function checkExcludedNodes({ excludedNodes = new Map(), pods }: ClusterFacts): readonly Finding[] {
   return groupsOf([...excludedNodes], ([, reason]) => reason).map((group): Finding => {
     const names = new Set(group.map(([name]) => name));

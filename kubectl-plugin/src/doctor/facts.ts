@@ -14,7 +14,9 @@ import type { JudgedPod } from '../views/pod-protection.ts';
 import type { PodOwners } from '../cluster/pod-owners.ts';
 
 export type CustomResource = Stored<Partial<V1CustomResourceDefinition>>;
-/** A validating configuration has the same fields, except `reinvocationPolicy`. */
+/**
+ * A mutating or validating webhook configuration. The validating kind has the same fields, except `reinvocationPolicy`.
+ */
 export type WebhookConfiguration = Stored<V1MutatingWebhookConfiguration>;
 export type Secret = Stored<V1Secret>;
 
@@ -27,27 +29,27 @@ export interface ClusterFacts {
   readonly admissionBindings: Known<readonly KubeObject[]>;
   readonly agents: Known<readonly Pod[]>;
   readonly controllers: Known<readonly Pod[]>;
-  /** The pods of all components that have not started. */
+  /** The pods of Runtime Enforcer's components that are in the phase Pending. */
   readonly pendingPods: Known<readonly Pod[]>;
-  /** Without the excluded nodes. */
+  /** The nodes that should have an agent. The others are in `excludedNodes`. */
   readonly nodes: Known<readonly Node[]>;
-  /** The nodes that cannot have an agent. */
+  /** The names of the nodes that cannot have an agent, each with the reason. */
   readonly excludedNodes?: ReadonlyMap<string, ExclusionReason>;
   readonly csiNodes: Known<readonly KubeObject[]>;
   /** The Events of DaemonSets that could not create a pod. */
   readonly creationFailures: Known<readonly Event[]>;
   /** The namespaces with the Pod Security level `privileged`. */
   readonly privilegedNamespaces: Known<readonly KubeObject[]>;
-  /** The API server's error, if it failed to call the webhook of a ready controller. */
+  /** The error that the API server returned if it could not call the webhook of a ready controller. */
   readonly webhookFailure: Known<string | undefined>;
-  /** Prometheus text by `namespace/name` of the agent pod. */
+  /** The metrics of each agent in Prometheus text format, keyed by the pod's `namespace/name`. */
   readonly agentMetrics: ReadonlyMap<string, Known<string>>;
   readonly monitoring: Known<Monitoring>;
   readonly secrets: Known<readonly Secret[]>;
   readonly policies: Known<readonly WorkloadPolicy[]>;
-  /** The same objects as the API server returns them, with the owners of their fields. */
+  /** The WorkloadPolicies as the API server returned them, unparsed and with their `managedFields`. */
   readonly policyObjects: Known<readonly KubeObject[]>;
-  /** Parse errors by `namespace/name`. */
+  /** The parse error of each policy that cannot be read, keyed by `namespace/name`. */
   readonly unreadablePolicies: ReadonlyMap<string, string>;
   readonly clusterPolicies: Known<readonly KubeObject[]>;
   readonly proposals: Known<readonly KubeObject[]>;
@@ -55,7 +57,7 @@ export interface ClusterFacts {
   /** The pods with a policy label. */
   readonly podObjects: Known<readonly Pod[]>;
   readonly owners?: PodOwners | undefined;
-  /** The unfinished pods that name a policy, or that one applies to. */
+  /** The unfinished pods that name a policy in their label, or to which a policy applies without a label. */
   readonly boundPods: Known<readonly Pod[]>;
   /** The pods without a policy label, in the namespaces that have a policy with `autoBind`. */
   readonly unlabelledPods: Known<readonly Pod[]>;
@@ -69,11 +71,11 @@ export interface ClusterFacts {
 
 /** The objects of the Prometheus operator. All lists are empty in a cluster without it. */
 export interface Monitoring {
-  /** The chart's monitors and rules. */
+  /** The ServiceMonitors, PodMonitors and PrometheusRules that the chart installed. */
   readonly objects: readonly KubeObject[];
-  /** The namespaces of these objects. */
+  /** The Namespace objects of the namespaces that contain `objects`. */
   readonly namespaces: readonly KubeObject[];
-  /** Each Prometheus, PrometheusAgent and ThanosRuler. */
+  /** All Prometheus, PrometheusAgent and ThanosRuler objects in the cluster. */
   readonly servers: readonly KubeObject[];
 }
 
@@ -82,29 +84,32 @@ export interface KnownWorkload {
   readonly object: Workload;
 }
 
-/** `error`: enforcement is missing or broken. `warning`: it is at risk. `note`: informational. */
+/**
+ * The severity of a finding. `error` means that enforcement is missing or broken, `warning` means that it is at risk,
+ * and `note` is only information.
+ */
 export type Severity = 'error' | 'warning' | 'note';
 
 export interface Finding {
-  /** Stable identifier for scripts. */
+  /** The name of the check, such as `agents`. Scripts rely on it, so it must not change. */
   readonly check: string;
   readonly severity: Severity;
   /** The affected object, such as `Deployment shop/web`. */
   readonly subject: string;
   readonly message: string;
-  /** A command that repairs the problem or, failing that, shows details. */
+  /** A command that repairs the problem or, if there is none, shows more details. */
   readonly repair?: string | undefined;
 }
 
 export type Cause = Pick<Finding, 'message' | 'repair'>;
 export type Problem = Pick<Finding, 'severity' | 'message'>;
 
-/** The items of a list; none if it could not be fetched. */
+/** Returns the items of a fetched list, or an empty list if it could not be fetched. */
 export function itemsOf<T>(fact: Known<readonly T[]>): readonly T[] {
   return fact.ok ? fact.value : [];
 }
 
-/** The value of a flag that the chart passes to the controller. */
+/** Returns the value of a command-line flag of the controller, read from the arguments of its pod. */
 export function controllerFlag({ controllers }: ClusterFacts, name: string): string | undefined {
   const prefix = `--${name}=`;
   const [controller] = itemsOf(controllers);
@@ -124,12 +129,12 @@ export function toSentence(clause: string): string {
   return `${clause.charAt(0).toUpperCase()}${clause.slice(1)}${/[.:]$/.test(clause) ? '' : '.'}`;
 }
 
-/** The message for a check whose objects could not be fetched. */
+/** Returns the message for checks that were skipped because their objects could not be fetched. */
 export function describeUnreadable(objects: string, why: string): string {
   return `The plugin could not read ${objects}, so it skipped their checks: ${why}`;
 }
 
-/** `NAME -n NAMESPACE`, for a command. */
+/** Returns `NAME -n NAMESPACE`, which identifies an object in a suggested command. */
 export function targetOf({
   metadata,
 }: {

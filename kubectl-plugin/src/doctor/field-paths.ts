@@ -1,9 +1,10 @@
-// The paths of gen/field-versions.ts, with `*` for each key of a map and `[]` for each item of a list.
+// This file looks up values by the field paths of gen/field-versions.ts. In those paths, `*` stands for each key of a
+// map, and `[]` for each item of a list.
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { recordOf } from '../base/kube-types.ts';
 
 interface PlacedValue {
-  /** With the keys and positions that the object has. */
+  /** The concrete path of the value, with the object's own keys and indexes in place of `*` and `[]`. */
   readonly path: string;
   readonly value: unknown;
 }
@@ -27,7 +28,7 @@ function valuesBelow(
     .flatMap(([key, inner]) => valuesBelow(inner, rest, [...parents, key]));
 }
 
-/** The arguments with which kubectl names an object. */
+/** Returns the kubectl arguments that identify an object, such as `workloadpolicy web -n shop`. */
 export function kubectlTarget(kind: string, { metadata: { name, namespace } }: KubeObject): string {
   return `${kind.toLowerCase()} ${name}${namespace === undefined ? '' : ` -n ${namespace}`}`;
 }

@@ -68,14 +68,17 @@ const SECRETS: TypedResource<Secret> = { group: '', version: 'v1', plural: 'secr
 const MONITORING_GROUP = 'monitoring.coreos.com';
 const METRICS_PORT = 'metrics';
 const METRICS_TIMEOUT_MS = 5_000;
-/** About 100 times the usual size. */
+/** The size limit for an agent's metrics or a pod's log. It is about 100 times the usual size of the metrics. */
 const MAX_METRICS_BYTES = 4 * 1024 * 1024;
 export const PARALLEL_NODES = 16;
 const PARALLEL_NAMESPACES = 8;
-/** Longer than the API server waits for any webhook. */
+/** The timeout of the request that tests the webhook. It is longer than the API server waits for any webhook. */
 const WEBHOOK_TIMEOUT_MS = 40_000;
 
-/** Fetches all facts and records API errors in them. Throws on connection and authentication errors. */
+/**
+ * Fetches everything that `doctor` examines. If the API server refuses a request, the error is recorded in place of
+ * that value. Connection and authentication errors are thrown.
+ */
 export async function gatherFacts({ client }: Connection): Promise<ClusterFacts> {
   const list = async <T extends KubeObject = Stored>(resource: TypedResource<T>, selector?: string) =>
     await known(listObjects(client, resource, undefined, selector));
@@ -209,7 +212,10 @@ async function listCreationFailures(client: ApiClient): Promise<readonly Event[]
   return (await listAllPages(client, { path: collectionPath(EVENTS), query })).objects as readonly Event[];
 }
 
-/** Creates a proposal in a dry run, which calls the webhook that learning depends on. Returns the error of that call. */
+/**
+ * Tests whether the API server can call the controller's webhook, by creating a proposal in a dry run. Returns the API
+ * server's error if the call failed, and otherwise undefined.
+ */
 async function tryWebhook(client: ApiClient, controllers: readonly Pod[]): Promise<string | undefined> {
   const controller = controllers.find(isReady);
   if (controller === undefined) return undefined;
@@ -221,7 +227,7 @@ async function tryWebhook(client: ApiClient, controllers: readonly Pod[]): Promi
       query: { dryRun: 'All' },
       body: { apiVersion: API_VERSION, kind: WORKLOAD_POLICY_PROPOSAL_KIND, metadata, spec: {} },
       timeoutMs: WEBHOOK_TIMEOUT_MS,
-      // The webhook warns that the made-up workload does not exist.
+      // The webhook would warn that the proposal's made-up workload does not exist, which would confuse the user.
       ignoresWarnings: true,
     });
     return undefined;
@@ -246,14 +252,16 @@ export async function metricsOf(
   return new Map(await mapInParallel(running, PARALLEL_NODES, read));
 }
 
-/** The response is untrusted, so its duration and size are limited. */
+/** Reads a response as text, up to a size limit, because a pod produces it. `signal` limits the duration. */
 export async function readText(client: ApiClient, path: string, signal: AbortSignal): Promise<string> {
   const content = await readStream(await client.stream({ path, signal }), MAX_METRICS_BYTES);
   if (content === undefined) throw new Error(`the response exceeds ${MAX_METRICS_BYTES} bytes`);
   return content.toString();
 }
 
-/** Never throws, so that one failing agent does not hide the others. */
+/**
+ * Fetches the metrics of one agent. A failure is returned and not thrown, so that it does not hide the other agents.
+ */
 async function scrape(client: ApiClient, agent: Pod): Promise<Known<string>> {
   const port = portOf(agent, METRICS_PORT);
   if (port === undefined) return { ok: false, why: `the pod has no port named ${METRICS_PORT}` };
@@ -264,7 +272,7 @@ async function scrape(client: ApiClient, agent: Pod): Promise<Known<string>> {
   const read = async (scheme: string): Promise<string> =>
     await readText(client, `${pods}/${encodeURIComponent(scheme + target)}/proxy/metrics`, signal);
   try {
-    // An agent without certificates serves plain HTTP.
+    // HTTPS is tried first. If that fails, plain HTTP is tried, which an agent without certificates serves.
     const value = await read('https:').catch(async (error: unknown) => {
       if (signal.aborted) throw error;
       return await read('');
@@ -278,7 +286,9 @@ async function scrape(client: ApiClient, agent: Pod): Promise<Known<string>> {
   }
 }
 
-/** `checkCustomResources` reports a missing CRD. */
+/**
+ * Turns the error for a missing CRD into an empty list, and rethrows others. `checkCustomResources` reports the CRD.
+ */
 export function ignoreMissingKind(error: unknown): readonly KubeObject[] {
   if (isMissingKind(error)) return [];
   throw error;

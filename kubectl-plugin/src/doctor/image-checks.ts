@@ -23,7 +23,7 @@ interface PullFailure {
   readonly message: string;
 }
 
-/** The containers of a pod whose image kubelet cannot get. */
+/** Returns the containers of a pod whose image the kubelet cannot pull. */
 export function findPullFailures(pod: Pod): PullFailure[] {
   const { initContainerStatuses = [], containerStatuses = [] } = pod.status ?? {};
   return [...initContainerStatuses, ...containerStatuses].flatMap(({ image, state }) => {
@@ -60,7 +60,10 @@ export function checkImages(facts: ClusterFacts): readonly Finding[] {
   });
 }
 
-/** Whether the image has a default name of the chart. `localhost:5000/…` names a registry. */
+/**
+ * Returns whether an image name starts with `localhost/`, as the chart's defaults do. No registry serves such a name,
+ * unlike `localhost:5000/…`.
+ */
 function isLocal(image: string): boolean {
   return image.startsWith('localhost/');
 }

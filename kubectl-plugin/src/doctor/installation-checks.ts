@@ -29,7 +29,7 @@ const WITHOUT_CONTROLLER =
 export function checkCustomResources(facts: ClusterFacts): readonly Finding[] {
   const { customResources } = facts;
   if (!customResources.ok) return [];
-  // A release without allPods has no cluster policies either.
+  // An earlier release whose CRD lacks `binding.allPods` has no cluster policies either, so their CRD is not required.
   const hasAllPods = customResources.value.some(({ spec }) => {
     const ofSpec = spec?.versions[0]?.schema?.openAPIV3Schema?.properties?.['spec'];
     return ofSpec?.properties?.['binding']?.properties?.['allPods'] !== undefined;
@@ -156,14 +156,19 @@ function checkCertificate(
   return problem ? [{ check: 'certificates', ...about, ...problem }] : [];
 }
 
-/** List items have no `kind`. Only mutating webhooks have a `reinvocationPolicy`. */
+/**
+ * Infers the kind of a webhook configuration, because the items of a list response have no `kind`. Only mutating
+ * webhooks have a `reinvocationPolicy`.
+ */
 function kindOf({ webhooks }: WebhookConfiguration): string {
   const isMutating = webhooks?.[0]?.reinvocationPolicy !== undefined;
   return isMutating ? 'MutatingWebhookConfiguration' : 'ValidatingWebhookConfiguration';
 }
 
 const DAY_MS = 86_400_000;
-/** Renewal happens much earlier, so less remaining time means that it is failing. */
+/**
+ * `doctor` warns about a certificate that expires within this time. Renewal is due much earlier, so it must be failing.
+ */
 const WARNING_MS = 7 * DAY_MS;
 
 export function checkExpiry(endsAtMs: number, nowMs: number): Problem | undefined {

@@ -63,13 +63,16 @@ export function findLostProtection(policy: WorkloadPolicy, facts: ClusterFacts):
   };
 }
 
-/** Returns the workload for which a policy in protect mode was made, if that workload starts its pods without the policy. */
+/**
+ * Returns the workload for which a policy in protect mode was made, if that workload now starts pods without the
+ * policy.
+ */
 function findUnboundWorkload(
   policy: WorkloadPolicy,
   workloads: readonly KnownWorkload[],
 ): KnownWorkload | undefined {
   const { metadata, spec } = policy;
-  // These policies need no label in the pod template.
+  // Only protect mode matters here, and policies that bind pods by themselves need no label in the pod template.
   if (spec.mode !== 'protect' || spec.binding.autoBind || isImplicit(policy)) return undefined;
   if (metadata.deletionTimestamp !== undefined) return undefined;
   const target = spec.binding.workload ?? workloadOfProposal(metadata.name);
@@ -82,7 +85,10 @@ function findUnboundWorkload(
   return candidates.find(startsPods);
 }
 
-/** A Job does not count, because its pod template cannot be changed and it ends by itself. */
+/**
+ * Returns whether a workload is still creating pods. A Job does not count, because its pod template cannot be changed
+ * and it ends by itself.
+ */
 function startsPods({ resource, object }: KnownWorkload): boolean {
   if (resource.kind === 'Job' || object.metadata.deletionTimestamp !== undefined) return false;
   return object.spec?.replicas !== 0 && object.spec?.suspend !== true;

@@ -19,13 +19,13 @@ import { describePullFailure, findPullFailures, PUSH_COMMAND } from './image-che
 import { findPlatformStep } from './platform-steps.ts';
 import { groupsOf } from '../base/groups.ts';
 
-/** A new namespace gets its service account within seconds, and admits no pod until then. */
+/** How long to retry creating a pod in a new namespace, which admits no pod until its service account exists. */
 const ACCOUNT_WAIT_MS = 30_000;
 
 export interface NodeCheck {
   readonly client: ApiClient;
   readonly image: string;
-  /** Where the pods run. Absent: a namespace that exists only during the check. */
+  /** The namespace for the check pods. If it is undefined, a temporary namespace is created and deleted again. */
   readonly namespace: string | undefined;
   readonly signal: AbortSignal;
 }
@@ -61,7 +61,7 @@ export async function checkNodes(nodes: readonly Node[], check: NodeCheck): Prom
   }
 }
 
-/** Reports a finding that several nodes share once. */
+/** Merges equal findings of several nodes into one finding that names all those nodes. */
 export function mergeNodeFindings(results: readonly NodeResult[]): Finding[] {
   const all = results.flatMap(({ node, findings }) => findings.map((finding) => ({ node, finding })));
   return groupsOf(all, ({ finding }) => JSON.stringify(finding)).map((group) => {
@@ -71,7 +71,7 @@ export function mergeNodeFindings(results: readonly NodeResult[]): Finding[] {
   });
 }
 
-/** Converts the output of `agent check`. Output without a report is an error. */
+/** Converts the output of `agent check` to findings. If the output has no report, that is itself an error finding. */
 export function parseCheckOutput(text: string, node: Node): NodeFinding[] {
   const checks = readCheckOutput(text);
   if (checks === undefined)
@@ -82,7 +82,8 @@ export function parseCheckOutput(text: string, node: Node): NodeFinding[] {
 function toFinding({ name, state, sentence }: CheckedProperty, node: Node): NodeFinding {
   if (name === 'bpffs' && node.spec?.providerID?.startsWith('kind://') === true) return MOUNTED_ON_KIND;
   const [check, message] = [`node-${name}`, `${name}: ${sentence}`];
-  // A limited hook lets execs pass unchecked. Other limits, such as a missing validator, are usual.
+  // If the kernel hook is only "limited", execs can pass unchecked, which deserves a warning. Other limitations, such
+  // as a missing NRI validator, are common and get a note.
   if (state !== 'missing') return { check, severity: name === 'hook' ? 'warning' : 'note', message };
   const step = findPlatformStep(node, name);
   const advice = step === undefined ? '' : ` For this platform: ${step}.`;
@@ -160,10 +161,13 @@ function notChecked(why: string): NodeFinding {
   return { check: 'node-check', severity: 'error', message: `The node could not be checked. ${why}` };
 }
 
-/** Includes the pull of the image. */
+/** How long the check pod may take, including the time to pull its image. */
 const CHECK_DEADLINE_SECONDS = 180;
 
-/** A pod that runs `agent check` on a node, with the agent's privileges and read access to the runtime's configuration. */
+/**
+ * Returns a pod that runs `agent check` on a node, with the agent's privileges and read access to the container
+ * runtime's configuration.
+ */
 export function createCheckPod(node: Node, image: string): Model<V1Pod> {
   const mounts = [
     { name: 'nri-socket', mountPath: '/var/run/nri/' },

@@ -11,11 +11,14 @@ import { kubectlPrefix } from '../base/programs.ts';
 
 export const PRIVILEGED_LABEL = 'pod-security.kubernetes.io/enforce=privileged';
 
-/** How the API server reports packets that are dropped or rejected. The last is EKS with an overlay network. */
+/**
+ * Matches the errors with which the API server reports that it cannot reach a webhook over the network. "Address is not
+ * allowed" is the error on EKS with an overlay network.
+ */
 const NETWORK_FAILURE =
   /deadline exceeded|timeout(?!=)|timed out|no route|unreachable|connection refused|address is not allowed/i;
 
-/** How the API server reports a pod that a ResourceQuota or a LimitRange forbids. */
+/** Matches the errors with which the API server refuses a pod because of a ResourceQuota or a LimitRange. */
 const LIMIT_FAILURE = /\bquota\b|usage per (?:Container|Pod)|limit to request ratio/;
 
 /** Reports a webhook that the API server cannot call although a controller is ready. */
@@ -48,7 +51,9 @@ export function checkWebhookCall(facts: ClusterFacts): readonly Finding[] {
   ];
 }
 
-/** Finds agent DaemonSets whose pods admission refuses. Helm reports success for them. */
+/**
+ * Reports agent DaemonSets whose pods the API server refuses to create. Helm reports such an installation as a success.
+ */
 export function checkRefusedAgents(facts: ClusterFacts): readonly Finding[] {
   const hasAgents = itemsOf(facts.agents).length > 0;
   const own = daemonSets(facts, 'app.kubernetes.io/part-of', 'runtime-enforcer');
@@ -59,7 +64,8 @@ export function checkRefusedAgents(facts: ClusterFacts): readonly Finding[] {
       .filter((each) => each.involvedObject.uid === uid)
       .toSorted((one, other) => compareText(one.lastTimestamp ?? '', other.lastTimestamp ?? ''))
       .at(-1);
-    // An Event outlives its cause by an hour.
+    // An Event stays for an hour after its cause is removed, so it is ignored if all nodes have an up-to-date agent
+    // pod.
     const isComplete =
       hasAgents &&
       (numberOf(status?.updatedNumberScheduled) ?? 0) >= (numberOf(status?.desiredNumberScheduled) ?? 0);
@@ -76,7 +82,7 @@ export function checkRefusedAgents(facts: ClusterFacts): readonly Finding[] {
     }
     if (itemsOf(facts.privilegedNamespaces).some(({ metadata }) => metadata.name === namespace)) return [];
     const message = `The API server refuses the agent's pods, because the namespace enforces the Pod Security level ${level}. The agent needs the level privileged. To set that level:`;
-    // The restart ends the DaemonSet controller's backoff.
+    // The restart makes the DaemonSet controller try again at once, instead of waiting for its backoff to end.
     const repair = chainCommands(
       `${kubectlPrefix()} label namespace ${namespace} ${PRIVILEGED_LABEL} --overwrite`,
       `${kubectlPrefix()} rollout restart daemonset ${name} -n ${namespace}`,
@@ -95,7 +101,7 @@ function describeRefusal(reason: string, daemonSet: Workload): Cause {
   };
 }
 
-/** Explains an agent that waits for cert-manager's CSI driver. */
+/** Returns a message and a repair if an agent pod cannot start because its node lacks cert-manager's CSI driver. */
 export function missingDriverCause(facts: ClusterFacts, pod: Pod): Cause | undefined {
   const isOfNode = ({ metadata }: KubeObject): boolean => metadata.name === nodeOf(pod);
   const node = itemsOf(facts.nodes).find(isOfNode);

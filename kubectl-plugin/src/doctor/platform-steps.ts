@@ -3,14 +3,17 @@ import { labelsOf, type Node } from '../base/kube-types.ts';
 interface PlatformStep {
   /** The checks of `agent check` that fail without the step. */
   readonly checks: readonly string[];
-  /** A label that the platform gives its nodes. */
+  /** A label that the platform puts on its nodes, if the operating system alone does not identify the platform. */
   readonly label?: string;
-  /** Matches `OS-IMAGE KERNEL ARCHITECTURE`. */
+  /** A pattern for the node's OS image, kernel version and architecture, joined by spaces. */
   readonly system: RegExp;
   readonly step: string;
 }
 
-/** Where the platform owns the node's configuration, the agent's own remedy, to change the node, does not last. */
+/**
+ * Repairs for failed node checks on known platforms. The agent's general advice is to change the node, but such a
+ * change does not last where the platform manages the node's configuration.
+ */
 const STEPS: readonly PlatformStep[] = [
   {
     checks: ['nri', 'hook'],
@@ -37,7 +40,7 @@ const STEPS: readonly PlatformStep[] = [
   },
 ];
 
-/** The step that repairs a failed check of `agent check` on the node's platform, if the platform is known. */
+/** Returns the platform-specific advice for a failed check of `agent check`, or undefined if there is none. */
 export function findPlatformStep(node: Node, check: string): string | undefined {
   const { osImage = '', kernelVersion = '', architecture = '' } = node.status?.nodeInfo ?? {};
   return STEPS.find(

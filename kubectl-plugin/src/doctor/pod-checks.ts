@@ -16,7 +16,10 @@ import { kubectlPrefix, pluginPrefix } from '../base/programs.ts';
 /** If more workloads than this have the same cause, they are reported in one finding. */
 const MAX_LISTED_WORKLOADS = 5;
 
-/** Finds pods whose policies are not enforced for a cause of their own. Other checks report nodes and policies. */
+/**
+ * Reports pods whose policy is not enforced for a reason specific to the pod, such as a missing policy. Other checks
+ * report problems of whole nodes and of policies.
+ */
 export function checkPods(facts: ClusterFacts): readonly Finding[] {
   const { pods, unreadablePolicies } = facts;
   const unenforced: (JudgedPod & { readonly why: string })[] = [];
@@ -49,7 +52,7 @@ export function checkPods(facts: ClusterFacts): readonly Finding[] {
 
 type PodName = Pick<JudgedPod, 'namespace' | 'podName' | 'workloadKind' | 'workloadName'>;
 
-/** Names a single pod, or the workload of several. */
+/** Returns the subject of a finding: the pod's name if there is one pod, and otherwise the count and their workload. */
 function podsSubject(pod: PodName, count: number): string {
   const { namespace, podName, workloadKind, workloadName } = pod;
   return count === 1
@@ -57,7 +60,10 @@ function podsSubject(pod: PodName, count: number): string {
     : `${count} pods of ${workloadKind} ${namespace}/${workloadName}`;
 }
 
-/** Suggests promoting the proposal of the same name, or else removing the binding. */
+/**
+ * Returns the repair command for a pod whose policy does not exist. It promotes or exports the proposal of the same
+ * name if there is one, and otherwise unbinds the workload or deletes the pod.
+ */
 function repairWithoutPolicy(pod: JudgedPod, { proposals, workloads }: ClusterFacts): string {
   const { namespace, podName, policyName, workloadKind, workloadName } = pod;
   const isProposed = itemsOf(proposals).some(
@@ -74,13 +80,13 @@ function repairWithoutPolicy(pod: JudgedPod, { proposals, workloads }: ClusterFa
   if (isProposed) return `${pluginPrefix()} promote ${policyName} -n ${namespace}`;
   if (owner === undefined || templatePolicy(owner.object, owner.resource) === undefined)
     return `${kubectlPrefix()} delete pod ${podName} -n ${namespace}`;
-  // The template of a Job cannot be changed.
+  // A Job cannot be unbound, because its pod template cannot be changed, so it must be deleted.
   return owner.resource.kind === 'Job'
     ? `${kubectlPrefix()} delete job ${workloadName} -n ${namespace}`
     : `${pluginPrefix()} unbind ${owner.resource.singular}/${workloadName} -n ${namespace}`;
 }
 
-/** Finds pods whose required-plugins annotations are invalid or cover only some containers. */
+/** Reports pods whose NRI required-plugins annotation is invalid, or makes only some containers wait for the agent. */
 export function checkRequiredPlugins({ podObjects, owners }: ClusterFacts): readonly Finding[] {
   const problems = itemsOf(podObjects).flatMap((pod) => {
     const { name: podName, namespace = '' } = pod.metadata;

@@ -1,4 +1,5 @@
-// Separates changes in progress from faults. A rollout or a new node is reported only when it takes too long.
+// This file distinguishes changes that are still in progress from faults, so that `doctor` reports a rollout or a new
+// node only when it takes too long.
 import { isReady, nodeOf } from '../cluster/components.ts';
 import { isFinished, type Node, type Pod } from '../base/kube-types.ts';
 import { type ClusterFacts, controllerFlag, itemsOf } from './facts.ts';
@@ -7,14 +8,17 @@ import { type ClusterFacts, controllerFlag, itemsOf } from './facts.ts';
 export const CHANGE_GRACE_MS = 2 * 60_000;
 /** The time that a node may take to join, pull the image and start its agent. */
 const START_GRACE_MS = 5 * 60_000;
-/** The kubelet stamps the start of a pod and its first conditions within this time. */
+/**
+ * The kubelet sets a pod's start time and its first conditions within this time of each other. If the Ready condition
+ * changed later than that, the pod has been ready before.
+ */
 const SAME_MOMENT_MS = 2_000;
 
 const LEAVING_TAINT = /^(?:ToBeDeletedByClusterAutoscaler|karpenter\.sh\/disrupt(?:ed|ion))$/;
-/** Taints that Kubernetes, cloud providers, autoscalers and network plugins remove from a new node. */
+/** Matches the taints that Kubernetes, cloud providers, autoscalers and network plugins remove from a new node. */
 const STARTUP_TAINT = /^(?:node\.(?:cloudprovider\.)?kubernetes\.io|karpenter\.sh)\/|agent-not-ready$/;
 
-/** False for a time that is missing. */
+/** Returns whether a timestamp is less than `graceMs` old. A missing or invalid timestamp is not recent. */
 export function isRecent(time: unknown, graceMs: number, { nowMs }: Pick<ClusterFacts, 'nowMs'>): boolean {
   return nowMs - Date.parse(String(time)) < graceMs;
 }
@@ -27,7 +31,9 @@ export function isLeaving(name: string, { nodes }: ClusterFacts): boolean {
   return node.metadata.deletionTimestamp !== undefined || taints.some(({ key }) => LEAVING_TAINT.test(key));
 }
 
-/** Whether a node is new, and no lasting taint can keep pods from it. */
+/**
+ * Returns whether a node was created recently and has only startup taints, so that its agent is still expected to come.
+ */
 export function isJoining(name: string, facts: ClusterFacts): boolean {
   const node = findNode(name, facts.nodes);
   const own = controllerFlag(facts, 'startup-taint');
@@ -42,7 +48,7 @@ export function isNew({ metadata }: Node, facts: ClusterFacts): boolean {
   return isRecent(metadata.creationTimestamp, START_GRACE_MS, facts);
 }
 
-/** Whether an agent is being replaced, or is new and has neither been ready nor crashed. */
+/** Returns whether an agent pod was just deleted, or is new and has neither been ready nor crashed yet. */
 export function isInRollout(agent: Pod, facts: ClusterFacts): boolean {
   const { metadata, status } = agent;
   if (isRecent(metadata.deletionTimestamp, START_GRACE_MS, facts)) return true;
@@ -63,12 +69,15 @@ export function isInRollout(agent: Pod, facts: ClusterFacts): boolean {
   );
 }
 
-/** Whether some agent works, or has until now. Otherwise the installation itself is at fault. */
+/**
+ * Returns whether any agent is ready or is being replaced. If none is, an unready agent indicates a broken installation
+ * rather than a rollout.
+ */
 export function hasWorkingAgent({ agents }: ClusterFacts): boolean {
   return itemsOf(agents).some((agent) => isReady(agent) || agent.metadata.deletionTimestamp !== undefined);
 }
 
-/** The nodes with a ready agent; undefined if agents cannot be listed. */
+/** Returns the names of the nodes with a ready agent, or undefined if the agents could not be listed. */
 export function servedNodes({ agents }: ClusterFacts): ReadonlySet<string> | undefined {
   return agents.ok ? new Set(agents.value.filter(isReady).map(nodeOf)) : undefined;
 }

@@ -1,4 +1,5 @@
-// The Prometheus operator ignores a monitor or a rule that no server selects, and reports that nowhere.
+// This file checks that a Prometheus server selects the chart's monitors and rules. The Prometheus operator silently
+// ignores those that no server selects, and the alerts then never fire.
 import type { Requirement } from '@runtime-enforcer/api/policy/label-requirement';
 import { isJsonObject, type KubeObject, objectKey } from '@runtime-enforcer/kube/kube-object';
 import { LabelSelectorError, matchesLabels, toLabelSelector } from '@runtime-enforcer/kube/label-selector';
@@ -8,9 +9,11 @@ import { kubectlPrefix } from '../base/programs.ts';
 
 interface SelectedKind {
   readonly kind: string;
-  /** A server has the fields `PREFIXSelector` and `PREFIXNamespaceSelector`. */
+  /**
+   * The prefix of the server's selector fields for this kind. `rule` means `ruleSelector` and `ruleNamespaceSelector`.
+   */
   readonly prefix: string;
-  /** The key below the chart's value `monitoring`. */
+  /** The key of this kind below the chart value `monitoring`, such as `serviceMonitor`. */
   readonly value: string;
   readonly serverKinds: readonly string[];
 }
@@ -26,7 +29,7 @@ const SELECTED_KINDS: readonly SelectedKind[] = [
     serverKinds: ['Prometheus', 'ThanosRuler'],
   },
 ];
-/** Values cannot change these labels. */
+/** Matches the labels that the chart sets itself, and that chart values cannot change. */
 const CHART_LABEL = /^(helm\.sh\/chart|app\.kubernetes\.io\/(name|instance|version|managed-by|part-of))$/;
 
 /** Red Hat reserves this label for the namespaces of the platform. */
@@ -34,10 +37,10 @@ const OPENSHIFT_PLATFORM_LABEL = 'openshift.io/cluster-monitoring';
 const OPENSHIFT_STEP =
   "The server monitors only OpenShift's own namespaces. Set enableUserWorkload: true in the key config.yaml of the ConfigMap openshift-monitoring/cluster-monitoring-config";
 
-/** Why a server does not select an object. */
+/** A reason why a Prometheus server does not select one of the chart's monitors or rules. */
 interface Obstacle {
   readonly text: string;
-  /** The chart values that remove it, for `--set-string`. Empty if the server or the namespace must change. */
+  /** The `--set-string` values that make the server select the object. Empty if the server or namespace must change. */
   readonly values: readonly string[];
 }
 
@@ -86,7 +89,10 @@ function findUnselected({ objects, namespaces, servers }: Monitoring) {
   return unselected;
 }
 
-/** Without a selector, a server selects nothing. Without a namespace selector, it reads only its own namespace. */
+/**
+ * Returns the reasons why a Prometheus server does not select an object. A server without a selector selects nothing,
+ * and a server without a namespace selector reads only its own namespace.
+ */
 function findObstacles(
   server: KubeObject,
   { prefix, value }: SelectedKind,
@@ -125,7 +131,9 @@ function findObstacles(
   return obstacles;
 }
 
-/** @throws LabelSelectorError */
+/**
+ * Returns the requirements of a selector that an object's labels fail. Throws a LabelSelectorError if it is invalid.
+ */
 function findUnmet(selector: unknown, { metadata }: KubeObject): Requirement[] {
   return toLabelSelector(selector).filter((requirement) => !matchesLabels([requirement], metadata.labels));
 }
@@ -142,7 +150,10 @@ function describeUnmet(unmet: readonly Requirement[]): string {
   return texts.join(', and ');
 }
 
-/** Empty unless added labels meet all requirements. */
+/**
+ * Returns the chart values that add the labels which a selector requires. Returns none if adding labels cannot meet all
+ * requirements.
+ */
 function toChartValues(value: string, unmet: readonly Requirement[]): string[] {
   const values: string[] = [];
   for (const requirement of unmet) {

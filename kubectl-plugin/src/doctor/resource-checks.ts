@@ -63,7 +63,10 @@ function checkReadable({ unreadablePolicies }: ClusterFacts): readonly Finding[]
   });
 }
 
-/** Finds policy labels on a workload or Job template. Only the pod template's label has an effect. */
+/**
+ * Reports a policy label that is on a workload or on a CronJob's Job template, instead of on the pod template, which is
+ * the only position where it has an effect.
+ */
 function checkWorkloadLabels({ workloads }: ClusterFacts): readonly Finding[] {
   return itemsOf(workloads).flatMap(({ resource, object }): readonly Finding[] => {
     const [label] = [object, object.spec?.jobTemplate ?? {}].flatMap(
@@ -86,7 +89,7 @@ function checkWorkloadLabels({ workloads }: ClusterFacts): readonly Finding[] {
   });
 }
 
-/** Finds the policies from which git cannot remove a field. */
+/** Reports policies with fields that a commit to git cannot remove, because another field manager owns them. */
 function checkSecondOwners({ policyObjects, clusterPolicies }: ClusterFacts): readonly Finding[] {
   return [...itemsOf(policyObjects), ...itemsOf(clusterPolicies)].flatMap((policy): readonly Finding[] => {
     const held = findHeldFields(policy);
@@ -99,7 +102,7 @@ function checkSecondOwners({ policyObjects, clusterPolicies }: ClusterFacts): re
   });
 }
 
-/** Finds superseded and unused policies. */
+/** Reports unused policies, policies that another policy supersedes, and policies whose workload has lost its label. */
 function checkPolicies(facts: ClusterFacts): readonly Finding[] {
   const { policies, pods, workloads } = facts;
   const used = pods.ok && workloads.ok ? namedPolicies(pods.value, workloads.value) : undefined;
@@ -127,14 +130,17 @@ function checkPolicies(facts: ClusterFacts): readonly Finding[] {
   });
 }
 
-/** Binds the policy's workload if that exists and names no other policy. Only a policy without a workload is deleted. */
+/**
+ * Returns the advice for a policy that no pod uses. If the policy's workload exists and names no other policy, the
+ * advice is to bind it. Deleting the policy is suggested only if the workload does not exist.
+ */
 function adviseOnUnused(
   { metadata: { namespace, name }, spec }: WorkloadPolicy,
   workloads: readonly KnownWorkload[],
 ): Cause {
   const message = 'No pod or workload uses the policy.';
   const target = spec.binding.workload ?? workloadOfProposal(name);
-  // Custom workloads and ReplicaSets are not among the facts.
+  // `doctor` does not fetch custom workloads and ReplicaSets, so it does not know whether this workload exists.
   if (target !== undefined && (target.kind.includes('.') || target.kind === 'ReplicaSet'))
     return { message: `${message} The policy was written for ${target.kind} ${target.name}.` };
   const found = workloads.find(
@@ -165,7 +171,10 @@ function adviseOnBinding(problem: string, { resource, object }: KnownWorkload, p
   return { message, repair: `${pluginPrefix()} ${command.join(' ')}` };
 }
 
-/** Includes templates, because a CronJob or a workload scaled to zero may have no pods. */
+/**
+ * Returns `namespace/name` of each policy that a pod or a pod template names. Templates count, because a CronJob or a
+ * workload that is scaled to zero may have no pods.
+ */
 function namedPolicies(pods: readonly JudgedPod[], workloads: readonly KnownWorkload[]): ReadonlySet<string> {
   return new Set([
     ...pods.map(({ namespace, policyName }) => `${namespace}/${policyName}`),
@@ -176,7 +185,7 @@ function namedPolicies(pods: readonly JudgedPod[], workloads: readonly KnownWork
   ]);
 }
 
-/** Proposals that the controller cannot promote. */
+/** Reports the proposals that the controller failed to promote. */
 function checkProposals({ proposals }: ClusterFacts): readonly Finding[] {
   return itemsOf(proposals).flatMap((proposal): readonly Finding[] => {
     const failed = activeCondition(proposal, PROMOTION_FAILED_CONDITION);
@@ -188,7 +197,7 @@ function checkProposals({ proposals }: ClusterFacts): readonly Finding[] {
   });
 }
 
-/** Containers of which learning missed something. These are notes, because nothing is enforced yet. */
+/** Reports containers whose learning may be incomplete. These are only notes, because a proposal enforces nothing. */
 function checkLearning({ proposals, workloads }: ClusterFacts): readonly Finding[] {
   const podSpecs = new Map(
     itemsOf(workloads).map(({ resource, object }) => [

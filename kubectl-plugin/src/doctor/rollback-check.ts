@@ -31,18 +31,20 @@ import { findRefusedEntries, pruneCommand } from './rollback-entries.ts';
 import { findDeniedFiles } from './rollback-files.ts';
 import { kubectlPrefix } from '../base/programs.ts';
 
-/** A field or value that the first release does not have. The path `spec` stands for a whole kind. */
+/**
+ * A field, or a value of a field, that was added after the first release. If `path` is `spec`, the whole kind is new.
+ */
 export interface NewField {
   readonly kind: string;
   readonly plural: string;
-  /** With `*` for each key of a map and `[]` for each item of a list. */
+  /** The path of the field, with `*` for each key of a map and `[]` for each item of a list. */
   readonly path: string;
   readonly value?: string;
   readonly default?: unknown;
   readonly since: string;
 }
 
-/** The fields that a release does not have. Throws a UsageError for an unknown version. */
+/** Returns the fields that were added after a release. Throws a UsageError for an unknown version. */
 export function fieldsAfter(version: string): readonly NewField[] {
   const { versions, fields } = FIELD_VERSIONS;
   const index = versions.indexOf(version.replace(/^v/, ''));
@@ -52,8 +54,9 @@ export function fieldsAfter(version: string): readonly NewField[] {
 }
 
 /**
- * Finds the objects of all namespaces that use one of the fields or an entry that the version refuses, the statuses of
- * which it loses a part, and the files that it denies again.
+ * Implements `doctor --rollback-to VERSION`. It reports the objects in all namespaces that use a field or a shell
+ * command which that version does not accept, the violations that its controller would discard, and the files that it
+ * would deny although they are allowed now.
  */
 export async function checkRollback(
   client: ApiClient,
@@ -65,7 +68,7 @@ export async function checkRollback(
     return objects.map((object) => ({ ...object, kind: resource.kind }));
   });
   const objects = (await Promise.all(lists)).flat();
-  // A managed policy follows its cluster policy.
+  // The copies of cluster policies are skipped, because repairing the cluster policy repairs its copies too.
   const own = objects.filter((object) => !labelsOf(object).has(CLUSTER_POLICY_LABEL));
   const otherFields = fields.filter((field) => !isOfException(field));
   const findings = [findChangingExceptions(own, version, fields)];
@@ -84,7 +87,7 @@ export async function checkRollback(
   return findings.filter((finding) => finding !== undefined);
 }
 
-/** What this version cannot read, no earlier one can. */
+/** Reports a policy that this release cannot parse, because an earlier release cannot parse it either. */
 export function findUnreadable(object: KubeObject): Finding | undefined {
   const { kind = '' } = object;
   if (kind === PROPOSALS.kind) return undefined;
@@ -102,7 +105,9 @@ export function findUnreadable(object: KubeObject): Finding | undefined {
 
 const TEMPORARY_SINCE = '0.4.0';
 
-/** Such a release ignores the annotation, so its exceptions end with the rollback. */
+/**
+ * Returns whether a release predates temporary exceptions. It ignores their annotation, so they end with the rollback.
+ */
 export function lacksTemporaryExceptions(version: string): boolean {
   const { versions } = FIELD_VERSIONS;
   return versions.indexOf(version.replace(/^v/, '')) < versions.indexOf(TEMPORARY_SINCE);
@@ -112,7 +117,11 @@ export function lacksInitFiles(version: string): boolean {
   return fieldsAfter(version).some(({ path }) => path.endsWith('.initFiles'));
 }
 
-/** No CRD drops an unknown field from the annotation, so the release rejects the whole list. */
+/**
+ * Reports temporary exceptions with `initFiles` if the older release does not know that field. They are stored in an
+ * annotation, from which no CRD prunes unknown fields, so that release would reject all temporary exceptions of the
+ * policy.
+ */
 function findTemporaryInitFiles(policy: KubeObject, version: string): Finding | undefined {
   if (lacksTemporaryExceptions(version) || !lacksInitFiles(version)) return undefined;
   const { exceptions } = readStoredExceptions(policy.metadata);
@@ -126,7 +135,7 @@ function findTemporaryInitFiles(policy: KubeObject, version: string): Finding | 
   };
 }
 
-/** The positions in `spec.exceptions` of the entries that use one of the fields. */
+/** Returns the indexes of the exceptions in `spec.exceptions` that use one of the given fields. */
 export function findNewExceptions(policy: KubeObject, fields: readonly NewField[]): ReadonlySet<number> {
   const ofKind = fields.filter((field) => field.kind === policy.kind && isOfException(field));
   const entries = listOf(uncheckedPolicy(policy).spec?.exceptions);
@@ -135,7 +144,10 @@ export function findNewExceptions(policy: KubeObject, fields: readonly NewField[
   return new Set(entries.flatMap((entry, index) => (isNew(entry) ? [index] : [])));
 }
 
-/** One finding for all policies, because one command repairs them. */
+/**
+ * Reports the exceptions that a rollback would change or end. All policies share one finding, because one command
+ * repairs them all.
+ */
 function findChangingExceptions(
   policies: readonly KubeObject[],
   version: string,
@@ -167,7 +179,10 @@ function findChangingExceptions(
   };
 }
 
-/** What the controller of each release reads: its last reason, and whether callers separate its records. */
+/**
+ * What the controller of each early release understands of a status: the last entry of `VIOLATION_REASONS` that it
+ * knows, and whether it keeps separate records for violations that differ in their caller.
+ */
 const OLDER_CONTROLLERS: ReadonlyMap<string, { lastReason: ViolationReason; hasCallers: boolean }> = new Map([
   ['0.1.0', { lastReason: 'NoPolicy', hasCallers: false }],
   ['0.1.0+2', { lastReason: 'Changed', hasCallers: false }],
@@ -175,8 +190,8 @@ const OLDER_CONTROLLERS: ReadonlyMap<string, { lastReason: ViolationReason; hasC
 ]);
 
 /**
- * What a rollback loses of a status. An older controller discards a status that has an unknown value, and keeps only
- * one of the records that it cannot distinguish.
+ * Reports the violations that a rollback would delete from a policy's status. An older controller discards a whole
+ * status that has a value unknown to it, and keeps only one of several records that it cannot distinguish.
  */
 export function findStatusLoss(policy: KubeObject, version: string): Finding | undefined {
   const controller = OLDER_CONTROLLERS.get(version.replace(/^v/, ''));
@@ -218,11 +233,12 @@ export function findStatusLoss(policy: KubeObject, version: string): Finding | u
   };
 }
 
-/** @param fields of the object's kind */
+/** Reports an object that uses any of `fields`, which must all belong to the object's kind. */
 export function findNewFields(object: KubeObject, fields: readonly NewField[]): Finding | undefined {
   const used = fields.flatMap((field) =>
     valuesAt(object, field.path)
-      // The API server sets a default in every object, and it means the previous behaviour.
+      // A field with its default value does not count. The API server writes the default into every object, and the
+      // default means the behaviour of the older release.
       .filter(({ value }) =>
         field.value === undefined ? value !== field.default : [value].flat().includes(field.value),
       )

@@ -1,5 +1,5 @@
-// The entries of `allowedShellCommands` that release 0.4.0 refuses. It has the field, so its CRDs keep them. But its
-// agent and its controller then reject the whole object.
+// This file finds the entries of `allowedShellCommands` that release 0.4.0 refuses. That release has the field, so its
+// CRDs keep such entries after a rollback, but its agent and controller then reject the whole object.
 import {
   distinctNamespaces,
   toManagedPolicy,
@@ -18,7 +18,7 @@ import { FIELD_VERSIONS } from './gen/field-versions.ts';
 import { isOfException, kubectlTarget, valuesAt } from './field-paths.ts';
 import { kubectlPrefix, pluginPrefix } from '../base/programs.ts';
 
-/** Earlier releases lack the field. */
+/** The first release that has the field `allowedShellCommands`. */
 const RELEASE = '0.4.0';
 const ENTRY_FIELDS = FIELD_VERSIONS.fields.filter(({ path }) => path.endsWith('.allowedShellCommands'));
 
@@ -33,7 +33,10 @@ export function isRefusedEntry(entry: string, version: string): boolean {
   return distance < 0 || (distance === 0 && findNewerSyntax(entry) !== undefined);
 }
 
-/** One finding for each such entry of an object, and one if the other entries exceed the limits of the release. */
+/**
+ * Reports each shell command in an object that release 0.4.0 refuses, and reports if the shell commands together exceed
+ * that release's limits. Returns nothing for a rollback to another version.
+ */
 export function findRefusedEntries(object: KubeObject, version: string): Finding[] {
   if (version.replace(/^v/, '') !== RELEASE) return [];
   const edit = `${kubectlPrefix()} edit ${kubectlTarget(object.kind ?? '', object)}`;
@@ -76,7 +79,10 @@ export function findRefusedEntries(object: KubeObject, version: string): Finding
   return findings;
 }
 
-/** What agents load for an object. Nothing for a proposal, and for an object that this version rejects too. */
+/**
+ * Returns the WorkloadPolicies that agents load for an object, which for a cluster policy are its copies. Returns none
+ * for a proposal, or for an object that this release cannot parse either.
+ */
 function loadedPolicies(object: KubeObject): WorkloadPolicy[] {
   const withoutStatus = { ...object, status: undefined };
   if (object.kind === WORKLOAD_POLICY_KIND) {
@@ -86,7 +92,7 @@ function loadedPolicies(object: KubeObject): WorkloadPolicy[] {
   if (object.kind !== CLUSTER_POLICIES.kind) return [];
   const parsed = parseClusterWorkloadPolicy(withoutStatus);
   if (!parsed.ok) return [];
-  // A trial only adds entries.
+  // A trial only adds entries, so the policy with its trial adopted is the largest that must fit the limits.
   const largest = withTrialAdopted(parsed.value);
   return Array.from(distinctNamespaces(largest), (namespace) => toManagedPolicy(largest, namespace));
 }

@@ -1,5 +1,6 @@
-// The files that this version lets pass, and 0.5.0 denies again: those that init containers left, and shared mappings
-// of memory files. The second has no field, so no object shows it.
+// This file warns about two kinds of files that this release allows, and that 0.5.0 denies after a rollback: files that
+// init containers left on a volume, and memory files that a program maps as shared. No policy field stands for the
+// second kind, so the check for new fields cannot find it.
 import { readLearnedCalls } from '@runtime-enforcer/api/learning/learned-calls';
 import { proposalWorkload } from '@runtime-enforcer/api/learning/promotion';
 import { managerOf } from '@runtime-enforcer/api/policy/applied-policies';
@@ -31,16 +32,19 @@ import { valuesAt } from './field-paths.ts';
 import { FIELD_VERSIONS } from './gen/field-versions.ts';
 import { pluginPrefix } from '../base/programs.ts';
 
-/** Earlier releases deny the same, but only the rollback to this one is prepared. */
+/** The only release that these checks cover. Earlier releases deny the same files, but get no such warnings. */
 const RELEASE = '0.5.0';
 
-/** Where each kind has an `executables`. */
+/**
+ * The paths at which each kind has an `executables` section. They are derived from the paths of its field `initFiles`.
+ */
 const RULE_PLACES = FIELD_VERSIONS.fields
   .filter(({ path }) => path.endsWith('.initFiles'))
   .map(({ kind, path }) => ({ kind, path: path.replace(/\.initFiles$/, '') }));
 
 /**
- * A note for each kind of file, with the policies that allow it, and a warning for each protected workload that uses one.
+ * Reports the files that 0.5.0 would deny after a rollback. It returns a warning for each protected workload that uses
+ * such files, and for each of the two kinds of file a note that lists the policies which allow it.
  * @param objects all policies, cluster policies and proposals
  */
 export async function findDeniedFiles(
@@ -103,7 +107,10 @@ function settingsOf(policy: KubeObject): Settings[] {
   return places.flatMap(({ path }) => valuesAt(policy, path).map(({ value }) => recordOf(value)));
 }
 
-/** A pod's spec does not show whether the files are code, so this also names workloads that only read them. */
+/**
+ * Warns about a workload whose init containers fill a volume. The pod spec does not show whether the files are
+ * programs, so a workload that only reads them as data gets the warning too.
+ */
 function findInitFiles(checked: CheckedContainer): Finding | undefined {
   const { volumes } = readInitLayout(checked.pod.spec ?? {});
   if (volumes.length === 0) return undefined;
@@ -134,7 +141,9 @@ function findSharedMappings(checked: CheckedContainer, mapping: ReadonlySet<stri
   };
 }
 
-/** As `NAMESPACE/KIND/NAME/CONTAINER`. */
+/**
+ * Returns the containers in which learning saw a shared mapping of a memory file, as `NAMESPACE/KIND/NAME/CONTAINER`.
+ */
 function findMappingContainers(objects: readonly KubeObject[]): ReadonlySet<string> {
   const keys = new Set<string>();
   for (const object of objects.filter(({ kind }) => kind === PROPOSALS.kind)) {
@@ -157,18 +166,21 @@ function titleOf({ pod, workload = { kind: 'Pod', name: pod.metadata.name } }: C
   return `${workload.kind} ${pod.metadata.namespace ?? ''}/${workload.name}`;
 }
 
-/** Switches the workload of a container to monitor mode. */
+/** Returns the `policy monitor` command that keeps a container's workload, or else its image, in monitor mode. */
 export function exemptionCommand(checked: CheckedContainer): string | undefined {
   const scope = scopeOfContainer(checked);
   return scope && policyCommand('monitor', checked, [], scope);
 }
 
-/** The narrowest scope that covers the next pod of a container, if it has one. */
+/** Returns the narrowest workload or image for which an exception also covers the container's future pods, if any. */
 export function scopeOfContainer({ workload, image = '' }: CheckedContainer): NarrowScope | undefined {
   return narrowestScope({ workloadKind: workload?.kind ?? '', workloadName: workload?.name ?? '', image });
 }
 
-/** A command for the policy that checks a container, or for its cluster policy. */
+/**
+ * Returns a `policy VERB` command line for the policy that checks a container, limited to `scope`. If that policy is a
+ * copy of a cluster policy, the command names the cluster policy.
+ */
 export function policyCommand(
   verb: string,
   { policy }: CheckedContainer,

@@ -25,19 +25,22 @@ interface PolicyIssue extends NodeIssue {
   readonly policy: WorkloadPolicy;
 }
 
-/** Whether a policy has the phase `Failed` only because of whole nodes, each of which gets at most one finding. */
+/**
+ * Returns whether all of a policy's issues are problems of whole nodes, such as a detached eBPF program. Those are
+ * reported once for each node, and not again for each policy.
+ */
 function isFailedByNodes(policy: WorkloadPolicy): boolean {
   const issues = issuesOf(policy);
   return issues.length > 0 && !issues.some(isOfPolicy);
 }
 
 /**
- * Finds policies that nodes cannot load or do not confirm, with one finding for each cause.
- * @param explained findings about agents; their nodes get no second one
+ * Reports policies that nodes cannot load or do not confirm, with one finding for each cause.
+ * @param explained the findings about the installation. A node that has an error there is not reported again.
  */
 export function checkRollouts(facts: ClusterFacts, explained: readonly Finding[]): readonly Finding[] {
   const policies = itemsOf(facts.policies);
-  // `checkClusterPolicies` reports the failures of managed policies together.
+  // Failed copies of a cluster policy are skipped, because `checkClusterPolicies` reports them in one finding.
   const managers = new Set<string | undefined>(
     itemsOf(facts.clusterPolicies).map(({ metadata }) => metadata.name),
   );
@@ -122,7 +125,7 @@ function issuesOf(policy: WorkloadPolicy): readonly PolicyIssue[] {
     .map((issue) => ({ ...issue, policy }));
 }
 
-/** Whether the node failed for this policy alone, and not for all. */
+/** Returns whether a node failed to load this particular policy, rather than failing to enforce all policies. */
 function isOfPolicy(issue: NodeIssue): boolean {
   return issue.code === 'Failed' && reasonOf(issue) !== 'Detached' && overrideOf(issue) === undefined;
 }

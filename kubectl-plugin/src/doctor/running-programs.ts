@@ -15,7 +15,10 @@ interface RunningProgram {
   readonly record: ViolationRecord;
 }
 
-/** For each namespace, returns one warning for the programs that are not from the image, and one note for the others. */
+/**
+ * Reports programs that an agent found running although protect mode denies them. Each namespace gets at most one
+ * warning for the programs that are not from the image, and one note for the others.
+ */
 export function checkRunningPrograms(facts: ClusterFacts): readonly Finding[] {
   const isSuspicious = ({ record }: RunningProgram): boolean =>
     hasEscapedProtection({ record, mode: 'protect' });
@@ -46,14 +49,17 @@ export function checkRunningPrograms(facts: ClusterFacts): readonly Finding[] {
   });
 }
 
-/** Leaves out the violations that are acknowledged, and those whose pod has ended. */
+/**
+ * Returns the unacknowledged violations in protect mode for programs that an agent found already running, unless their
+ * pod has ended.
+ */
 function listRunningPrograms({ policies, boundPods }: ClusterFacts): RunningProgram[] {
   const pods = new Map(itemsOf(boundPods).map((pod) => [objectKey(pod), pod]));
   function mayStillRun({ namespace, record }: RunningProgram): boolean {
     if (!boundPods.ok) return true;
     const pod = pods.get(`${namespace}/${record.podName}`);
     if (pod === undefined) return false;
-    // The next pod of a StatefulSet has the same name.
+    // A StatefulSet reuses pod names. A pod that was created after the violation is not the pod that had it.
     const createdMs = Date.parse(pod.metadata.creationTimestamp ?? '') || 0;
     return createdMs <= Date.parse(record.lastObservedTimestamp);
   }

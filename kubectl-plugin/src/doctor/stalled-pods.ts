@@ -4,12 +4,14 @@ import { kubectlPrefix } from '../base/programs.ts';
 import { nodeOf } from '../cluster/components.ts';
 import { type ClusterFacts, itemsOf, targetOf } from './facts.ts';
 
-/** Whether the kubelet has stopped reporting, because the node is switched off or cut off. */
+/** Returns whether a node's kubelet has stopped reporting, for example because the node is off or cut off. */
 export function isUnreachable({ status }: Node): boolean {
   return status?.conditions?.some((each) => each.type === 'Ready' && each.status === 'Unknown') === true;
 }
 
-/** Returns the reason with its message, such as `Evicted: Pod was rejected: …`, or else the phase. */
+/**
+ * Describes why a pod is not running, as in `Evicted: Pod was rejected: …`. Returns the phase if no reason is known.
+ */
 export function describePodState({ status }: Pod): string {
   const { initContainerStatuses = [], containerStatuses = [], conditions = [] } = status ?? {};
   const ofContainers = [...initContainerStatuses, ...containerStatuses].map(
@@ -30,7 +32,10 @@ export function toInspectCommand(pod: Pod, { nodes }: Pick<ClusterFacts, 'nodes'
   return isReadable ? logsOf(pod) : `${kubectlPrefix()} describe pod ${targetOf(pod)}`;
 }
 
-/** The kubelet removes the containers of an evicted pod, and never creates those of a rejected one. */
+/**
+ * Returns whether `kubectl logs` can show anything for a pod. A finished pod counts as having no log, because the
+ * kubelet removes the containers of an evicted pod, and never creates those of a rejected pod.
+ */
 function hasLogs(pod: Pod): boolean {
   if (isFinished(pod)) return false;
   if (pod.status?.phase !== 'Pending') return true;
@@ -40,7 +45,7 @@ function hasLogs(pod: Pod): boolean {
   );
 }
 
-/** Only for a pod that is known to run. Otherwise use {@link toInspectCommand}. */
+/** Returns the `kubectl logs` command for a running pod. If the pod may not run, use {@link toInspectCommand}. */
 export function logsOf({ metadata }: Pod): string {
   return `${kubectlPrefix()} logs -n ${metadata.namespace ?? ''} ${metadata.name} --all-containers --tail=50`;
 }

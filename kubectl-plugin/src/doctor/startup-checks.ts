@@ -13,7 +13,7 @@ import { isLeaving, isNew, servedNodes } from './progress.ts';
 
 const DEFAULT_TAINT = 'runtimeenforcer.kubewarden.io/agent-not-ready';
 
-/** Finds nodes that keep the startup taint. `checkAgents` reports those without a ready agent. */
+/** Reports nodes that still have the startup taint although their agent is ready. `checkAgents` reports the others. */
 export function checkStartupTaints(facts: ClusterFacts): readonly Finding[] {
   const [controller] = itemsOf(facts.controllers);
   if (controller === undefined) return [];
@@ -40,7 +40,10 @@ export function checkStartupTaints(facts: ClusterFacts): readonly Finding[] {
   return [{ ...base, message, repair: toInspectCommand(controller, facts) }];
 }
 
-/** Whether pods under a policy can start before the agent of a new or rebooted node, and the step that prevents it. */
+/**
+ * Returns lines that say whether pods with a policy can start before the agent on a new or rebooted node, and how to
+ * prevent that.
+ */
 export function startupLines(facts: ClusterFacts): readonly string[] {
   const pods = itemsOf(facts.boundPods);
   if (pods.length === 0 || itemsOf(facts.controllers).length === 0 || !facts.nodes.ok) return [];
@@ -81,7 +84,10 @@ function requiresAgent({ metadata, spec }: Pod): boolean {
   );
 }
 
-/** The pods that `admission.requireNriPlugin` leaves out. */
+/**
+ * Returns whether the chart value `admission.requireNriPlugin` leaves a pod out, because a node may need the pod before
+ * its agent can start.
+ */
 function isEssential(pod: Pod, exemptNamespaces: readonly string[]): boolean {
   const { namespace = '', annotations } = pod.metadata;
   return (

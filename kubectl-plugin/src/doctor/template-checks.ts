@@ -1,4 +1,5 @@
-// Compares what pod templates and policies ask for with what exists. The pods of this moment do not show either problem.
+// This file has two checks of what workloads and policies ask for: a pod template that names a missing policy, and a
+// policy with `autoBind` whose workload has pods without the label. The pods' own states reveal neither problem.
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { toPolicyKey } from '@runtime-enforcer/api/resources/policy-key';
 import { workloadOfProposal } from '@runtime-enforcer/api/resources/workload';
@@ -15,10 +16,10 @@ import { toWorkloadObject } from '../views/workload-pods.ts';
 import { type Cause, type ClusterFacts, type Finding, itemsOf, type KnownWorkload } from './facts.ts';
 import { pluginPrefix } from '../base/programs.ts';
 
-/** The chart installs this admission policy where it cannot bind pods. */
+/** The name suffix of an admission policy that the chart installs if it cannot bind pods automatically. */
 const NO_AUTO_BIND = '-no-auto-bind';
 
-/** Finds the pod templates that name a missing policy. `checkPods` reports a workload that has such pods already. */
+/** Reports pod templates that name a missing policy, unless `checkPods` already reports pods of that workload. */
 export function checkTemplatePolicies(facts: ClusterFacts): readonly Finding[] {
   if (!facts.policies.ok) return [];
   const existing = new Set<string>([
@@ -49,7 +50,7 @@ function adviseOnMissing({ resource, object }: KnownWorkload, policy: string): C
     return {
       message: `${problem} Because ${tool} manages the workload, add the policy in git, or remove the policy label there.`,
     };
-  // The template of a Job cannot be changed.
+  // `unbind` is not suggested for a Job, because its pod template cannot be changed.
   if (resource.kind === 'Job') return { message: `${problem} Create the policy.` };
   const repair = `${pluginPrefix()} unbind ${resource.singular}/${name} -n ${namespace}`;
   return { message: `${problem} Create the policy, or remove the policy label with this command:`, repair };
@@ -60,7 +61,10 @@ export function isActiveAndUnowned(job: KubeObject): boolean {
   return !isOver && ownerOf(job) === '';
 }
 
-/** Finds the policies with `autoBind` whose workload has pods without the label, such as those that are older. */
+/**
+ * Reports policies with `autoBind` whose workload has pods without the policy label, such as pods older than the
+ * policy.
+ */
 export function checkAutoBinding(facts: ClusterFacts): readonly Finding[] {
   const running = itemsOf(facts.unlabelledPods).filter(
     (pod) => !isFinished(pod) && pod.metadata.deletionTimestamp === undefined,
@@ -75,7 +79,7 @@ export function checkAutoBinding(facts: ClusterFacts): readonly Finding[] {
   return itemsOf(facts.policies).flatMap(({ metadata: { name, namespace }, spec }): readonly Finding[] => {
     const target = spec.binding.workload ?? workloadOfProposal(name);
     if (!spec.binding.autoBind || target === undefined) return [];
-    // A pod names its owner's kind without the group.
+    // The policy names a custom kind with its group, as in `Rollout.argoproj.io`, but a pod's owner kind has no group.
     const subject = `${target.kind.replace(/\..*/, '')} ${namespace}/${target.name}`;
     const pods = podsBySubject.get(subject);
     if (pods === undefined) return [];

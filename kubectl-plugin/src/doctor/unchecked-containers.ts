@@ -1,5 +1,5 @@
-// Names the containers that run unchecked. It asks the agents and not the Events, which are rate-limited, expire, and
-// cannot be written by an agent that is cut off from the API server.
+// This file reports the containers that run unchecked. It reads the agents' metrics instead of Events, because Events
+// are rate-limited and expire, and an agent that is cut off from the API server cannot write them.
 
 import { describeUncheckedCause } from '@runtime-enforcer/api/status/workloads/unchecked-cause';
 import { objectKey } from '@runtime-enforcer/kube/kube-object';
@@ -15,7 +15,7 @@ import { kubectlPrefix } from '../base/programs.ts';
 const CHECK = 'unchecked-containers';
 
 interface Unchecked {
-  /** `namespace/name` */
+  /** The pod, as `namespace/name`. */
   readonly pod: string;
   readonly container: string;
   readonly cause: string;
@@ -25,7 +25,7 @@ interface Unchecked {
 type AgentEvidence = Pick<ClusterFacts, 'agents' | 'agentMetrics' | 'boundPods'>;
 
 export function checkUncheckedContainers(facts: ClusterFacts): readonly Finding[] {
-  // The check `unbound-pods` names these.
+  // The check `unbound-pods` already reports these pods, so they are not reported again here.
   const named = new Set<string>();
   for (const { namespace, podName, enforcement, enforcementProblem } of itemsOf(facts.pods))
     if (enforcement.state === 'notEnforced' && enforcementProblem === undefined)
@@ -84,7 +84,10 @@ export function findStartedWithoutAgent(facts: AgentEvidence): readonly Omit<Unc
   return found;
 }
 
-/** A pod that the kubelet has rejected has no conditions, and has never been ready. */
+/**
+ * Returns the time since which an agent pod has not been ready. A pod that the kubelet rejected has no conditions and
+ * was never ready, so its creation time is used.
+ */
 function unreadySinceMs({ metadata, status }: Pod): number {
   const ready = status?.conditions?.find(({ type }) => type === 'Ready');
   return Date.parse(String(ready?.lastTransitionTime ?? metadata.creationTimestamp)) || Infinity;

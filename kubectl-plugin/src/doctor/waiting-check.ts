@@ -1,4 +1,4 @@
-// The findings about the workloads that `protect --ready-after` has left in monitor mode.
+// This file has the checks of `doctor` for workloads that `protect --ready-after` has left in monitor mode.
 import { isWaiting } from '@runtime-enforcer/api/policy/exceptions/waiting';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
@@ -20,14 +20,17 @@ import { type ClusterFacts, describeUnreadable, type Finding, itemsOf } from './
 
 const LISTING = 'workloads -A -o wide';
 
-/** Reads nothing unless one of the policies lets a workload wait. */
+/**
+ * Fetches the readiness of the workloads that `protect --ready-after` has left in monitor mode. It sends no request if
+ * no policy has such a workload.
+ */
 export async function fetchWaiting(
   client: ApiClient,
   policies: readonly WorkloadPolicy[],
 ): Promise<NamedReadiness[]> {
   if (!policies.some(hasWaiting)) return [];
   const [{ namespaces, forbidden }, clusterPolicies] = await Promise.all([
-    // Other checks report what cannot be parsed.
+    // Warnings about policies that cannot be parsed are dropped here, because other checks report them.
     fetchWorkloadFacts(client, undefined, () => undefined),
     fetchClusterPolicies(client),
   ]);

@@ -1,10 +1,12 @@
 import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
 import type { Column } from './table.ts';
 
-/** A spreadsheet evaluates such a cell, also after it has removed leading spaces. */
+/** Matches a cell that a spreadsheet would evaluate as a formula, possibly after removing leading spaces. */
 const FORMULA = /^\s*[=+\-@＝＋－＠]/;
 
-/** Formats all columns, quoted as in RFC 4180. An apostrophe keeps a cell that looks like a formula as text. */
+/**
+ * Formats rows as CSV (RFC 4180). A cell that looks like a formula gets a leading apostrophe, so that it stays text.
+ */
 export function formatCsv<Row>(
   rows: readonly Row[],
   columns: readonly Column<Row>[],
@@ -18,6 +20,6 @@ export function formatCsv<Row>(
 function toField(cell: string): string {
   const shown = escapeUnprintable(cell);
   const text = FORMULA.test(shown) ? `'${shown}` : shown;
-  // In many locales a spreadsheet splits at semicolons, and would start a cell there.
+  // A cell with a semicolon is quoted too, because spreadsheets in many locales split cells at semicolons.
   return /[",;]/.test(text) ? `"${text.replaceAll('"', '""')}"` : text;
 }

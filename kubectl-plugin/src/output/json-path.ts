@@ -1,11 +1,12 @@
-// kubectl's JSONPath templates. A template is parsed into parts, and each path into steps that select values.
+// This file implements kubectl's JSONPath templates for `-o jsonpath`. A template is parsed into parts that print text,
+// and each path in it into steps that select values.
 import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { isJsonObject } from '@runtime-enforcer/kube/kube-object';
 import { UsageError } from '../base/plugin-error.ts';
 
-/** Selects values below one value. */
+/** One step of a JSONPath, such as `.name` or `[*]`. It returns the values that it selects inside a value. */
 type PathStep = (value: unknown) => readonly unknown[];
-/** Prints a piece of a template. */
+/** One piece of a template, either literal text or an expression in braces. It returns the text to print. */
 type Part = (data: unknown) => string;
 
 const MAX_TEMPLATE_CHARACTERS = 10_000;
@@ -57,7 +58,7 @@ function descendants(value: unknown): unknown[] {
   return [value, ...children(value).flatMap(descendants)];
 }
 
-/** Without an operator, a filter asks whether the field exists. */
+/** Evaluates the comparison of a filter such as `[?(@.count>3)]`. Without an operator, the field only has to exist. */
 function passes(found: unknown, operator: string | undefined, value: string | number | boolean): boolean {
   if (operator === undefined) return found !== undefined;
   if (operator === '==') return found === value;

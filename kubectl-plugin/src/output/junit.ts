@@ -3,7 +3,7 @@ import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
 interface TestCase {
   readonly title: string;
   readonly failure?: string;
-  /** The reason. */
+  /** The reason why the test case was skipped, if it was. */
   readonly skipped?: string;
 }
 

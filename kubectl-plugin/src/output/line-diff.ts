@@ -2,7 +2,7 @@ import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
 import { structuredPatch } from 'diff';
 import type { Verbatim } from '../base/line.ts';
 
-/** The lines of a unified diff, safe to print. Empty if the texts are equal. */
+/** Returns the lines of a unified diff with unprintable characters escaped, or no lines if the texts are equal. */
 export function diffLines(before: string, after: string): readonly Verbatim[] {
   const { hunks } = structuredPatch('', '', before, after, undefined, undefined, { context: 4 });
   return hunks.flatMap(({ lines }, index) => {

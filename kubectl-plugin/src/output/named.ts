@@ -1,17 +1,17 @@
 import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { currentClusterOptions } from '../base/programs.ts';
 
-/** For sentences: `WorkloadPolicy "web" in namespace "shop"`. */
+/** Names an object for a message, as in `WorkloadPolicy "web" in namespace "shop"`. */
 export function named(kind: string, { namespace, name }: Record<'namespace' | 'name', string>): string {
   return `${kind} ${quote(name)} in namespace ${quote(namespace)}`;
 }
 
-/** ` in namespace "shop"`; empty for all namespaces. */
+/** Returns ` in namespace "shop"` with its leading space, or an empty string if the namespace is undefined. */
 export function inNamespace(namespace: string | undefined): string {
   return namespace === undefined ? '' : ` in namespace ${quote(namespace)}`;
 }
 
-/** `1 path`, `3 paths`. */
+/** Returns a count with its noun, as in `1 path` or `3 paths`. */
 export function counted(count: number, noun: string): string {
   return `${count} ${noun}${count === 1 ? '' : 's'}`;
 }
@@ -19,9 +19,8 @@ export function counted(count: number, noun: string): string {
 const SHOWN_NAMES = 5;
 
 /**
- * `a, b, c, d, e and 7 more (see "workloads -A")`.
- * @param listing the command that shows the others. It is printed with the options that chose the cluster. Without a
- * command, the list is whole.
+ * Joins names for a message, and shortens a long list, as in `a, b, c, d, e and 7 more (see "workloads -A")`.
+ * @param listing the plugin command that shows all names. Without it, the list is never shortened.
  */
 export function shortList(names: readonly string[], listing?: string): string {
   const more = names.length - SHOWN_NAMES;

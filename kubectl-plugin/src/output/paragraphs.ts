@@ -1,4 +1,4 @@
-// How advice is printed: sentences, and each command on a line of its own. The browser loads this file too.
+// This file formats advice as sentences, each followed by its commands. The browser page loads this file too.
 import { indentLine, type Line, toCommandLine } from '../base/line.ts';
 
 /** A sentence, and the commands that it introduces. Neither is escaped. */
@@ -15,7 +15,7 @@ export interface Branch {
 export const ATTACK_TITLE = 'If this is an attack';
 export const NEED_TITLE = 'If the workload needs it';
 
-/** Each sentence once, with the commands of all its repetitions. */
+/** Merges paragraphs that have the same sentence into one paragraph with all their commands. */
 export function joinEqualParagraphs(paragraphs: readonly Paragraph[]): Paragraph[] {
   return Array.from(
     Map.groupBy(paragraphs, ({ text }) => text),
@@ -23,7 +23,7 @@ export function joinEqualParagraphs(paragraphs: readonly Paragraph[]): Paragraph
   );
 }
 
-/** The lines are not escaped. */
+/** Returns each sentence, followed by its commands on lines of their own. The lines are not escaped. */
 export function formatParagraphs(paragraphs: readonly Paragraph[]): Line[] {
   return paragraphs.flatMap(({ text, commands = [] }) => [text, ...commands.map(toCommandLine)]);
 }
@@ -38,7 +38,10 @@ export function formatCompactParagraphs(paragraphs: readonly Paragraph[]): Line[
   });
 }
 
-/** Each branch follows an empty line. The lines are not escaped. */
+/**
+ * Formats alternatives such as "If this is an attack", each as an empty line, a title and the indented advice. The
+ * lines are not escaped.
+ */
 export function formatBranches(branches: readonly Branch[]): Line[] {
   return branches.flatMap(({ title, advice }) => [
     '',

@@ -11,9 +11,9 @@ export interface PrintedTable<Row> {
   readonly rows: readonly Row[];
   readonly columns: readonly Column<Row>[];
   readonly headers: boolean;
-  /** For JSON, YAML and JSONPath. The default is the rows. */
+  /** The data to print with `-o json`, `yaml` or `jsonpath`. It defaults to `rows`. */
   readonly data?: readonly unknown[];
-  /** Printed to standard error if there are no rows. */
+  /** The message that is printed to stderr instead of a table without rows. */
   readonly empty: string;
 }
 
@@ -31,7 +31,7 @@ export function printData(
   }
 }
 
-/** Prints objects of the API as kubectl does: a list as a `List`, one object by itself. */
+/** Prints Kubernetes objects as kubectl does: wrapped in a `List`, unless `single` is set. */
 export function printObjects(
   terminal: Terminal,
   format: Exclude<OutputFormat, { kind: 'table' }>,
@@ -62,7 +62,10 @@ export type OutputFormat = DataFormat | Readonly<{ kind: 'table'; wide: boolean 
 const OUTPUT_FORMATS = ['table', 'wide', 'json', 'yaml', 'name', 'jsonpath'] as const;
 const JSON_PATH = 'jsonpath=';
 
-/** Parses `-o`. Throws a UsageError unless the value is one of `formats`. The caller handles `csv` first. */
+/**
+ * Parses `-o`, and throws a UsageError unless the value is one of `formats`. A caller that supports `csv` must handle
+ * it before this call; here `csv` only appears in the error message.
+ */
 export function parseOutputFormat(
   text = 'table',
   formats: readonly ((typeof OUTPUT_FORMATS)[number] | 'csv')[] = OUTPUT_FORMATS,

@@ -1,4 +1,5 @@
-// The words of `workloads`, `doctor` and the page for a workload's readiness for protect mode.
+// This file has the wording with which `workloads`, `doctor` and the browser page say whether a workload is ready for
+// protect mode.
 import type { Readiness, ReadinessCause } from '@runtime-enforcer/api/status/workloads/readiness';
 import type { WaitingStep } from '@runtime-enforcer/api/status/workloads/waiting-step';
 import { formatAge } from '../base/duration.ts';
@@ -11,15 +12,20 @@ export interface ListedStep {
 
 export interface ListedReadiness {
   readonly verdict: Readiness['verdict'];
-  /** Absent if it is ready. `unreadable`: the user cannot read all that the verdict needs. */
+  /**
+   * Why the workload is not ready; absent if it is. `unreadable` means that the user cannot read all needed objects.
+   */
   readonly cause?: ReadinessCause | 'unreadable' | undefined;
-  /** Why it is not ready, and when evidence was lost. It can quote a tenant's paths. */
+  /** A text that says why the workload is not ready, and when violations were lost. It can quote a tenant's paths. */
   readonly reason: string;
-  /** Since the latest of its creation, its last loss of evidence and the last narrowing of its rules. */
+  /**
+   * How long the workload has been monitored. The time starts at the workload's creation, and starts again when
+   * violations are lost or the rules become stricter.
+   */
   readonly observedSeconds: number;
-  /** `protect --ready-after` has left it in monitor mode. */
+  /** Whether `protect --ready-after` has left the workload in monitor mode. */
   readonly isWaiting: boolean;
-  /** Only if it waits. */
+  /** What the user should do next for the workload. It is set only if `isWaiting` is true. */
   readonly step?: ListedStep;
 }
 
@@ -31,7 +37,7 @@ export const VERDICT_NAMES: Readonly<Record<ListedReadiness['verdict'], string>>
 
 export const VERDICTS = Object.keys(VERDICT_NAMES) as readonly ListedReadiness['verdict'][];
 
-/** The gravest comes first. */
+/** The short text for each reason why a workload is not ready for protect mode, the most serious reason first. */
 export const CAUSE_NAMES: Readonly<Record<NonNullable<ListedReadiness['cause']>, string>> = {
   intrusion: 'possible intruder',
   file: 'file not allowed',
@@ -44,14 +50,14 @@ export const CAUSE_NAMES: Readonly<Record<NonNullable<ListedReadiness['cause']>,
   unreadable: 'objects not readable',
 };
 
-/** All sentences and commands of a step on one line. */
+/** Returns all sentences and commands of a workload's next step as one line. */
 export function formatStep(step: ListedStep | undefined): string {
   return (step?.advice ?? [])
     .map(({ text, commands = [] }) => `${text} ${commands.join('; ')}`.trim())
     .join(' ');
 }
 
-/** Such as `ready, observed for 8d` or `waits: no start seen`. */
+/** Returns the cell of the READINESS column, such as `ready, observed for 8d` or `waits: no start seen`. */
 export function describeReadiness({ verdict, cause, observedSeconds, isWaiting }: ListedReadiness): string {
   if (cause !== undefined) return `${isWaiting ? 'waits' : VERDICT_NAMES[verdict]}: ${CAUSE_NAMES[cause]}`;
   return `${isWaiting ? 'waits: ' : ''}ready, observed for ${formatAge(observedSeconds * 1_000)}`;

@@ -1,14 +1,23 @@
-// Writes printed commands for the user's shell. Their arguments carry texts of workloads, and administrators paste them into a shell.
+// This file quotes the commands that the plugin suggests. Their arguments can contain text that a workload controls,
+// and administrators paste those commands into a shell.
 import type { ExecFacts } from '@runtime-enforcer/api/resources/violation';
 import { currentClusterOptions } from '../base/programs.ts';
 
-/** zsh expands a word that begins with `=`. */
+/**
+ * Matches a word that needs no quotes in a POSIX shell. It must not begin with `=`, because zsh expands such a word.
+ */
 const PLAIN = /^[\w@%+:,./-][\w@%+=:,./-]*$/;
-/** PowerShell also splats `@name`, makes an array of `a,b`, and splits `-a.b` and `-a:b`. */
+/**
+ * Matches a word that needs no quotes in PowerShell. That is stricter, because PowerShell also expands `@name`, makes
+ * an array of `a,b`, and splits `-a.b` and `-a:b`.
+ */
 const PLAIN_IN_POWERSHELL = /^(?:[\w/][\w+=:./-]*|-[\w-]*)$/;
-/** Each of them ends a string of PowerShell, unless it is doubled. */
+/** Matches the straight and typographic single quotes. Each ends a PowerShell string, unless it is doubled. */
 const SINGLE_QUOTES = /['\u2018-\u201b]/g;
-/** Before 7.3, PowerShell passes these to a program without escaping them, so one argument can become several, or none. */
+/**
+ * Matches the arguments that PowerShell before 7.3 passes to a program without proper escaping, so that one argument
+ * can become several, or disappear.
+ */
 const CHANGED_BY_OLD_POWERSHELL = /^$|"|[\s\u0085].*\\$/s;
 
 /** Whether the text is one literal shell word without quoting. */
@@ -16,7 +25,7 @@ export function isPlainWord(text: string): boolean {
   return PLAIN.test(text);
 }
 
-/** The recorded arguments of a violation as one line of a POSIX shell. An ellipsis marks what was cut. */
+/** Formats the recorded arguments of a violation as a POSIX command line, with an ellipsis if they were truncated. */
 export function formatArguments(record: Pick<ExecFacts, 'arguments' | 'argumentsTruncated'>): string {
   return `${(record.arguments ?? []).map(posixWord).join(' ')}${record.argumentsTruncated === true ? '…' : ''}`;
 }
@@ -26,33 +35,42 @@ export function shellWord(text: string): string {
   return process.platform === 'win32' ? powerShellWord(text) : posixWord(text);
 }
 
-/** A command of kubectl, or the arguments of the plugin, with the options that chose the cluster. Empty without words. */
+/**
+ * Joins words into a quoted command line, and appends the user's options that select the cluster, such as `--context`.
+ * Returns an empty string if there are no words.
+ */
 export function formatClusterCommand(words: readonly string[]): string {
   return words.length === 0 ? '' : [...words.map(shellWord), ...currentClusterOptions().kubectl].join(' ');
 }
 
-/** One line that runs `second` if `first` succeeds. Before 7, PowerShell has no `&&`. */
+/** Returns a command line that runs `second` if `first` succeeds. PowerShell before version 7 has no `&&`. */
 export function chainCommands(first: string, second: string): string {
   return process.platform === 'win32' ? `${first}; if ($?) { ${second} }` : `${first} && ${second}`;
 }
 
-/** A command that prints only those lines of `command` that contain the word. Windows has no `grep`. */
+/** Pipes a command through `grep WORD`, or through `Select-String` on Windows, which has no `grep`. */
 export function filterLines(command: string, word: string): string {
   return `${command} | ${process.platform === 'win32' ? 'Select-String' : 'grep'} ${shellWord(word)}`;
 }
 
-/** Also for fish, which reads `\\` and `\'` as escapes inside single quotes. */
+/**
+ * Quotes an argument for a POSIX shell. The result also works in fish, which reads `\\` and `\'` as escapes inside
+ * single quotes.
+ */
 export function posixWord(text: string): string {
   return isPlainWord(text) ? text : `'${text.replaceAll(/'|\\(?=['\\]|$)/g, String.raw`'\$&'`)}'`;
 }
 
-/** An argument that the running version of PowerShell cannot pass to a program stops the command with an error. */
+/**
+ * Quotes an argument for PowerShell. If the user's version of PowerShell cannot pass the argument to a program
+ * unchanged, the result makes the command fail with an error instead.
+ */
 export function powerShellWord(text: string): string {
   if (PLAIN_IN_POWERSHELL.test(text)) return text;
-  // Even in quotes, it makes PowerShell pass the following arguments unquoted.
+  // Even in quotes, the argument `--%` makes PowerShell pass all following arguments without their quotes.
   if (text === '--%') return `$(throw 'PowerShell cannot pass the argument --%')`;
   if (!CHANGED_BY_OLD_POWERSHELL.test(text)) return toLiteral(text);
-  // With white space, the older versions also differ from each other.
+  // Versions before 7.3 differ in how they pass such an argument if it has white space, so no escaping suits all.
   const forOld = /[\s\u0085]/.test(text)
     ? `throw 'this command needs PowerShell 7.3'`
     : toLiteral(text === '' ? '""' : text.replaceAll(/(\\*)"/g, String.raw`$1$1\"`));

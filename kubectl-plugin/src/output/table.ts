@@ -4,20 +4,20 @@ import { hasPath, Screen, widthOf } from '../base/screen.ts';
 
 const GAP = '   ';
 const NONE = '<none>';
-/** Less of a reason would be of no use. */
+/** The least width to which a column is shortened. A shorter piece of a text such as a reason would be useless. */
 const MIN_SHORTENED = 20;
 
 export interface Column<Row> {
   readonly title: string;
   readonly cell: (row: Row) => string;
-  /** Shown with `-o wide` only. */
+  /** If this is set, the column is shown only with `-o wide`. */
   readonly wide?: boolean;
   /**
-   * How the column gives way on a narrow terminal. Without it, the column is treated as `verbatim` once all the others
-   * have given way.
-   * - `shorten`: its cells are cut. If one has a path, the column is treated as `verbatim`.
+   * What happens to the column if the table is too wide for the terminal:
+   * - `shorten`: its cells are cut. If a cell contains a path, the column is treated as `verbatim` instead.
    * - `note`: each cell moves below its row, and wraps.
    * - `verbatim`: each cell moves below its row, and stays on one line.
+   * A column without this field is treated as `verbatim`, but only if the table is still too wide after that.
    */
   readonly overflow?: 'shorten' | 'note' | 'verbatim';
   /** Colours a cell after padding. */
@@ -25,12 +25,12 @@ export interface Column<Row> {
 }
 
 export interface TableOptions<Row> {
-  /** Shows every column, and every cell whole. */
+  /** If this is set, every column is shown and no cell is cut or moved, as with `-o wide`. */
   readonly wide?: boolean;
   readonly headers?: boolean;
-  /** Of the terminal. Undefined for a pipe. */
+  /** The width of the terminal, or undefined if the output goes to a pipe. */
   readonly width?: number | undefined;
-  /** A line to print below a row, already escaped. An empty text adds no line. */
+  /** Returns an extra line to print below a row, or an empty string for none. The line must already be escaped. */
   readonly below?: (row: Row) => string;
 }
 
@@ -65,7 +65,7 @@ export function formatTable<Row>(
   return lines.map((line) => `${line}\n`).join('');
 }
 
-/** The width that a table with headers needs in order to show all of these columns whole. */
+/** Returns the width that a table with headers needs to show all of these columns uncut. */
 export function widthOfTable<Row>(rows: readonly Row[], columns: readonly Column<Row>[]): number {
   return totalOf(columns.map((column) => fillColumn(column, rows, column.title.length).width));
 }
@@ -76,8 +76,9 @@ function fillColumn<Row>(column: Column<Row>, rows: readonly Row[], leastWidth: 
 }
 
 /**
- * The columns that have to leave the table, so that the others fit once they are shortened. Those that are meant to
- * leave go first, from the widest. The others follow from the right, apart from the first column.
+ * Chooses the columns whose cells move below their rows, so that the other columns fit into `width` once they are
+ * shortened. Columns whose `overflow` allows that move first, starting with the widest. If that is not enough, further
+ * columns move, starting from the right.
  */
 function chooseBelow<Row>(columns: readonly FilledColumn<Row>[], width: number): FilledColumn<Row>[] {
   const movable = columns.filter((column) => column.overflow !== undefined && !mayShorten(column));
@@ -107,7 +108,7 @@ function cutToWidth(text: string, width: number): string {
   return cut;
 }
 
-/** A cell that says nothing gets no line. */
+/** Returns the `TITLE: cell` lines below one row, for the columns that did not fit. Empty cells get no line. */
 function formatBelow<Row>(
   columns: readonly FilledColumn<Row>[],
   row: Row,

@@ -1,8 +1,8 @@
-// The words that the commands and the page share. The browser loads this file too.
+// This file has the wording that the commands and the browser page share. The browser loads it too.
 import type { ViolationAction, ViolationReason } from '@runtime-enforcer/api/resources/violation';
 import type { WorkloadPolicyUse } from './workload-row.ts';
 
-/** What happened to an exec in each mode. */
+/** The word for what happened to a violating exec in each mode. */
 export const ACTION_NAMES = { protect: 'denied', monitor: 'reported' } as const satisfies Record<
   ViolationAction,
   string
@@ -25,10 +25,10 @@ export const REASON_NAMES: Readonly<Record<ViolationReason, string>> = {
   Command: 'command not listed',
 };
 
-/** Whether the nodes have a policy as it is now. */
+/** The words for whether the nodes have loaded the current version of a policy. */
 export const ROLLOUT_NAMES = { ready: 'ready', notConfirmed: 'not confirmed', failed: 'failed' } as const;
 
-/** The scope at which a policy applies to a workload. */
+/** The words for the level at which a policy applies to a workload, such as its namespace or the cluster. */
 export const SCOPE_NAMES: Readonly<Record<WorkloadPolicyUse['role'], string>> = {
   named: 'workload',
   default: 'namespace default',
@@ -37,5 +37,8 @@ export const SCOPE_NAMES: Readonly<Record<WorkloadPolicyUse['role'], string>> = 
   trial: 'trial',
 };
 
-/** How far a workload's own allow-list has come, in order. `mixed`: its containers differ in their mode. */
+/**
+ * The stages of a workload's own allow-list, from not yet learned to enforced. `mixed` means that some of the
+ * workload's containers are in monitor mode and others in protect mode.
+ */
 export const ALLOW_LIST_STAGES = ['none', 'learning', 'unbound', 'monitor', 'mixed', 'protect'] as const;

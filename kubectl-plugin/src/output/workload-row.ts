@@ -3,10 +3,10 @@ import { formatRelative } from '../base/duration.ts';
 import { describeReadiness, type ListedReadiness } from './readiness.ts';
 import type { Column } from './table.ts';
 
-/** `learning`: without a policy, and with a proposal. */
+/** The state that `workloads` shows. `learning` means that the workload has a proposal but no policy. */
 export type WorkloadState = PodState | 'learning';
 
-/** The words of the commands and the page, from the least protected state to the most. */
+/** The text that commands and the browser page show for each state, from the least protected state to the most. */
 export const STATE_NAMES: Readonly<Record<WorkloadState, string>> = {
   notEnforceable: 'not enforceable',
   unknown: 'not confirmed',
@@ -30,16 +30,18 @@ export interface WorkloadRow {
   readonly state: WorkloadState;
   readonly note: string;
   readonly pods: number;
-  /** The existing policies that its pods use. */
+  /**
+   * The policies that apply to the workload's pods. A policy that the label names but that does not exist is omitted.
+   */
   readonly policies: readonly WorkloadPolicyUse[];
   readonly proposal: string | undefined;
-  /** A policy that was made for it, and that its pod template does not name. */
+  /** The name of a policy that was made for this workload, but that the workload's pod template does not name. */
   readonly unboundPolicy: string | undefined;
-  /** How far its own allow-list has come, whatever other policies apply. Once it is bound, its mode. */
+  /** The stage of the workload's own allow-list, regardless of other policies. Once it is bound, this is its mode. */
   readonly allowList: 'none' | 'learning' | 'unbound' | WorkloadPolicyUse['mode'];
-  /** Whether its application can start a shell. */
+  /** Whether the workload's application can start a shell. */
   readonly shell: PodShell;
-  /** When its opening ends (RFC 3339). Absent if it has none. */
+  /** When the workload's temporary monitor mode ends (RFC 3339). It is absent if there is none. */
   readonly openUntil?: string;
 }
 
@@ -49,9 +51,15 @@ export interface ListedWorkload extends WorkloadRow {
    * read.
    */
   readonly violations: number | null;
-  /** The arguments of a command of the plugin; empty if nothing is left to do. */
+  /**
+   * The command for the workload's next step, or "" if nothing is left to do. For a command of the plugin, the leading
+   * `kubectl runtime-enforcer` is left out.
+   */
   readonly nextStep: string;
-  /** Absent unless a policy for all pods monitors it. */
+  /**
+   * Whether the workload is ready for protect mode. It is set only while a cluster policy or a namespace-wide policy
+   * has the workload in monitor mode.
+   */
   readonly readiness?: ListedReadiness;
 }
 
@@ -94,7 +102,7 @@ export const READINESS_COLUMNS: readonly Column<ListedWorkload>[] = [
   { title: 'REASON', wide: true, cell: ({ readiness }) => readiness?.reason ?? '' },
 ];
 
-/** The sentences up to the command that NEXT STEP has. */
+/** The ADVICE column, which shows the sentences that lead up to the command in the NEXT STEP column. */
 export const ADVICE_COLUMN: Column<ListedWorkload> = {
   title: 'ADVICE',
   cell({ readiness }) {
@@ -105,7 +113,10 @@ export const ADVICE_COLUMN: Column<ListedWorkload> = {
   },
 };
 
-/** Programs read these, so `unknown` keeps its released name. */
+/**
+ * The columns of `workloads -o csv`. Programs read this output, so the state `unknown` keeps that released name instead
+ * of becoming "not confirmed".
+ */
 export const CSV_COLUMNS = WORKLOAD_COLUMNS.map((column): Column<ListedWorkload> => ({
   ...column,
   cell: (row) => (column.title === 'STATE' && row.state === 'unknown' ? row.state : column.cell(row)),

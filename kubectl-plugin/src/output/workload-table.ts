@@ -27,13 +27,12 @@ const LONG_STEP = '(too long for this terminal; -o wide shows the command)';
 
 interface Layout {
   readonly headers: boolean;
-  /** The width of the terminal. */
   readonly width: number;
 }
 
 interface FittedTable {
   readonly text: string;
-  /** The titles of the columns of which at least one cell is missing. */
+  /** The titles of the columns of which at least one cell did not fit, and is therefore not shown. */
   readonly hiddenTitles: readonly string[];
 }
 
@@ -46,7 +45,8 @@ export function fitWorkloadTable(
   const others = rows.filter(({ state }) => state !== 'exempt');
   if (exempt.length === 0 || others.length === 0) return fitRows(rows, columns, layout);
 
-  // In one table, the long names of the product's own workloads would take the room of the other columns.
+  // The exempt workloads, which are Runtime Enforcer's own, get a separate table. In a shared table, their long names
+  // would take the room of the other columns.
   const { text, hiddenTitles } = fitRows(others, columns, layout);
   const essential = columns.filter(({ title }) => ESSENTIAL_TITLES.includes(title));
   return { text: `${text}\n${formatTable(exempt, essential, layout)}`, hiddenTitles };
@@ -77,7 +77,10 @@ function fitRows(
   };
 }
 
-/** A command is shown whole or not at all, because a part of it could do something else when it is pasted. */
+/**
+ * Builds the line below a workload's row from the columns that did not fit into the row, and returns which of them it
+ * shows. A command is shown whole or not at all, because a part of it could do something else when it is pasted.
+ */
 function fillSecondLine(row: ListedWorkload, columns: readonly WorkloadColumn[], width: number) {
   const placed: WorkloadColumn[] = [];
   let line = '';

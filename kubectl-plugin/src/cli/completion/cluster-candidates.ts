@@ -18,7 +18,7 @@ import type { Candidate, Completable } from './command-line.ts';
 
 type ClusterSource = Exclude<CompletionSource, 'contexts' | 'clusters' | 'users' | 'files'>;
 
-/** Fetches candidates from the cluster. Request errors propagate. */
+/** Fetches the completion candidates that come from the cluster, such as policy names. It throws if a request fails. */
 export async function clusterCandidates(
   source: ClusterSource,
   { operands }: Pick<Completable, 'operands'>,

@@ -1,4 +1,5 @@
-// Reads a partly typed command line, and decides what the word at the cursor can be. It sends no request.
+// This file reads a partly typed command line, and decides how the word at the cursor can be completed. It sends no
+// request.
 import { KUBE_FLAGS } from '../../cluster/kube-flags.ts';
 import type { CommandSpec } from '../command-spec.ts';
 import { type CompletionSource, type OptionSpec, longFlagOf, takesValue } from '../../base/option-spec.ts';
@@ -8,14 +9,14 @@ export interface Candidate {
   readonly description?: string;
 }
 
-/** The completion state of the word at the cursor. */
+/** What is known about the word at the cursor: the part typed so far, its candidates, and the words before it. */
 export interface Completable {
   readonly prefix: string;
   readonly candidates: readonly Candidate[];
-  /** Where to fetch further candidates. */
+  /** The kind of further candidates, such as policy names, that must be read from the cluster or the kubeconfig. */
   readonly source?: CompletionSource;
   readonly operands: readonly string[];
-  /** Values of the options so far, by long name without dashes. */
+  /** The values of the options typed so far, keyed by the option's long name without dashes. */
   readonly values: ReadonlyMap<string, readonly string[]>;
 }
 
@@ -26,7 +27,10 @@ interface KnownOption {
   readonly spec: OptionSpec;
 }
 
-/** @param words the arguments after `kubectl runtime-enforcer`; the last is completed and may be empty */
+/**
+ * Determines how the last word of a command line can be completed.
+ * @param words the arguments after `kubectl runtime-enforcer`; the last one may be empty
+ */
 export function completable(words: readonly string[], root: CommandSpec): Completable {
   const prefix = words.at(-1) ?? '';
   const line = new TypedLine(root);
@@ -51,7 +55,7 @@ export function completable(words: readonly string[], root: CommandSpec): Comple
   return { ...given, candidates, source: operand.completes };
 }
 
-/** What the words before the cursor have selected. Unknown options are skipped. */
+/** Tracks the command, operands and options that the words before the cursor select. Unknown options are skipped. */
 class TypedLine {
   command: CommandSpec;
   readonly operands: string[] = [];
@@ -59,7 +63,7 @@ class TypedLine {
   readonly usedOptions = new Set<string>();
   /** The option whose value is the next word. */
   pendingOption: KnownOption | undefined;
-  /** `--` was read. */
+  /** Whether `--` was read, after which every word is an operand. */
   isAfterOptions = false;
 
   constructor(root: CommandSpec) {

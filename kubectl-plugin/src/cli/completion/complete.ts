@@ -1,19 +1,19 @@
-// Shell completion. kubectl runs the plugin with `__complete` and the typed words, and reads the answer in cobra's
-// format.
+// This file implements shell completion. kubectl runs the plugin with `__complete` and the typed words, and expects the
+// answer in the format of the cobra library.
 import type { KubeFlags } from '../../cluster/kube-flags.ts';
 import type { CommandContext } from '../../cluster/command-context.ts';
 import { isPlainWord } from '../../output/shell-word.ts';
 import type { CommandSpec } from '../command-spec.ts';
 import { type Candidate, completable, type Completable } from './command-line.ts';
 
-/** Directives of cobra's completion protocol: disable or enable file name completion. */
+/** The last line of a cobra completion answer, which decides whether the shell may complete file names. */
 const NO_FILES = ':4\n';
 const FILES = ':0\n';
 
-/** The shell blocks during completion. */
+/** The timeout for API requests is short, because the user's shell blocks during completion. */
 const REQUEST_TIMEOUT = '3s';
 const MAX_CANDIDATES = 1_000;
-/** Characters that a terminal interprets. */
+/** Matches control and formatting characters, which a terminal would interpret. */
 const SPECIAL = /[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]/gu;
 
 /**
@@ -29,7 +29,8 @@ export async function complete(
   if (found.source === 'files') return FILES;
   const asked = await candidatesOf(found, openContext);
   const candidates = [...found.candidates, ...asked]
-    // Tenants control some candidates, and the shell inserts them unquoted.
+    // Tenants control some candidates, such as paths, and the shell inserts them unquoted. So candidates with special
+    // characters are dropped.
     .filter(({ word }) => word.startsWith(found.prefix) && isPlainWord(word))
     .slice(0, MAX_CANDIDATES);
   return candidates.map(lineOf).join('') + NO_FILES;
@@ -64,7 +65,7 @@ function lineOf({ word, description }: Candidate): string {
   return shown === undefined ? `${word}\n` : `${word}\t${shown}\n`;
 }
 
-/** The kubectl flags typed so far. */
+/** Converts the options typed so far to kubectl's flags, so that completion uses the cluster that the user selected. */
 function flagsOf(values: Completable['values']): KubeFlags {
   const flags: Record<string, unknown> = { requestTimeout: REQUEST_TIMEOUT };
   for (const [long, given] of values) {
