@@ -36,8 +36,9 @@ export interface DraftedRules {
 }
 
 /**
- * Returns a copy of the draft with a container's rules added. Paths are merged with those of an earlier container of
- * the same name. `conditions` are replaced instead, so the caller must compute them for all containers of that name.
+ * Returns a copy of a generated policy with a container's rules added. Paths are merged with those of an earlier
+ * container of the same name. `conditions` are replaced instead, so the caller must compute them for all containers of
+ * that name.
  */
 export function addContainer(draft: Draft, name: string, { paths, gaps, conditions }: DraftedRules): Draft {
   const known = draft.containers.get(name);

@@ -20,7 +20,9 @@ const ONLY_HELPERS =
   'the entrypoint runs only scripts and common tools, so the plugin found no application to restrict. The main process counts as one of the restricted programs, and may therefore start all of them';
 
 export interface DraftedConditions {
-  /** The paths for `allowedInScripts`. They include the interpreters of scripts, which other drafts leave out. */
+  /**
+   * The paths for `allowedInScripts`. They include the interpreters of scripts, which a plain allow-list leaves out.
+   */
   readonly restricted: ReadonlySet<ExecutablePath>;
   readonly commands: readonly AllowedCommand[];
   /**

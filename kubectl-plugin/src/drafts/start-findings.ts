@@ -143,8 +143,8 @@ function judgeCalls(
   const unmet = policies.flatMap(({ policy, rules }) =>
     calls.flatMap((call) => {
       const listed = rules.executables?.allowedCommands ?? [];
-      // Libraries differ in the arguments that they put before a shell command. If the exact arguments are unknown,
-      // accept a listed command whose last argument is the same.
+      // Language runtimes start a shell with different arguments, such as `sh -c CMD` or `/bin/sh -c -- CMD`. If the
+      // exact arguments are unknown, accept a listed command whose last argument is the same.
       const similar = listed.find(
         ({ command, startedBy }) =>
           !call.isExact && startedBy === 'Anyone' && command.at(-1) === call.command.at(-1),

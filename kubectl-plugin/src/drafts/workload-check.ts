@@ -154,7 +154,7 @@ function writtenRulesOf({ spec }: ManifestPolicy, container: string): readonly C
 interface BindingFinding extends Pick<Finding, 'status' | 'message'> {
   /** The policy that the pods' label names, or should name. */
   readonly named?: ManifestPolicy | undefined;
-  /** A policy that applies without a label. */
+  /** The policy that applies to the workload's pods although no label names it. */
   readonly bound?: ManifestPolicy;
 }
 

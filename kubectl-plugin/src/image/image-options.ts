@@ -69,7 +69,7 @@ function parseMirror(text: string): ImageOptions['mirrors'][number] {
   throw new UsageError(`invalid mirror ${quote(text)}, expected [REGISTRY=]URL`);
 }
 
-/** Splits `[KEY=]VALUE`. */
+/** Splits an option value of the form `[KEY=]VALUE` at its first `=`. */
 function splitPair(text: string): readonly [key: string | undefined, value: string] {
   const at = text.indexOf('=');
   return [at < 0 ? undefined : text.slice(0, at), text.slice(at + 1)];

@@ -23,7 +23,8 @@ import { readTar, type TarMember } from './tar-reader.ts';
 const WHITEOUT = '.wh.';
 const OPAQUE_WHITEOUT = '.wh..wh..opq';
 /**
- * The limits for all layers of an image together. A directory takes several times the memory of a file, so fewer fit.
+ * The limits for all layers of an image together. A directory takes several times the memory of a file, so directories
+ * have a lower limit.
  */
 const LIMITS = {
   members: { most: 2_000_000, text: '2000000 files' },

@@ -59,7 +59,7 @@ export interface ImageManifest {
   readonly layers: readonly ImageBlob[];
 }
 
-/** An image for one platform. */
+/** The variant of an image for one platform. Its configuration and layers are available through `load`. */
 export interface ImageVariant {
   /** The platform of the image, such as `linux/arm/v7`. */
   readonly platform: string;

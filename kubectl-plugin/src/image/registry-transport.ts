@@ -15,7 +15,7 @@ import { PluginError } from '../base/plugin-error.ts';
 const IDLE_TIMEOUT_MS = 60_000;
 const MAX_REDIRECTS = 10;
 const BACKOFF_MS = [250, 1_000];
-/** The limit of retries for a server that sends Retry-After. */
+/** The most retries of one request if the server asks for them with a `Retry-After` header. */
 const MAX_ASKED_RETRIES = 5;
 const MAX_ASKED_WAIT_MS = 120_000;
 const TRANSIENT_STATUSES = new Set([429, 500, 502, 503, 504]);

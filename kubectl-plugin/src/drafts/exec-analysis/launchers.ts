@@ -13,8 +13,8 @@ const COMPRESSORS = [
 ];
 
 /**
- * Returns what a program that runs other commands, such as `su`, `env` or `find`, starts with the given arguments.
- * Returns undefined if the program is not one of those.
+ * Returns the commands that a wrapper such as `su`, `env` or `find` runs, for example `server` for `env A=1 server`.
+ * Returns undefined if the program is not a known wrapper.
  */
 export function findLaunches(invocation: Invocation): readonly Effect[] | undefined {
   const { name, args } = invocation;

@@ -44,7 +44,10 @@ async function post<Result>(path: string, body: object): Promise<Result> {
   return await request(path, { method: 'POST', body: JSON.stringify(body) });
 }
 
-/** Fetches all workloads that match the filters of a route, not only those on the current page of the table. */
+/**
+ * Fetches all workloads that match the filters in the page's URL (`route`), not only those on the current page of the
+ * table.
+ */
 export async function fetchWorkloads(route: Route): Promise<WorkloadList> {
   return await request(`workloads?${toQuery(route)}`, {});
 }
@@ -97,8 +100,8 @@ export interface LiveFrame {
 }
 
 /**
- * Keeps polling the plugin for the data that the page shows for a route, and retries after errors. When the route
- * changes, the previous data is returned until the new data arrives.
+ * Keeps polling the plugin for the data that the page shows for a URL (`route`), and retries after errors. When the
+ * route changes, the previous data is returned until the new data arrives.
  */
 export function useFrame(route: Route): LiveFrame {
   const [live, setLive] = useState<LiveFrame>({});

@@ -110,7 +110,7 @@ export interface DiffLine {
   readonly text: string;
 }
 
-/** What `protect` does with each selected workload. */
+/** What the command `protect` would do with each workload that the user selected on the page. */
 export interface Plan {
   readonly steps: readonly (WorkloadPlace & {
     readonly pods: number;

@@ -36,7 +36,10 @@ const MODEL_LIFETIME_MS = 10_000;
 
 export interface ClusterSnapshot {
   readonly revision: number;
-  /** The model of each namespace, sorted by name. It is undefined until every watch has loaded its initial list. */
+  /**
+   * The objects and derived data of each namespace, sorted by name. It is undefined until every watch has loaded its
+   * initial list.
+   */
   readonly namespaces: readonly NamespaceModel[] | undefined;
   /** The cluster policies, with an Error for each that cannot be parsed. It is empty if the user may not watch them. */
   readonly clusterPolicies: readonly (ClusterWorkloadPolicy | Error)[];
@@ -49,7 +52,7 @@ export interface ClusterSnapshot {
 
 /**
  * Caches the objects of the namespace `scope`, or of all namespaces if `scope` is undefined. When an object changes,
- * only the model of its namespace is computed again.
+ * the derived data, such as workload states, is computed again only for that object's namespace.
  */
 export class ClusterCache {
   readonly #watches: ReturnType<typeof createWatches>;
@@ -57,10 +60,16 @@ export class ClusterCache {
   readonly #revisions = new EventEmitter().setMaxListeners(0);
   #revision = 1;
   #debounce: NodeJS.Timeout | undefined;
-  /** The computed model of each namespace. The value is undefined if the namespace has changed since then. */
+  /**
+   * The computed {@link NamespaceModel} of each namespace. The value is undefined if the namespace has changed since
+   * then.
+   */
   readonly #models = new Map<string, NamespaceModel | undefined>();
   #modelsExpireAtMs = 0;
-  /** What was known about the agents when the models were computed. If that changes, all models are computed again. */
+  /**
+   * What was known about the agents when the namespaces' data was computed. If that changes, all the data is computed
+   * again.
+   */
   #agents = toAgentFacts(undefined);
 
   constructor(client: ApiClient, scope: string | undefined) {

@@ -36,7 +36,10 @@ export interface Route {
   readonly page: number;
 }
 
-/** Reads a route from a query string. Invalid values get their defaults. */
+/**
+ * Reads the page's view and filters from a query string, such as `view=policy&name=web`. Invalid values get their
+ * defaults.
+ */
 export function parseRoute(query: string): Route {
   const fields = new URLSearchParams(query);
   const choice = <const Value>(name: keyof Route, values: readonly Value[]) =>

@@ -48,7 +48,7 @@ interface Session {
 }
 
 /**
- * Returns everything that the page shows for a route. Most lists are paged, to keep the response small in large
+ * Returns everything that the page shows for a URL (`route`). Most lists are paged, to keep the response small in large
  * clusters.
  */
 export function toFrame(snapshot: ClusterSnapshot, route: Route, session: Session) {
@@ -70,7 +70,7 @@ export function toFrame(snapshot: ClusterSnapshot, route: Route, session: Sessio
   };
 }
 
-/** Returns the model of the namespace that a route names, or of all namespaces if the route names none. */
+/** Returns the cached data of the namespace named in the page's URL, or of all namespaces if the URL names none. */
 function selectNamespaces({ namespaces = [] }: ClusterSnapshot, route: Route): readonly NamespaceModel[] {
   return namespaces.filter(({ name }) => route.namespace === '' || name === route.namespace);
 }
@@ -197,7 +197,8 @@ function findPolicyView(
 }
 
 /**
- * Returns the view of the proposal that a route names. If the proposal was promoted, the result points to its policy.
+ * Returns the view of the proposal named in the page's URL. If the proposal was promoted, the result points to its
+ * policy.
  */
 function findProposalView(
   model: NamespaceModel | undefined,
@@ -273,8 +274,8 @@ function byName(one: { readonly name: string }, other: { readonly name: string }
 }
 
 /**
- * Returns the workloads that match the filters of a route, the least protected first. Among workloads in the same
- * state, those with a suspected attack come first.
+ * Returns the workloads that match the filters in the page's URL (`route`), the least protected first. Among workloads
+ * in the same state, those with a suspected attack come first.
  */
 function findWorkloads(
   models: readonly NamespaceModel[],
@@ -312,7 +313,8 @@ export function toWorkloadList(snapshot: ClusterSnapshot, route: Route) {
 }
 
 /**
- * Returns the data for the view of the workload that a route names, or undefined if the namespace has no such workload.
+ * Returns the data for the view of the workload named in the page's URL, or undefined if the namespace has no such
+ * workload.
  */
 function toWorkloadView(model: NamespaceModel, route: Route) {
   const workload = model.rows.find(({ kind, name }) => `${kind}/${name}` === route.name);

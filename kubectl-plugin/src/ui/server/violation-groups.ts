@@ -194,8 +194,9 @@ export function selectWorst(groups: readonly ViolationGroup[], count: number): P
 }
 
 /**
- * Returns a sentence that says which containers are affected if the user allows a violation. For an exception, the
- * sentence refers to the preview, because the exception's workload or image is chosen only when the change is planned.
+ * Returns a sentence that says which containers are affected if the user allows a violation. If that adds an exception,
+ * the sentence refers the user to the dialog's preview, because the exception's workload or image is chosen only when
+ * the change is planned.
  */
 function describeReach({ policy, exec, scope }: Advice): string {
   const manager = managerOf(policy);

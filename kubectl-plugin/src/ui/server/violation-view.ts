@@ -26,7 +26,7 @@ const ORDERS: Readonly<Record<Route['sort'], Order>> = {
 };
 
 /**
- * Returns the data for the list of violations. If the route has a `name`, only the violations of that policy are
+ * Returns the data for the list of violations. If the page's URL has a `name`, only the violations of that policy are
  * listed.
  */
 export function toViolationsView(models: readonly NamespaceModel[], route: Route) {
@@ -53,8 +53,8 @@ export function toViolationsView(models: readonly NamespaceModel[], route: Route
 }
 
 /**
- * Sorts violations by the route's column, and returns the route's page. In a tie, the more serious violation comes
- * first.
+ * Sorts violations by the column in the page's URL, and returns the requested page of the table. In a tie, the more
+ * serious violation comes first.
  */
 export function toViolationPage(
   groups: readonly ViolationGroup[],
