@@ -4,7 +4,7 @@ import { escapeLine, type Line, toCommandLine, toPlainText } from './line.ts';
 import { PluginError, UsageError } from './plugin-error.ts';
 import { kubectlPrefix, pluginPrefix } from './programs.ts';
 
-/** The message and exit code for an error. Never contains a stack trace. */
+/** The message and exit code with which the plugin reports an error. The message never contains a stack trace. */
 export interface ErrorReport {
   /** The message as lines for a terminal, in which suggested commands are never wrapped or cut. */
   readonly lines: readonly Line[];

@@ -3,7 +3,7 @@ import { parsePathPattern, type PathPattern } from '@runtime-enforcer/api/paths/
 import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { UsageError, validValue } from './plugin-error.ts';
 
-/** Node replaces invalid UTF-8 in arguments with this character. */
+/** The character with which Node replaces invalid UTF-8 in command-line arguments. */
 const REPLACEMENT = '\uFFFD';
 
 /** Parses an executable path from the command line. Throws a UsageError. */

@@ -38,7 +38,7 @@ const QUOTATION = /"(?:[^"\\]|\\.)*"?|(?<!\w)'(?:.*'(?![\w\\])|.*)|`(?:.*`|.*)/g
 const QUOTED = '_';
 const UNQUOTED = '\0';
 
-/** Characters of East Asian scripts and most symbols take two columns (Unicode's East Asian Width). */
+/** Matches the characters that take two terminal columns, such as those of East Asian scripts and most emoji. */
 const WIDE =
   /[\u1100-\u115f\u2e80-\u303e\u3041-\u33ff\u3400-\u4dbf\u4e00-\u9fff\ua000-\ua4cf\uac00-\ud7a3\uf900-\ufaff\ufe30-\ufe6f\uff00-\uff60\uffe0-\uffe6]|[\u{1f300}-\u{1faff}]|[\u{20000}-\u{3fffd}]/gu;
 const COMBINING = /\p{Mn}/gu;
@@ -106,8 +106,9 @@ export class Screen {
     const at = [...shape.matchAll(/(?<= )\S/g)].find(({ index }) => COMMAND.test(shape.slice(index)))?.index;
     if (at === undefined) return wrap(start, text, shape, width);
     const colon = at - 2;
-    // After a path, what looks like a command may be part of a tenant's file name that `keepWhole` has not seen, so it
-    // gets no line of its own. A message that needs such a line must use the `command` field of `Sentence`.
+    // The message contains something that looks like a command. It gets its own line only after a colon, and only if no
+    // path precedes it, because it could otherwise be part of a tenant's file name. A message that needs a command
+    // after a path must pass it in the `command` field of `Sentence`.
     if (shape[colon] !== ':' || hasPath(text.slice(0, colon)))
       return wrap(start, text, shape.slice(0, at).padEnd(text.length, QUOTED), width);
 

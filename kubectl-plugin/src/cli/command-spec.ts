@@ -6,7 +6,7 @@ export interface OperandSpec {
   /** The name that the help shows, in capitals, such as `POLICY`. */
   readonly name: string;
   readonly optional?: boolean;
-  /** Consumes all remaining arguments. Valid only for the last operand. */
+  /** Whether the operand takes all remaining arguments. Only the last operand may do that. */
   readonly repeated?: boolean;
   readonly completes?: CompletionSource;
 }

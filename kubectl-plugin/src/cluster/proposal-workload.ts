@@ -14,7 +14,7 @@ import { findTool } from './git-managers.ts';
 import { findObject, ignoreForbidden, listObjects, PODS } from './objects.ts';
 import { containerNames, templateOf, WORKLOADS } from './workloads.ts';
 
-/** Kubernetes cuts the prefix of a generated pod name to this length. */
+/** The length to which Kubernetes cuts the prefix of a generated pod name. */
 const POD_NAME_PREFIX_MAX = 58;
 
 /**

@@ -248,8 +248,9 @@ async function findNextSteps(
   const evidence = new NamespaceEvidence(neighbours).find(basis.records);
   const records = await withImageReasons(client, namespace, evidence?.records ?? []);
   const storedSteps = policies.flatMap((policy) => adviseNow(policy, neighbours, records));
-  // `adviseOnReleases` is an alternative to recording the arguments of violations. If the user has given the command
-  // line of the exec, no recording is suggested, and so the alternative is not needed.
+  // `adviseOnReleases` gives advice for workloads whose shells have been denied since a new release. That advice
+  // replaces the suggestion to record the arguments of violations, so it is fetched only if there is such a suggestion.
+  // There is none if the user has given the command line of the exec.
   const isUnknown = nextSteps.some(({ options }) => options.some(({ kind }) => kind === 'record'));
   return {
     storedSteps,

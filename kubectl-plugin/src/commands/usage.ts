@@ -11,7 +11,7 @@ export const printKubeOptions: RunCommand = async ({ terminal }) => {
   return await Promise.resolve(EXIT_OK);
 };
 
-/** kubectl 1.26 and later run this script to complete the arguments of a plugin. */
+/** The script that `completion` prints. kubectl 1.26 and later run it to complete the arguments of a plugin. */
 export const COMPLETION_PROGRAM = `#!/bin/sh
 exec kubectl-runtime_enforcer __complete "$@"
 `;

@@ -329,7 +329,7 @@ export function runtimeLines({ nodes, agents, agentMetrics }: ClusterFacts): rea
     const known = (label: string): string => (labels?.get(label) ?? '') || 'not known';
     const identity =
       runtime === undefined ? 'not known' : `${runtime.name} ${runtime.version ?? '(version not known)'}`;
-    // A connected agent proves that NRI is on. A disconnected one proves nothing.
+    // A connected agent proves that NRI is on. A disconnected agent can have other causes, so NRI is then "not known".
     const nri = valueOf(samples, 'nri_connected') === 1 ? 'on' : 'not known';
     const validator = runtime !== undefined && hasValidator(runtime) === false ? 'none' : 'not known';
     const drivers = `OCI runtime ${known('oci_runtime')}, cgroup driver ${known('cgroup_driver')}`;

@@ -130,7 +130,8 @@ export function checkCertificates(facts: ClusterFacts): readonly Finding[] {
     }));
   });
   const ofSecrets = itemsOf(secrets).flatMap((secret) => {
-    // The controller reconciles these Secrets every 30 seconds. If it does not, it needs a restart.
+    // The controller checks the Secrets that it generates at least every 30 seconds. If such a Secret is bad
+    // nevertheless, restarting the controller is the suggested repair.
     const repair = `${kubectlPrefix()} rollout restart deployment -n ${secret.metadata.namespace ?? ''} -l ${componentSelector('controller')}`;
     return checkCertificate(secret.data?.['tls.crt'], nowMs, {
       subject: `Secret ${objectKey(secret)}`,

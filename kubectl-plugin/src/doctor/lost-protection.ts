@@ -94,7 +94,7 @@ function startsPods({ resource, object }: KnownWorkload): boolean {
   return object.spec?.replicas !== 0 && object.spec?.suspend !== true;
 }
 
-/** Whether the policy has had a violation, or a pod template has named the policy since the policy was created. */
+/** Returns whether the policy has had a violation, or a pod template has named it since the policy was created. */
 function hasBeenUsed(policy: WorkloadPolicy, facts: ClusterFacts): boolean {
   const { name, namespace } = policy.metadata;
   if ((policy.status?.violationCount ?? 0) > 0) return true;

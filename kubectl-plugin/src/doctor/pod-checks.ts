@@ -13,7 +13,7 @@ import type { JudgedPod } from '../views/pod-protection.ts';
 import { type ClusterFacts, type Finding, itemsOf, type Problem } from './facts.ts';
 import { kubectlPrefix, pluginPrefix } from '../base/programs.ts';
 
-/** If more workloads than this have the same cause, they are reported in one finding. */
+/** The most workloads with the same problem that get a finding each. More are merged into one finding. */
 const MAX_LISTED_WORKLOADS = 5;
 
 /**
@@ -25,7 +25,7 @@ export function checkPods(facts: ClusterFacts): readonly Finding[] {
   const unenforced: (JudgedPod & { readonly why: string })[] = [];
   for (const pod of itemsOf(pods)) {
     if (pod.enforcement.state !== 'notEnforced' || pod.enforcementProblem !== undefined) continue;
-    // `checkReadable` reports policies that cannot be parsed.
+    // Pods whose policy cannot be parsed are skipped, because `checkReadable` reports that policy.
     if (unreadablePolicies.has(`${pod.namespace}/${pod.policyName}`)) continue;
     unenforced.push({ ...pod, why: pod.enforcement.why });
   }

@@ -23,7 +23,7 @@ export function isRecent(time: unknown, graceMs: number, { nowMs }: Pick<Cluster
   return nowMs - Date.parse(String(time)) < graceMs;
 }
 
-/** Whether a node is being removed, or no longer exists. */
+/** Returns whether a node is being removed, or no longer exists. */
 export function isLeaving(name: string, { nodes }: ClusterFacts): boolean {
   const node = findNode(name, nodes);
   if (node === undefined) return nodes.ok && nodes.value.length > 0 && name !== '';

@@ -32,7 +32,7 @@ const SELECTED_KINDS: readonly SelectedKind[] = [
 /** Matches the labels that the chart sets itself, and that chart values cannot change. */
 const CHART_LABEL = /^(helm\.sh\/chart|app\.kubernetes\.io\/(name|instance|version|managed-by|part-of))$/;
 
-/** Red Hat reserves this label for the namespaces of the platform. */
+/** The label by which OpenShift's own Prometheus selects namespaces. Red Hat reserves it for the platform. */
 const OPENSHIFT_PLATFORM_LABEL = 'openshift.io/cluster-monitoring';
 const OPENSHIFT_STEP =
   "The server monitors only OpenShift's own namespaces. Set enableUserWorkload: true in the key config.yaml of the ConfigMap openshift-monitoring/cluster-monitoring-config";
@@ -132,7 +132,8 @@ function findObstacles(
 }
 
 /**
- * Returns the requirements of a selector that an object's labels fail. Throws a LabelSelectorError if it is invalid.
+ * Returns the requirements of a label selector that the object does not meet.
+ * @throws LabelSelectorError if the selector is invalid
  */
 function findUnmet(selector: unknown, { metadata }: KubeObject): Requirement[] {
   return toLabelSelector(selector).filter((requirement) => !matchesLabels([requirement], metadata.labels));

@@ -45,7 +45,7 @@ function hasLogs(pod: Pod): boolean {
   );
 }
 
-/** Returns the `kubectl logs` command for a running pod. If the pod may not run, use {@link toInspectCommand}. */
+/** Returns the `kubectl logs` command for a running pod. For any other pod, use {@link toInspectCommand}. */
 export function logsOf({ metadata }: Pod): string {
   return `${kubectlPrefix()} logs -n ${metadata.namespace ?? ''} ${metadata.name} --all-containers --tail=50`;
 }

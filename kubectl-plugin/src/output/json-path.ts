@@ -41,7 +41,7 @@ function fieldStep(name: string): PathStep {
     isJsonObject(value) && Object.hasOwn(value, name) ? [value[name]].filter(isPresent) : [];
 }
 
-/** As in JSON, a field that is undefined does not exist. */
+/** Returns whether a field exists. As in JSON, a field whose value is undefined does not. */
 function isPresent(value: unknown): boolean {
   return value !== undefined;
 }

@@ -20,7 +20,7 @@ const SINGLE_QUOTES = /['\u2018-\u201b]/g;
  */
 const CHANGED_BY_OLD_POWERSHELL = /^$|"|[\s\u0085].*\\$/s;
 
-/** Whether the text is one literal shell word without quoting. */
+/** Returns whether a POSIX shell reads the text as one literal word without quotes. */
 export function isPlainWord(text: string): boolean {
   return PLAIN.test(text);
 }
@@ -70,7 +70,8 @@ export function powerShellWord(text: string): string {
   // Even in quotes, the argument `--%` makes PowerShell pass all following arguments without their quotes.
   if (text === '--%') return `$(throw 'PowerShell cannot pass the argument --%')`;
   if (!CHANGED_BY_OLD_POWERSHELL.test(text)) return toLiteral(text);
-  // Versions before 7.3 differ in how they pass such an argument if it has white space, so no escaping suits all.
+  // PowerShell versions before 7.3 differ in how they pass an argument with both white space and quotes or a final
+  // backslash. No escaping suits all of them, so the command fails there.
   const forOld = /[\s\u0085]/.test(text)
     ? `throw 'this command needs PowerShell 7.3'`
     : toLiteral(text === '' ? '""' : text.replaceAll(/(\\*)"/g, String.raw`$1$1\"`));

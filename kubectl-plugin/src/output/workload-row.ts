@@ -47,8 +47,8 @@ export interface WorkloadRow {
 
 export interface ListedWorkload extends WorkloadRow {
   /**
-   * The number of active violations. An exec that violates several policies counts once. Null if a status cannot be
-   * read.
+   * The number of active violations, or null if a policy's status cannot be read. An exec that violates several
+   * policies counts once.
    */
   readonly violations: number | null;
   /**

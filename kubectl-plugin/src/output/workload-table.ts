@@ -1,5 +1,5 @@
-// Lays the table of `workloads` out for a terminal, where a workload takes at most two lines. The first line has as many
-// columns as fit. The second line has the next step, and further columns if there is room for them.
+// This file fits the table of `workloads` to a terminal, with at most two lines for each workload. The first line has
+// as many columns as fit. The second line has the next step, and further columns if there is room for them.
 import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
 import { widthOf } from '../base/screen.ts';
 import { type Column, formatTable, widthOfTable } from './table.ts';
@@ -7,7 +7,7 @@ import type { ListedWorkload } from './workload-row.ts';
 
 type WorkloadColumn = Column<ListedWorkload>;
 
-/** These columns are always shown. An exempt workload has no policy, so it needs no others. */
+/** The columns that are always shown. Exempt workloads get only these columns, because they have no policy. */
 const ESSENTIAL_TITLES = ['NAMESPACE', 'KIND', 'NAME', 'STATE'];
 /** The columns that are added while there is room, the most important first. */
 const OPTIONAL_TITLES = [
@@ -87,7 +87,7 @@ function fillSecondLine(row: ListedWorkload, columns: readonly WorkloadColumn[],
   for (const title of SECOND_LINE_TITLES) {
     const column = columns.find((each) => each.title === title);
     if (column === undefined) continue;
-    // The next step ends the line, so that the user can copy it up to the end.
+    // The next step is placed first, and later cells go before it. The command thus ends the line, and is easy to copy.
     const longer = `  ${title}: ${escapeUnprintable(column.cell(row))}${line && ` ${line}`}`;
     if (widthOf(longer) <= width) {
       line = longer;
