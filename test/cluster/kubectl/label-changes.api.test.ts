@@ -85,17 +85,15 @@ it('says how to unbind a Deployment whose selector has the label, and those step
   await deploy(workload('Deployment', 'web', { [POLICY_LABEL]: 'deploy-web' }));
 
   const unprotected = await plugin('unprotect deploy/web --yes');
-  expect(unprotected.code).toBe(3);
-  expect(unprotected.stdout).toContain('the policy label is also in its spec.selector');
-  expect(unprotected.stdout).toContain('unprotect deployment/web --mode monitor -n shop');
+  expect(await kubectl('get workloadpolicy deploy-web -o jsonpath={.spec.mode}')).toBe('monitor');
   const rebound = await plugin('bind deploy/web other --yes');
   const unbound = await plugin('unbind deploy/web --yes');
-  for (const { code, stderr } of [rebound, unbound]) {
+  for (const { code, stderr } of [unprotected, rebound, unbound]) {
     expect(code).toBe(1);
     expect(stderr).toContain('because the label is also in spec.selector');
   }
 
-  await runPrinted(unbound.stderr, 'delete');
+  await runPrinted(unprotected.stderr, 'delete');
   expect(await policiesOf('web')).toEqual(['deploy-web', 'deploy-web']);
   await deploy(workload('Deployment', 'web'));
   await expect.poll(async () => await policiesOf('web')).toEqual([undefined, undefined]);

@@ -494,6 +494,21 @@ describe('unprotect workloads', () => {
     expect([specOf('deploy-b')?.mode, labelOf('b')]).toEqual(['monitor', 'deploy-b']);
   });
 
+  it('stops the denials of a workload whose selector has the label, and unbinds the others before it fails', async () => {
+    const { cluster, putPolicy, putWorkload, specOf, labelOf } = createShop();
+    for (const name of ['a', 'b']) putPolicy(`deploy-${name}`, { spec: { mode: 'protect' } });
+    const selector = { matchLabels: { [POLICY_LABEL]: 'deploy-a' } };
+    putWorkload('a', { policy: 'deploy-a', spec: { selector } });
+    putWorkload('b', { policy: 'deploy-b' });
+    for (const operands of ['workloads --parallel 1', 'deploy/a']) {
+      const { code, stderr } = await cluster.run(`unprotect ${operands} --yes`);
+      expect([code, specOf('deploy-a')?.mode, labelOf('b')]).toEqual([1, 'monitor', undefined]);
+      expect(stderr).toContain('warning: shop deployment/a: the policy label is also in spec.selector');
+      expect(stderr).toContain('kubectl delete deployment/a --cascade=orphan -n shop');
+      expect(stderr).not.toContain('run the same command again');
+    }
+  });
+
   it('names the workloads that lose protection', async () => {
     const { cluster, putPolicy, putWorkload } = createShop();
     for (const name of ['a', 'b']) {

@@ -190,7 +190,7 @@ const LEFT_OUT_COLUMNS: readonly Column<Entry<ManualStep>>[] = [
 
 function remarksOn(entry: Entry): readonly string[] {
   const { workload, step } = entry;
-  const object = has(entry, 'bind', 'unbind') ? workload.object : undefined;
+  const object = has(entry, 'bind', 'unbind') && !keepsLabel(entry) ? workload.object : undefined;
   const remarks: string[] = [];
   if (object?.stopsAllPods === true) remarks.push('all pods stop during the rollout');
   if (has(entry, 'protect') && !workload.hasRun) remarks.push(NEVER_RAN);
@@ -207,7 +207,7 @@ function* describeEffects(planned: readonly Entry[], { parallel, restricts }: Ro
     yield 'With --restrict, the application and kubectl exec may not start the programs that only the entrypoint, the probes and the hooks need.';
   const restarted = planned.filter(
     ({ workload: { object }, step }) =>
-      has({ step }, 'bind', 'unbind') && object?.progress && !object.blocker,
+      has({ step }, 'bind', 'unbind') && object?.progress && !object.blocker && !object.selectsByPolicy,
   );
   const pods = restarted.reduce((sum, { workload }) => sum + workload.row.pods, 0);
   const pace = parallel === undefined ? 'all at once' : `${counted(parallel, 'workload')} at a time`;
@@ -231,7 +231,11 @@ function risksOf(entry: Entry): readonly string[] {
   const relaxed = { ...own, spec: { ...own.spec, mode: 'monitor' } } as const;
   const losses: string[] = [];
   if (has(entry, 'monitor')) losses.push(...describePolicyLosses(own.spec, relaxed.spec, clusterNowMs()));
-  if (has(entry, 'unbind')) {
+  if (keepsLabel(entry)) {
+    risks.push(
+      'the policy label is also in spec.selector, which Kubernetes does not let you change. This command leaves the policy in monitor mode, and then fails to remove the label',
+    );
+  } else if (has(entry, 'unbind')) {
     const containers = containerNames(object?.template);
     losses.push(...describeRebinding([relaxed, ...implicit], containers, [own.metadata.name, undefined]));
   }
@@ -239,6 +243,14 @@ function risksOf(entry: Entry): readonly string[] {
   if (entry.step.remarks.includes(NEVER_RAN))
     risks.push('no pod has run under the policy yet, so it is not known what protect mode will deny');
   return risks;
+}
+
+/**
+ * Whether Kubernetes will refuse to remove the policy label. The workload still belongs in the plan, because a user who
+ * runs `unprotect` in an emergency needs the switch to monitor mode that comes first.
+ */
+function keepsLabel(entry: Entry): boolean {
+  return has(entry, 'unbind') && entry.workload.object?.selectsByPolicy === true;
 }
 
 function warnOfStall(entry: Entry): Warning | undefined {
@@ -268,6 +280,7 @@ function toBatches(connection: Connection, planned: readonly Entry[], rollout: R
   const rollOut: StepsOf = async (own, entry) => await roll(own, entry, rollout);
   const having = (...actions: readonly StepAction[]) => planned.filter((entry) => has(entry, ...actions));
   const changing = having('restrict', 'protect', 'monitor');
+  const relabelled = having('bind', 'unbind').filter((entry) => !keepsLabel(entry));
   const onlyChanging = changing.filter((entry) => !has(entry, 'bind', 'unbind', 'wait'));
   return [
     // Change all policies first, so that `unprotect` stops the denials everywhere before it waits for any rollout.
@@ -276,7 +289,9 @@ function toBatches(connection: Connection, planned: readonly Entry[], rollout: R
     // Wait for the rollouts of an earlier run before starting new ones. They count against `--parallel`, and if one has
     // failed, the command should stop.
     { parallel: rolling, tasks: toLastTasks(having('wait'), awaitRollout) },
-    { parallel: rolling, tasks: toLastTasks(having('bind', 'unbind'), rollOut) },
+    { parallel: rolling, tasks: toLastTasks(relabelled, rollOut) },
+    // These tasks fail, and a failure ends the command, so they come after all others.
+    { parallel: rolling, tasks: toLastTasks(planned.filter(keepsLabel), rollOut) },
   ];
 }
 
@@ -362,6 +377,8 @@ function awaitRollout(connection: Connection, entry: Entry): readonly PlanStep[]
 }
 
 function describeRemedy(entry: Entry): string {
+  if (keepsLabel(entry))
+    return 'The policy of the workload is in monitor mode, but the workload is still bound to it. To unbind the workload, follow the steps above.';
   const remedy = 'resolve the error above, and then run the same command again to continue';
   if (!has(entry, 'bind', 'wait') || wantedLabel(entry) === undefined) return remedy;
   const { row: workload } = entry.workload;

@@ -49,9 +49,6 @@ export interface ManualStep {
 }
 
 const FOREIGN_POLICY = 'the pod template names a policy that was not made for this workload';
-const SELECTED_BY_POLICY =
-  'the policy label is also in its spec.selector, which Kubernetes does not let you change. ' +
-  'To unbind the workload, remove the label from its manifest, delete the workload with --cascade=orphan, and apply the manifest again';
 
 /**
  * The next step for a workload: one that the plugin takes, one that the user must take, or undefined if none is left.
@@ -186,23 +183,16 @@ function withRestriction(
 export function findStepBack(workload: WorkloadDetails, mode: 'monitor' | undefined): WorkloadStep {
   const { row, object, own } = workload;
   if (row.state === 'exempt') return undefined;
-  if (mode === undefined && object?.selectsByPolicy === true)
-    return manual(SELECTED_BY_POLICY, findMonitorCommand(workload));
   if (own !== undefined)
     return mode === undefined ? findUnbindStep(workload, own) : findRelaxStep(workload, own);
   const isLabelled = object !== undefined && labelOf(object.template) !== undefined;
   return mode === undefined && isLabelled ? manual(FOREIGN_POLICY, commandFor(row, 'unbind')) : undefined;
 }
 
-/** Returns the command that stops the denials of a workload without unbinding it. Empty if its policy only monitors. */
-function findMonitorCommand({ row, own }: WorkloadDetails): readonly string[] {
-  return own?.spec.mode === 'protect' ? commandFor(row, 'unprotect', '--mode', 'monitor') : [];
-}
-
 function findUnbindStep(workload: WorkloadDetails, own: WorkloadPolicy): WorkloadStep {
   const { row, object, intended } = workload;
   const isDenying = own.spec.mode === 'protect';
-  const monitorCommand = findMonitorCommand(workload);
+  const monitorCommand = isDenying ? commandFor(row, 'unprotect', '--mode', 'monitor') : [];
   if (own.spec.binding.autoBind)
     return manual(
       'the policy has spec.binding.autoBind, so new pods would get the label again',
