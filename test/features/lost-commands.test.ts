@@ -116,7 +116,10 @@ it('counts a loss of the namespace against a new workload whose proposal is olde
       throw new ApiError(request.path, 403, {});
   };
   expect(await runAndAllow(cluster, workloads)).toEqual(['reported', 'reported']);
+  const preview = async () => await cluster.run('protect cluster --mode protect --dry-run');
+  expect(await preview()).not.toContain('--from-violations');
   cluster.api.intercept = () => undefined;
+  expect(await preview()).toContain('--from-violations');
   expect(await runAndAllow(cluster, workloads)).toEqual(['allowed', 'reported']);
 });
 

@@ -125,6 +125,7 @@ async function readFacts(client: ApiClient, writes: readonly PolicyWrite[]) {
   return {
     agents,
     proposals: proposals.byNamespace,
+    areProposalsHidden: !proposals.isComplete,
     events: events && Map.groupBy(events, ({ podNamespace }) => podNamespace),
     /** One warning for each kind of data that could not be read. */
     gaps: [...gaps, ...errors.map(({ message }) => describeUnknownDenials(message))],
@@ -181,6 +182,7 @@ export async function previewSurvey(
   const context = {
     productNamespaces,
     proposals: facts.proposals,
+    areProposalsHidden: facts.areProposalsHidden,
     offersInitFiles: initFilesObstacle === undefined,
     offersShells: shellTargets !== undefined,
   };

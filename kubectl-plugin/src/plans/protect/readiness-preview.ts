@@ -129,7 +129,13 @@ function listSteps(
 function createGrants(target: PreviewTarget, context: TaskContext): Pick<StepContext, 'policy' | 'grants'> {
   const { name, namespace } = target.policy.metadata;
   const policy = target.policies.find(({ metadata }) => metadata.name === name) ?? target.policy;
-  const facts = { ...target, name: namespace, proposals: context.proposals?.get(namespace) ?? [] };
+  const { proposals, areProposalsHidden = false } = context;
+  const facts = {
+    ...target,
+    name: namespace,
+    proposals: proposals?.get(namespace) ?? [],
+    areProposalsHidden,
+  };
   return { policy, grants: new WaitingGrants(facts, policy, context) };
 }
 

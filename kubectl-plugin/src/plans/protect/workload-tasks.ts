@@ -33,6 +33,8 @@ export interface TaskContext {
    * then.
    */
   readonly proposals: ReadonlyMap<string, readonly WorkloadPolicyProposal[]> | undefined;
+  /** Whether the user may not list the proposals, so that `proposals` lacks them. */
+  readonly areProposalsHidden?: boolean;
   /** Whether the cluster supports the setting `initFiles`, so that the preview may suggest it. */
   readonly offersInitFiles: boolean;
   /** Whether another part of the preview already suggests exceptions for shells, so that they are left out here. */

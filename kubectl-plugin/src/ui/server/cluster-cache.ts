@@ -144,6 +144,7 @@ export class ClusterCache {
       name,
       policies: policies.values(name).filter(isParsed),
       proposals: proposals.values(name).filter(isParsed),
+      areProposalsHidden: proposals.isForbidden(),
       unreadable: errorsOf([...policies.values(name), ...proposals.values(name)]),
       pods: pods.isForbidden() ? undefined : pods.values(name),
       workloads: workloads.flatMap((watch) => watch.values(name)),
