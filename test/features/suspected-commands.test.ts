@@ -1,10 +1,23 @@
 // An honest shell command can look like an attack. The plugin then allows nothing by itself, but always shows a way on.
+import { listExceptions } from '@runtime-enforcer/api/policy/exceptions/exception-list';
 import { API_VERSION, MODE_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { expect, it } from 'vitest';
+import { clusterPolicyOf } from '../../kubectl-plugin/src/cluster/objects.ts';
 import type { ListedWorkload } from '../../kubectl-plugin/src/output/workload-row.ts';
+import { parseAction } from '../../kubectl-plugin/src/ui/server/actions.ts';
+import { runAction } from '../../kubectl-plugin/src/ui/server/run-action.ts';
 import { type MemoryCluster, startCluster } from '../harness/memory-cluster/cluster.ts';
 import { MESH_LABEL, MESH_SIDECAR } from '../harness/memory-cluster/workload-objects.ts';
-import { ALLOW, findCommands, listWaiting, MINER, pass, shell, startRecording } from './rounds/scene.ts';
+import {
+  ALLOW,
+  findCommands,
+  listWaiting,
+  MINER,
+  monitor,
+  pass,
+  shell,
+  startRecording,
+} from './rounds/scene.ts';
 
 const ROUND = 'protect cluster --mode protect --ready-after 7d';
 const REVIEW = '"policy allow only-images ns/shop --from-violations" lists them';
@@ -64,6 +77,35 @@ it('prints the commands for one policy too, after its report of success', async 
   const { cluster, web } = await startWithOption();
   await runPrinted(cluster, await cluster.run('policy allow only-images --from-violations'));
   expect([web.exec(...PLAIN), web.exec(...WITH_OPTION)]).toEqual(['allowed', 'allowed']);
+});
+
+it('lists as not allowed only the shell commands that it left out of one policy', async () => {
+  const cluster = await startRecording();
+  const [web, cart] = [await cluster.deploy('web'), await cluster.deploy('cart')];
+  for (const start of [PLAIN, shell('hostname; sh')]) web.exec(...start);
+  cart.exec(...shell('date'));
+  await cluster.untilQuiet();
+  const printed = await cluster.run('policy allow only-images --from-violations --wait');
+  const [before, leftOut] = printed.split('These shell commands were not allowed');
+  expect(cart.exec(...shell('date'))).toBe('allowed');
+  expect(before).toContain('shell command: date\n');
+  expect(leftOut).not.toContain('shell command: date\n');
+  expect(leftOut).toMatch(/shell command: hostname; sh\n.*\n.*\n +No narrow rule/);
+});
+
+it("advises a review that allows nothing in a namespace's own policy", async () => {
+  const cluster = await startCluster();
+  await monitor(cluster, 'namespace shop');
+  await cluster.run("policy set only-images '*' violationArguments=Record --wait");
+  const web = await cluster.deploy('web');
+  const extended = shell('date; id', { caller: '/app/worker' });
+  for (const start of [shell('date'), extended]) web.exec(...start);
+  await pass(cluster, '7d');
+  const preview = await cluster.run('protect namespace shop --mode protect --ready-after 7d');
+  const [, review = ''] = /"(policy allow .*)" lists them/.exec(preview) ?? expect.fail(preview);
+  expect(await cluster.run(review)).toContain('shell command: date; id');
+  await cluster.untilQuiet();
+  expect(web.exec(...extended)).toBe('reported');
 });
 
 it('leads a Job to protect mode although an attacked neighbour has the same sidecar', async () => {
@@ -142,6 +184,44 @@ it.each([
   expect(printed).not.toContain('shell command: hostname\n');
   await cluster.untilQuiet();
   expect(web.exec(...WITH_OPTION)).toBe('denied');
+});
+
+it('names the shell commands that the removal of an exception denies, on the page and before a rollback', async () => {
+  const { cluster } = await startWithOption();
+  await cluster.run(ROUND);
+  await cluster.untilQuiet();
+  expect(await cluster.run('policy prune --rollback-to 0.2.0 --dry-run')).toContain(NAMED);
+
+  const policy = clusterPolicyOf(cluster.clusterPolicy('only-images') ?? expect.fail());
+  const { key } = listExceptions(policy, Date.now()).find(({ mode }) => mode === 'monitor') ?? expect.fail();
+  const action = parseAction({ kind: 'withdrawException', name: 'only-images', key });
+  const connection = { client: cluster.api.client, signal: new AbortController().signal };
+  const preview = await cluster.finish(runAction(connection, action, { kind: 'preview' }));
+  expect(JSON.stringify(preview)).toContain('shell command: hostname -f');
+});
+
+it('names the shell commands that a change with -A denies in another namespace', async () => {
+  const { cluster } = await startWithOption();
+  cluster.createNamespace('other');
+  await cluster.run('protect cluster --mode protect --yes');
+  const set =
+    "policy set only-images '*' 'allowedShellCommands+=hostname -f' --workload deploy/web -A -n other";
+  await cluster.run('policy ack only-images --all --reason known --wait');
+  await cluster.run(`${set} --wait`);
+  await cluster.untilQuiet();
+  expect(await cluster.run(set.replace('+=', '-='))).toContain(NAMED);
+});
+
+it('names the shell commands of the one workload that is bound to a policy in protect mode', async () => {
+  const { cluster } = await startWithOption();
+  (await cluster.deploy('cart')).exec(...shell('date'));
+  const executables = { allowed: ['/app/server'] };
+  const spec = { mode: 'protect', rulesByContainer: { app: { executables } } };
+  await cluster.apply({ apiVersion: API_VERSION, kind: 'WorkloadPolicy', metadata: { name: 'web' }, spec });
+  await cluster.untilQuiet();
+  const printed = await cluster.run('bind deploy/web web --yes');
+  expect(printed).toContain('shell command: hostname -f\n');
+  expect(printed).not.toContain('shell command: date');
 });
 
 it('names the shell commands that the adoption of a trial denies', async () => {

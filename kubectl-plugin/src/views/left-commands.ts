@@ -10,7 +10,7 @@ import { indentLine, type Line, toCommandLine } from '../base/line.ts';
 import type { Note } from '../base/terminal.ts';
 import { formatParagraphs, type Paragraph } from '../output/paragraphs.ts';
 import { GRANT_REASON } from './bulk-grants.ts';
-import { describeCovered, toShellCommandLine } from './shell-offer.ts';
+import { describeCovered, NO_NARROW_RULE, toShellCommandLine } from './shell-offer.ts';
 import { grantCommand } from './violation-remedies.ts';
 import { workloadOfViolation } from './workload-rows.ts';
 
@@ -36,7 +36,6 @@ const REASONS: Readonly<Record<LeftCause, string>> = {
 };
 const WARNING =
   'the following shell commands were not allowed, so protect mode denies them. If you know that the application needs one of them, run the command below it.';
-const NO_NARROW_RULE = 'No narrow rule can allow this shell command.';
 const NO_PLACEHOLDER =
   'No placeholder can stand for the token here, so pass the token in an environment variable or a file.';
 const AS_CONSTANT = 'If the value is not a secret, allow the shell command with that exact value instead:';

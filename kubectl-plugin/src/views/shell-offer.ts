@@ -35,6 +35,7 @@ const SINGLE_OPTIONS: readonly (readonly [OptionKind, string])[] = [
   ['wideText', 'To allow these shell commands with wide placeholders, at the cost that COST:'],
   ['lastResort', 'As the last resort, at the cost that COST:'],
 ];
+export const NO_NARROW_RULE = 'No narrow rule can allow this shell command.';
 const ALL_THE_SAME = 'To allow the shell command anyway, at the cost that COST:';
 
 /** The shell commands that the plugin suggests allowing, for the containers that one exception would cover. */
@@ -202,6 +203,12 @@ function remarksOn(entry: OfferedEntry): readonly string[] {
 
 function adviseOnEntry(offer: ShellOffer, entry: OfferedEntry | undefined, place: Place): Paragraph[] {
   const steps = offer.steps.filter((step) => step.entry === entry);
+  if (
+    place === '--from-violations' &&
+    entry?.kind === 'leftOut' &&
+    steps.every(({ options }) => options.length === 0)
+  )
+    return [{ text: NO_NARROW_RULE }];
   const isOfOneCommand = entry?.kind === 'unlistable' && entry.cause !== 'varies';
   return SINGLE_OPTIONS.flatMap(([kind, text]) =>
     adviseOnKind(

@@ -3,7 +3,12 @@ import { compareText } from '@runtime-enforcer/api/base/text-order';
 import { isImplicit } from '@runtime-enforcer/api/policy/applied-policies';
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { toPolicyKey } from '@runtime-enforcer/api/resources/policy-key';
-import { workloadOfProposal } from '@runtime-enforcer/api/resources/workload';
+import { workloadOfRecord } from '@runtime-enforcer/api/resources/pod-workload';
+import {
+  isSameWorkload,
+  workloadOfProposal,
+  type WorkloadReference,
+} from '@runtime-enforcer/api/resources/workload';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import type { WorkloadPolicyProposal } from '@runtime-enforcer/api/resources/workload-policy-proposal';
 import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
@@ -256,4 +261,11 @@ function policiesOf(pods: readonly JudgedPod[]): readonly WorkloadPolicyUse[] {
     }
   }
   return [...uses.values()];
+}
+
+export function isOfWorkload(
+  record: Pick<ViolationRecord, 'podName' | 'workloadKind' | 'workloadName'>,
+  workload: WorkloadReference,
+): boolean {
+  return isSameWorkload(workload, workloadOfRecord(record) ?? { kind: 'Pod', name: record.podName });
 }

@@ -25,6 +25,7 @@ import {
   WORKLOADS,
 } from '../../cluster/workloads.ts';
 import { OPERATOR_LABEL_DANGER } from '../../views/binding-step.ts';
+import { warnOfDeniedCommands } from '../../views/denied-commands.ts';
 import { listPolicies } from '../../views/protection-facts.ts';
 import { breaksSelector, findRolloutBlocker, waitsForReadyPods } from '../../views/rollout-progress.ts';
 import { warnOfUnreadyPods } from '../../views/stalled-rollout.ts';
@@ -103,6 +104,9 @@ export async function planBinding(
   for (const loss of describeRebinding(policies, containers, [before, policy], workload))
     warnings.push(`${LOWERS} ${loss}`);
 
+  // The workload's shell commands were recorded by the policies that have applied to it so far.
+  const changes = wanted === undefined ? [] : policies.map((each) => [each, wanted.spec] as const);
+
   const from = before === undefined ? '' : ` (currently bound to ${quote(before)})`;
   const [verb, done, what] =
     policy === undefined ? ['unbind', 'Unbound', title] : ['bind', 'Bound', `${title} to ${quote(policy)}`];
@@ -110,6 +114,7 @@ export async function planBinding(
   return {
     notes: [
       ...toWarnings(warnings),
+      ...warnOfDeniedCommands(changes, workload),
       `This will ${verb} ${what}${from}.`,
       stall ?? describeRollout(object, resource),
     ],

@@ -83,10 +83,14 @@ export class WaitingGrants {
     if (left.every(({ cause, settings }) => cause === 'token' || settings === undefined)) return [];
     const { name, namespace } = this.#policy.metadata;
     const manager = managerOf(this.#policy);
-    const operands = manager === undefined ? `${name} -n ${namespace}` : `${manager} ns/${namespace}`;
+    // Only the form for a cluster policy holds back all of these shell commands, so the other form needs a dry run.
+    const review =
+      manager === undefined
+        ? `"policy allow ${name} -n ${namespace} --from-violations --dry-run" lists them. Without --dry-run, that command can allow them at once, so select only the violations that you expect with --id.`
+        : `"policy allow ${manager} ns/${namespace} --from-violations" lists them with the reason, and prints a command that allows each one.`;
     return [
       {
-        text: `Some shell commands of the workload are not allowed automatically, because they may be part of an attack. "policy allow ${operands} --from-violations" lists them with the reason, and prints a command that allows each one.`,
+        text: `Some shell commands of the workload are not allowed automatically, because they may be part of an attack. ${review}`,
       },
     ];
   }

@@ -11,13 +11,8 @@ import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-po
 import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { isOfImage, repositoryOf } from '@runtime-enforcer/api/schema/image-reference';
 import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
-import {
-  fromExceptedWorkload,
-  isSameWorkload,
-  type WorkloadReference,
-} from '@runtime-enforcer/api/resources/workload';
+import { fromExceptedWorkload, type WorkloadReference } from '@runtime-enforcer/api/resources/workload';
 import { resolveRules, type EffectiveRules } from '@runtime-enforcer/api/policy/effective-rules';
-import { workloadOfRecord } from '@runtime-enforcer/api/resources/pod-workload';
 import type { ExecutablePath } from '@runtime-enforcer/api/paths/executable-path';
 import { isTrial, managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import { isEnabled } from '@runtime-enforcer/api/resources/rule-settings';
@@ -49,6 +44,7 @@ import {
   type StoredAdvice,
 } from '../../views/next-steps.ts';
 import { listNeighbours } from '../../views/protection-facts.ts';
+import { isOfWorkload } from '../../views/workload-rows.ts';
 import { describeOffers, findShellOffers } from '../../views/shell-offer.ts';
 import {
   followsDefault,
@@ -228,10 +224,19 @@ function adviseOnRest(outcomes: readonly Outcome[], { ids, place }: ViolationCho
       text: 'A shell that is on the allow-list can run any command, including an injected command. To limit the shell to the commands that were recorded, also run:',
       commands,
     });
-  const leftOut = describeOffers(findShellOffers(remaining), place);
-  if (leftOut.length > 0)
-    leftOut.unshift('These shell commands were not allowed, so protect mode denies them:');
-  return [...formatParagraphs(advice), ...leftOut];
+  const unapplied = new Set(outcomes.flatMap(({ step, applied }) => (applied === undefined ? step : [])));
+  const { leftOut = [], allowed = [] } = Object.groupBy(remaining, (step) =>
+    unapplied.has(step) ? 'leftOut' : 'allowed',
+  );
+  const list = (heading: string, some: readonly StoredAdvice[]): Note[] => {
+    const lines = describeOffers(findShellOffers(some), place);
+    return lines.length === 0 ? [] : [heading, ...lines];
+  };
+  return [
+    ...list('The new rules allow these recorded shell commands:', allowed),
+    ...formatParagraphs(advice),
+    ...list('These shell commands were not allowed, so protect mode denies them:', leftOut),
+  ];
 }
 
 /**
@@ -285,13 +290,6 @@ const UNRESOLVED_TEXTS: Readonly<Record<NonNullable<Advice['entry']>['kind'], st
   unrecorded: 'The shell command was not recorded, so it cannot be added to the policy',
   notKept: 'The shell command was not stored with the violation, so it cannot be added to the policy',
 };
-
-function isOfWorkload(
-  record: Pick<ViolationRecord, 'podName' | 'workloadKind' | 'workloadName'>,
-  workload: WorkloadReference,
-): boolean {
-  return isSameWorkload(workload, workloadOfRecord(record) ?? { kind: 'Pod', name: record.podName });
-}
 
 /**
  * Returns the policies whose violations the command considers: the named policy, or with `-A` all copies of its cluster

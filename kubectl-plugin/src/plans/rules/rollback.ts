@@ -28,13 +28,14 @@ import { findRefusedEntries, isRefusedEntry, pruneCommand } from '../../doctor/r
 import { counted } from '../../output/named.ts';
 import { placedExceptions, toExceptionChange } from '../../rules/policy-exceptions.ts';
 import { type Plan, reporting, saying, toWarnings, type Write } from '../plan.ts';
-import { managerOf } from '@runtime-enforcer/api/policy/applied-policies';
+import { isTrial, managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import { toManagedPolicy } from '@runtime-enforcer/api/policy/cluster-policy';
 import type { ClusterWorkloadPolicy } from '@runtime-enforcer/api/resources/cluster-workload-policy';
 import { toPolicyKey } from '@runtime-enforcer/api/resources/policy-key';
 import { isReadable } from '@runtime-enforcer/api/resources/policy-outline';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { describeException } from '@runtime-enforcer/api/policy/setting-texts';
+import { warnOfDeniedCommands } from '../../views/denied-commands.ts';
 import { fetchCheckedContainers } from '../../views/exception-coverage.ts';
 import { describeDenials } from './rollback-denials.ts';
 import { pluginPrefix } from '../../base/programs.ts';
@@ -145,7 +146,11 @@ async function previewDenials(
   }
   const readable = [...containers.values()].flat().filter(({ policy }) => isReadable(policy));
   for (const { policy } of readable) if (!results.has(policy)) results.set(policy, prune(policy));
-  return describeDenials(readable, version, (policy) => results.get(policy) ?? policy);
+  const enforced = [...results].filter(([policy]) => !isTrial(policy));
+  return [
+    ...describeDenials(readable, version, (policy) => results.get(policy) ?? policy),
+    ...warnOfDeniedCommands(enforced.map(([policy, { spec }]) => [policy, spec])),
+  ];
 }
 
 function findRemoved(object: KubeObject, version: string, fields: readonly NewField[]): PolicyException[] {

@@ -40,7 +40,7 @@ import {
 } from '../../rules/policy-exceptions.ts';
 import { changeWarnings, editPolicy, type RuleChange } from '../../rules/rule-edits.ts';
 import { formatParagraphs } from '../../output/paragraphs.ts';
-import { warnOfDeniedCommands } from '../../views/denied-commands.ts';
+import { listCopyChanges, warnOfDeniedCommands } from '../../views/denied-commands.ts';
 import { adviseOnLeftAlerts } from '../../views/release-steps.ts';
 import { followsDefault, remedyCommand } from '../../views/violation-remedies.ts';
 import { type ChangedPolicy, describeCoverage, findOtherGrants, settingsInForce } from './exception-notes.ts';
@@ -157,8 +157,7 @@ export async function planRuleUpdate(
     return { notes, steps: [saying(describeUnchanged(target.title, request, notes)), wait], closingNotes };
 
   notes.push(...(await describeCoverage(connection.client, source.holder, edit.granted)));
-  notes.push(...(await describeLostEvidence(connection, source, edited, reach)));
-  notes.push(...warnOfDeniedCommands([[policy, toChangedPolicy(source, edited, 'namespace').policy.spec]]));
+  notes.push(...(await warnOfRecords(connection, source, edited, reach)));
   const how = source.part === 'trial' ? ', by an exception in its trial' : ', by an exception';
   const what = `executables for ${handle.title}${handle === target ? '' : how}`;
   const entries = describeEntries(stored, effect.flattened, edit);
@@ -232,10 +231,10 @@ function awaitEffect(source: RuleSource, stored: KubeObject, { edit, change }: R
 }
 
 /**
- * Warns of the violations that the change deletes and that may be evidence of an attack. Other deleted violations are
- * not listed, because allowing a violation is the usual way to resolve it.
+ * Warns of the violations that the update deletes, and of the recorded shell commands that it starts to deny. To allow a
+ * violation is the usual way to resolve it, so only deleted violations that can be evidence are listed.
  */
-async function describeLostEvidence(
+async function warnOfRecords(
   { client }: Connection,
   source: RuleSource,
   edited: KubeObject,
@@ -247,7 +246,10 @@ async function describeLostEvidence(
   const lost = managed
     ? findLostCopies(managed, name, () => clusterPolicyOf(edited))
     : findLost(source.policy, spec);
-  return describeLost(findEvidence(lost, spec));
+  const changes = managed
+    ? listCopyChanges(managed, clusterPolicyOf(edited))
+    : [[source.policy, spec] as const];
+  return [...describeLost(findEvidence(lost, spec)), ...warnOfDeniedCommands(changes)];
 }
 
 function isGrant({ verb }: RuleChange, { withdraws }: RuleUpdate): boolean {

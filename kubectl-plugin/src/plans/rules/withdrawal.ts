@@ -19,6 +19,7 @@ import {
   anyPolicyOf,
 } from '../../cluster/objects.ts';
 import { type ExceptionEdit, placedExceptions, toExceptionChange } from '../../rules/policy-exceptions.ts';
+import { listCopyChanges, warnOfDeniedCommands } from '../../views/denied-commands.ts';
 import { describeWithdrawal } from '../../views/withdrawal-effect.ts';
 import { type Plan, reporting } from '../plan.ts';
 import { clusterNowMs } from '../../base/cluster-clock.ts';
@@ -103,10 +104,14 @@ export async function planExceptionRemoval({ client }: Connection, named: NamedE
   const harmless = `Nothing will be denied in ${describeScope(exception)}`;
   let effect = describeWithdrawal(exception, after, clusterNowMs());
   if (part === 'trial') effect = `${harmless} until the trial is adopted.`;
-  if (namespace === undefined && (await listCopies(client, name, exception.namespace))?.length === 0)
-    effect = `${harmless}, because the policy does not apply there.`;
+  const copies = namespace === undefined ? await listCopies(client, name, exception.namespace) : undefined;
+  if (copies?.length === 0) effect = `${harmless}, because the policy does not apply there.`;
+  const changes =
+    namespace === undefined
+      ? listCopyChanges(copies ?? [], clusterPolicyOf(edited))
+      : [[policyOf(object), policyOf(edited).spec] as const];
   return {
-    notes: [effect],
+    notes: [effect, ...warnOfDeniedCommands(changes)],
     steps: [{ write: async () => await target.update(change), ...reporting('Withdrew', 'withdraw', what) }],
   };
 }
