@@ -1,6 +1,6 @@
 // Describes a container of this node and its policies, in the form that all parts of the agent share.
 //
-// The agent tells the eBPF program about a container through the BPF map `containers`. The container has one entry
+// The eBPF program finds a container in the BPF map `containers`. The container has one entry
 // there for each of its policies, and the code calls the index of such an entry a "slot".
 
 import type { ContainerCredentials } from '@runtime-enforcer/api/credentials/container-credentials';

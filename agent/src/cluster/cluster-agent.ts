@@ -1,5 +1,5 @@
-// Assembles the agent of cluster mode: the node agent, with policies from the API server, learning into proposals, pod
-// Events, and the data that the controller reads.
+// Assembles the agent for a cluster. It adds to the `NodeAgent` the policies from the API server, learning into
+// proposals, Events on pods, and the data that the controller reads.
 
 import { randomUUID } from 'node:crypto';
 import { join } from 'node:path';
@@ -34,40 +34,49 @@ import { createPodNotices } from './pod-notices.ts';
 import { createPolicyComparison } from './policy-comparison.ts';
 import { PolicyWatch } from './policy-watch.ts';
 
-/** How long the agent waits for the policy cache to sync before it connects to the runtime. */
+/** How long the agent waits for the list of policies before it connects to the runtime anyway. */
 const POLICY_SYNC_TIMEOUT_MS = 5_000;
 /**
- * The same while a handover holds new containers. Waiting is safe then, whereas an agent without the list would not know
- * the policies of a namespace that is new to the node.
+ * How long the agent waits for the list of policies during a handover. New containers cannot start unchecked then, so
+ * waiting longer is safe. Without the list, the agent would not know the policies of a namespace that is new to the
+ * node.
  */
 const HELD_POLICY_SYNC_TIMEOUT_MS = 30_000;
 const EVENT_RENEWAL_MS = 60_000;
 
 /** An agent that takes its policies from the API server. */
 export interface ClusterAgent {
-  /** Resolves when the running containers are bound, even if the API server is unavailable. */
+  /**
+   * Starts the agent, and resolves when the running containers are bound. That works even if the API server is
+   * unavailable.
+   */
   start(): Promise<void>;
-  /** Stops everything except the kernel side and the violation log. */
+  /** Stops the agent's work. The eBPF program, its maps and the violation log stay open, and the caller closes them. */
   stop(): Promise<void>;
   status(): Promise<AgentStatus>;
-  /** Resolves when the cache is synced and every policy that came with it has been loaded or has failed. */
+  /**
+   * Resolves when the API server has listed the policies, and every policy fetched until then has been loaded or has
+   * failed.
+   */
   readonly policiesLoaded: Promise<void>;
   readonly observations: KeptLog<NodeObservation>;
-  /** The data that the gRPC server serves. */
+  /** The data that the controller and the debugger read from this agent through gRPC. */
   readonly sources: ObserverSources;
 }
 
-/** `onViolation` receives each violation with the number of occurrences since the previous call. */
+/**
+ * Creates the agent for a cluster. `onViolation` receives each violation with its occurrences since the previous call.
+ */
 export function createClusterAgent(parts: {
   options: RunOptions;
   cluster: ClusterOptions;
   client: ApiClient;
   kernel: KernelHandles;
-  /** The connection to the runtime, if this agent has made it before it owned the node. */
+  /** The connection to the runtime that this agent made during a handover, before it owned the node. */
   handover?: HandoverConnection | undefined;
   violations: KeptLog<NodeViolation>;
   onViolation: (violation: NodeViolation, occurrences: number) => void;
-  /** Called after `start` when `sources.node` may have changed. */
+  /** Called when the state of the node that the controller reads, `sources.node`, may have changed. */
   onNodeChange?: () => void;
   health: HealthSubjects;
   log: Logger;
@@ -143,7 +152,7 @@ export function createClusterAgent(parts: {
           timings: { watches: timings },
         });
 
-  // The directory of the violation log survives a reboot.
+  // Prefer the directory of the violation log, because it survives a reboot and the state directory may not.
   const lastingDirectory = cluster.journalDirectory ?? options.stateDirectory;
   const store = createImplicitPolicyStore({
     directory: join(lastingDirectory, 'namespace-defaults'),
@@ -154,7 +163,8 @@ export function createClusterAgent(parts: {
   const confirmed = createConfirmedPolicies({
     loaded: table.states(),
     implicit: binder.implicit,
-    // The watch and the node need each other, so the node's applier is looked up at each call.
+    // `node` is created further down, because it needs the policy watch, which needs this object. So look it up at each
+    // call.
     applier: {
       async apply(policy, origin) {
         if (await identities.identifyFor(policy)) await binder.settled();
@@ -231,7 +241,8 @@ export function createClusterAgent(parts: {
 
   const nodeState = (): NodeState => {
     const attached = node.attached && node.notCalled === undefined;
-    // Stays true: a policy that is slow to load later must not withdraw the confirmation of the others.
+    // Once true, this stays true. Otherwise one policy that loads slowly would make all policies of the node
+    // unconfirmed.
     hasLoaded ||= watch.waitingFor() === undefined;
     return {
       nodeName,
@@ -258,14 +269,15 @@ export function createClusterAgent(parts: {
       watch.start();
       void watch.loaded.then(parts.onNodeChange);
       void watch.complete.then(parts.onNodeChange);
-      // `node.start` may wait for the runtime indefinitely.
+      // Schedule these tasks before `node.start`, which may wait for the runtime indefinitely.
       eventRenewal.schedule();
       comparison.schedule();
-      // `isPromoted` needs a synced cache.
+      // Start learning only after the policies are listed, because the learner must know which proposals were promoted.
       void watch.loaded.then(() => (isStopped ? undefined : learner?.start()));
       await waitForPolicies();
       await node.start();
-      // Attaching the programs for load learning earlier would delay the connection to the runtime, and pods can start unchecked until then.
+      // Attach the eBPF programs that record loaded libraries last. Doing it earlier would delay the connection to the
+      // runtime, and until then pods can start unchecked.
       void watch.complete.then(kernel.loadLearning?.attach);
     },
     async stop() {

@@ -10,14 +10,17 @@ import { VIOLATION_SCOPE, withLegacyAttributes } from '../violations/violation-e
 
 const EXPORT_STOP_MS = 700;
 
-/** Starts the OTLP export of violations. Undefined if a setting is invalid; the node is enforced all the same. */
+/**
+ * Starts the OTLP export of violations. Returns undefined if a setting is invalid, so that the agent still enforces.
+ */
 export async function openExport(
   { options, log, metrics, stops }: RunContext,
   { grpcCertificateDirectory: directory, exportsLegacyAttributes }: ClusterOptions,
   settings: NonNullable<ClusterOptions['otlp']>,
   certificates: CertificateStore | undefined,
 ): Promise<LogExport | undefined> {
-  // The chart's collector shares the gRPC certificate authority, so it accepts the agent's certificate.
+  // The chart's collector has the same certificate authority as the gRPC server, so the agent can present its own
+  // certificate.
   const isOwn =
     directory !== undefined &&
     'caFile' in settings &&

@@ -1,5 +1,6 @@
-// The states of policies that the node confirms to the controller. A change is in force when the allow-lists are loaded
-// and the running containers are bound to them, so the previous state of a policy stays until both are done.
+// Decides which state of each policy the agent reports to the controller. A change is in force only when the
+// allow-lists are loaded and the running containers are bound to them, so the previous state is reported until both are
+// done.
 
 import { isImplicit, type NamespacePolicies } from '@runtime-enforcer/api/policy/applied-policies';
 import { POLICY_DIGEST_BYTES, rolesOf, selectedKeys } from '@runtime-enforcer/api/policy/policy-digest';
@@ -7,16 +8,24 @@ import { parsePolicyKey, toPolicyKey } from '@runtime-enforcer/api/resources/pol
 import type { PolicyApplier } from '../node/policy-applier.ts';
 import { type PolicyState, PolicyStateMap, type PolicyStates } from '../policies/policy-state.ts';
 
-/** A digest that matches no version of a policy. An empty digest would mean that the agent reports no digests. */
+/**
+ * A digest that matches no version of a policy, so that the controller treats the policy as not confirmed. An empty
+ * digest cannot be used, because it means that the agent reports no digests at all.
+ */
 const NO_VERSION = '0'.repeat(2 * POLICY_DIGEST_BYTES);
 
 export interface ConfirmedPolicies {
-  /** Every change of a policy must go through it. */
+  /**
+   * Applies changes of policies, and updates `states` when each is in force. Every change must go through this applier.
+   */
   readonly applier: PolicyApplier;
   readonly states: PolicyStates;
-  /** Sets or removes the state that a policy has while it is not in the kernel. */
+  /** Sets the state that is reported for a policy which is not loaded into the kernel. Undefined removes that state. */
   readonly setUnloaded: (key: string, state: PolicyState | undefined) => void;
-  /** No version of a policy is confirmed while the agent does not know to which containers its exceptions apply. */
+  /**
+   * Stops or resumes confirming a policy. It is used while the agent does not know to which containers its exceptions
+   * apply.
+   */
   readonly withhold: (key: string, isWithheld: boolean) => void;
 }
 
@@ -29,9 +38,12 @@ export function createConfirmedPolicies(parts: {
   const states = new PolicyStateMap();
   const unloaded = new Map<string, PolicyState>();
   const withheld = new Set<string>();
-  /** The number of changes in progress by policy, and of those that can change roles by namespace. */
+  /**
+   * The number of changes in progress for each policy key. A change that can alter which policies apply without being
+   * named is also counted under the name of its namespace.
+   */
   const changing = new Map<string, number>();
-  /** By namespace, the selection to which its containers are bound. */
+  /** For each namespace, the policies that apply without being named, and to which its containers are already bound. */
   const bound = new Map<string, NamespacePolicies>();
 
   function confirm(key: string): void {

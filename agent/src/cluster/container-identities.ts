@@ -1,10 +1,10 @@
-// The workload and the image of each container, as the API server names them. The runtime knows neither a pod's owners,
-// nor reliably the image name of its spec.
+// Finds the workload and the image of each container through the API server. The runtime does not know a pod's owners,
+// and may spell an image differently from the pod's spec.
 //
-// Each pod is read once, in the background, when the runtime first mentions it. Until then its containers have the
-// workload that the pod's name shows, and the runtime's name of the image. A failed request is retried, and `onChange`
-// then has the containers bound again; meanwhile the node does not confirm the policies that may depend on
-// the answer. The results are stored, so that the next agent starts with them.
+// Each pod is read once, in the background, when the runtime first mentions it. Until then, the workload is guessed
+// from the pod's name, and the runtime's name of the image is used. A failed request is retried, and meanwhile the
+// agent does not confirm the policies that may depend on the answer. The results are stored, so that the next agent
+// starts with them.
 import { provisionalWorkload } from '@runtime-enforcer/api/resources/pod-workload';
 import { toPolicyKey } from '@runtime-enforcer/api/resources/policy-key';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
@@ -20,12 +20,18 @@ import type { PodNames } from '../pods/pod-reader.ts';
 import { readIdentityFile, writeIdentityFile, type StoredPod } from './identity-file.ts';
 
 const STORE_DELAY_MS = 500;
-/** How long a policy waits for the first read of running pods. */
+/** How long the loading of a policy with exceptions waits for running pods that have not been read yet. */
 const FIRST_READ_MS = 500;
-/** A pod without a bound container is kept for this long: its image may still be pulled, or its container restart. */
+/**
+ * How long a pod without a bound container is remembered. Its image may still be downloading, or its container may
+ * restart.
+ */
 const UNUSED_MS = 600_000;
 
-/** A policy whose decisions depend on what is read from a pod: it has exceptions for workloads or images, or `initFiles`. */
+/**
+ * A policy whose decisions depend on facts from the API server's pod. It has exceptions for workloads or images, or it
+ * allows the files of init containers.
+ */
 interface ScopedPolicy {
   readonly namespace: string;
   /** The workloads that its exceptions name, as JSON. */
@@ -35,9 +41,14 @@ interface ScopedPolicy {
 export interface ContainerIdentitiesOptions {
   readonly pods: PodCache;
   readonly stateDirectory: string;
-  /** The identities of these containers may have changed. Must not reject. */
+  /**
+   * Called when the workload or the image of these containers may have changed, to bind them again. It must not reject.
+   */
   readonly onChange: (containerIds: readonly string[]) => Promise<void>;
-  /** Withheld while a container of the policy's namespace may lack an exception, or have one that is not meant for it. */
+  /**
+   * Stops or resumes confirming a policy to the controller. A policy is not confirmed while a container of its
+   * namespace may lack an exception, or have one that is not meant for it.
+   */
   readonly withholdConfirmation: (policyKey: string, isWithheld: boolean) => void;
   readonly isBound: (containerId: string) => boolean;
   readonly log: Logger;
@@ -47,7 +58,7 @@ export interface ContainerIdentitiesOptions {
 export class ContainerIdentities implements IdentitySource {
   readonly #options: ContainerIdentitiesOptions;
   readonly #pods: PodCache;
-  /** By `namespace/name`. */
+  /** The policies that depend on facts from the API server's pods, by `namespace/name`. */
   readonly #policies = new Map<string, ScopedPolicy>();
   readonly #stores: WorkQueue;
   #isFailureLogged = false;
@@ -56,13 +67,17 @@ export class ContainerIdentities implements IdentitySource {
   constructor(options: ContainerIdentitiesOptions) {
     this.#options = options;
     this.#pods = options.pods;
-    // A container that waits for a read must not also wait for the others to be bound again.
+    // Do not await the handler. A container that waits for its pod must not also wait for the other containers to be
+    // bound again.
     this.#pods.on('read', (pod) => void this.#onRead(pod));
     this.#pods.on('readFailed', (pod, error) => this.#onReadFailure(pod, error));
     this.#stores = createWorkQueue({ process: () => this.#store(), onFailure: () => undefined });
   }
 
-  /** Restores what the previous agent knew. Call it before the first container is bound. Never rejects. */
+  /**
+   * Restores the workloads and images that the previous agent stored. Call it before any container is bound. Never
+   * rejects.
+   */
   async start(): Promise<void> {
     const { stateDirectory, log, failures } = this.#options;
     try {
@@ -75,7 +90,7 @@ export class ContainerIdentities implements IdentitySource {
     this.#stores.start();
   }
 
-  /** Stop the cache of pods first. */
+  /** Writes what has not been stored yet. Stop the {@link PodCache} first, so that no result arrives afterwards. */
   async stop(): Promise<void> {
     await this.#stores.stop();
     if (this.#isStoreDue) await this.#store();
@@ -93,7 +108,7 @@ export class ContainerIdentities implements IdentitySource {
       known = pod.addContainer(containerId, containerName, image);
       if (known.image === undefined) this.#pods.read(pod);
       else if (known.image !== image) this.#storeSoon();
-      // The runtime reports the same image to the next agent, so the container can wait for another write.
+      // No write is needed right now, because the next agent would get this same image from the runtime.
       else this.#isStoreDue = true;
     }
     return {
@@ -115,8 +130,9 @@ export class ContainerIdentities implements IdentitySource {
   }
 
   /**
-   * A container does not wait for its pod to be read unless a policy has exceptions, so an edit can overtake the read. This
-   * waits briefly for such reads, and has the containers bound again. Resolves with whether there were any. Never rejects.
+   * Prepares the running containers of a namespace for a policy with exceptions. A container starts before its pod is
+   * read if no policy needs the pod, so an edit that adds an exception can arrive before the answer. This waits briefly
+   * for such pods, and has their containers bound again. Resolves with whether there were any. Never rejects.
    */
   async identifyFor(policy: WorkloadPolicy): Promise<boolean> {
     if (!needsIdentities(policy)) return false;
@@ -136,7 +152,7 @@ export class ContainerIdentities implements IdentitySource {
   }
 
   /**
-   * Call it before a policy is applied. If its exceptions name other workloads than before, the pods of its namespace
+   * Call this before a policy is applied. If its exceptions name other workloads than before, the pods of its namespace
    * are read again, because a pod can lose or gain its owner.
    */
   onPolicy(policy: WorkloadPolicy): void {

@@ -1,9 +1,11 @@
 // Finds out whether an exiting agent is being replaced or uninstalled.
 //
-// A request for the DaemonSet at exit can be too late, because uninstalling also deletes the agent's permissions. An open
-// watch outlasts them. But a watch of the DaemonSet would send each step of a rollout to every node. So the agent watches
-// its Service, which a rollout leaves alone and Helm deletes first, and the DaemonSet only if it has no such Service.
-// Answers and events can be late, and arrive in any order. Silence alone never counts as a deletion.
+// Asking for the DaemonSet at exit can be too late, because uninstalling also deletes the agent's permissions. A watch
+// that is already open keeps working. But a watch of the DaemonSet would send each step of a rollout to every node. So
+// the agent watches its Service, which a rollout does not change and Helm deletes first. It watches the DaemonSet only
+// if there is no such Service.
+//
+// Answers and events can be late, and can arrive in any order. A missing answer alone never counts as a deletion.
 
 import { setTimeout as delay } from 'node:timers/promises';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
@@ -19,17 +21,22 @@ import type { OwnPod } from '../options/cluster-options.ts';
 
 const DAEMON_SETS: Resource = { group: 'apps', version: 'v1', plural: 'daemonsets' };
 const SERVICES: Resource = { group: '', version: 'v1', plural: 'services' };
-/** The chart names the Service of the agents after their DaemonSet. */
+/** The chart names the agents' Service after their DaemonSet, with this suffix. */
 const SERVICE_SUFFIX = '-metrics';
 const RETRY_MS = 10_000;
-/** All agents of a cluster can exit at once. */
+/** The backoff between the requests for the DaemonSet at exit. It has a jitter, because all agents can exit at once. */
 const EXIT_BACK_OFF: BackOffSettings = { baseMs: 500, maxMs: 8_000, jitter: 1 };
-/** An uninstallation deletes the Service and the permissions together. A later denial has another cause. */
+/**
+ * A denied request counts as a sign of uninstallation only for this long after the Service was deleted. Uninstalling
+ * deletes the Service and the permissions together, so a later denial has another cause.
+ */
 const UNINSTALLATION_MS = 300_000;
 
 /**
- * `deleted`: the DaemonSet is missing or terminating, so this agent has no successor. `present` includes an agent without
- * a DaemonSet. `unknown`: neither an answer nor the watches have decided in time.
+ * What the agent knows about its own DaemonSet.
+ * - `present`: the DaemonSet exists, or the agent does not belong to one.
+ * - `deleted`: the DaemonSet is missing or terminating, so no new agent will follow.
+ * - `unknown`: neither a request nor a watch has given an answer in time.
  */
 type DaemonSetState = 'present' | 'deleted' | 'unknown';
 
@@ -41,7 +48,7 @@ interface OwnDaemonSetParts {
   readonly timings?: Partial<ReflectorTimings>;
 }
 
-/** One watched object. `exists` is undefined while it is not known. */
+/** The watch of one object. `exists` is undefined while it is not known whether the object exists. */
 interface Watched {
   reflector?: Reflector;
   exists?: boolean | undefined;
@@ -50,12 +57,17 @@ interface Watched {
 export class OwnDaemonSet {
   readonly #parts: OwnDaemonSetParts;
   readonly #podReader: WorkQueue;
-  /** Undefined until the agent's pod is read; empty if no DaemonSet owns it. */
+  /**
+   * The name of the agent's DaemonSet. It is undefined until the agent's pod is read, and empty if no DaemonSet owns
+   * the pod.
+   */
   #name: string | undefined;
   readonly #service: Watched = {};
   readonly #daemonSet: Watched = {};
   #hasSeenService = false;
-  /** Set while the Service that this agent has seen is deleted. `atMs` is on the monotonic clock. */
+  /**
+   * Set from the deletion of the agents' Service until it exists again. `atMs` is on the clock of `performance.now()`.
+   */
   #serviceDeletion: { readonly atMs: number; isFollowedByDenial: boolean } | undefined;
   #isStopped = false;
 
@@ -86,7 +98,10 @@ export class OwnDaemonSet {
     ]);
   }
 
-  /** Asks until the API server answers, the watches show the deletion, or `deadline` aborts. Never rejects. */
+  /**
+   * Finds out whether the DaemonSet still exists. It repeats the request until the API server answers, the watches show
+   * the deletion, or `deadline` aborts. Never rejects.
+   */
   async state(deadline: AbortSignal): Promise<DaemonSetState> {
     const { client, ownPod } = this.#parts;
     if (this.#name === undefined) return 'unknown';
@@ -98,7 +113,7 @@ export class OwnDaemonSet {
         const found = await client.request({ path, signal: deadline });
         if (isKubeObject(found)) return isTerminating(found) ? 'deleted' : 'present';
       } catch (error) {
-        // A load balancer without a backend can answer 404 too, but gives no reason.
+        // Check the reason and not only the code, because a load balancer without a backend can answer 404 too.
         if (error instanceof ApiError && error.reason === 'NotFound') return 'deleted';
         if (error instanceof ApiError) retryAfterMs = error.retryAfterMs;
         this.#recordDenial(error);
@@ -112,11 +127,14 @@ export class OwnDaemonSet {
 
   #hasWatchedDeletion(): boolean {
     if (this.#daemonSet.exists !== undefined) return !this.#daemonSet.exists;
-    // A deleted Service or a denied request alone can be an accident. Only an uninstallation causes both.
+    // A deleted Service or a denied request alone can be an accident. Only the two together count as an uninstallation.
     return this.#serviceDeletion?.isFollowedByDenial === true;
   }
 
-  /** @param error of a request for the DaemonSet */
+  /**
+   * Records that a request for the DaemonSet was denied shortly after the Service was deleted. Other errors are
+   * ignored.
+   */
   #recordDenial(error: unknown): void {
     const deletion = this.#serviceDeletion;
     if (deletion === undefined || !isDenied(error)) return;
@@ -142,7 +160,7 @@ export class OwnDaemonSet {
 
   #watchDaemonSet(name: string): void {
     this.#watch(this.#daemonSet, DAEMON_SETS, name, (error) => {
-      // The permissions can end between the list and the watch. The list then says nothing about the present.
+      // If the permissions end between the list and the watch, the list no longer shows whether the DaemonSet exists.
       if (isDenied(error) && this.#daemonSet.exists === true) this.#daemonSet.exists = undefined;
       if (error === undefined && this.#serviceDeletion !== undefined)
         this.#serviceDeletion.isFollowedByDenial = false;
@@ -150,7 +168,9 @@ export class OwnDaemonSet {
     });
   }
 
-  /** @param onUpdate called after each change and each error */
+  /**
+   * Starts watching one object, unless it is already watched. `onUpdate` is called after each change and each error.
+   */
   #watch(watched: Watched, resource: Resource, name: string, onUpdate: (error?: unknown) => void): void {
     if (watched.reflector !== undefined || this.#isStopped) return;
     const { client, ownPod, failures, timings = {} } = this.#parts;
@@ -187,7 +207,9 @@ function isForbidden(error: unknown): boolean {
   return error instanceof ApiError && error.code === 403;
 }
 
-/** Without its role the agent gets 403, and without its service account 401. */
+/**
+ * Whether a request was denied. The API server answers 403 if the agent's role is deleted, and 401 if its account is.
+ */
 function isDenied(error: unknown): boolean {
   return isForbidden(error) || (error instanceof ApiError && error.code === 401);
 }

@@ -1,12 +1,14 @@
 import { createTokenBucket, createTokenBuckets, type Rate } from '@runtime-enforcer/api/base/token-bucket';
 
-/** Size of the LRU cache of per-pod buckets. */
+/**
+ * The largest number of pods whose rate of Events is tracked. The pod that was used least recently is forgotten first.
+ */
 const MAX_PODS = 1_024;
 
-/** Takes a token for an Event. Returns false if the pod or the node exceeds its rate limit. */
+/** Counts one Event against the rate limits. Returns false if the pod or the node has reached its limit. */
 export type EventBudget = (pod: string, nowMs: number) => boolean;
 
-/** A rate-limited pod consumes no tokens of the node. */
+/** Creates the rate limits for Events. A pod that is over its own limit does not use up the limit of the node. */
 export function createEventBudget({ ofNode, ofPod }: Record<'ofNode' | 'ofPod', Rate>): EventBudget {
   const node = createTokenBucket(ofNode);
   const bucketOf = createTokenBuckets(ofPod, MAX_PODS);

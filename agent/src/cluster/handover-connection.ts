@@ -1,14 +1,15 @@
 // The connection to the container runtime that a new agent makes before it asks for the node, so that one agent is
-// connected at all times. A container is "protected" here if the agent must refuse it rather than let it start unchecked.
+// connected at all times. A container is "protected" here if the agent must refuse it rather than let it start
+// unchecked. The connection goes through these phases:
 //
 // 1. `watching`: the previous agent still binds the containers. This agent answers at once, and only keeps a list.
 // 2. `draining`: protected containers have been starting for a minute without a pause. This agent refuses new ones.
 // 3. `holding`: no protected container is starting, and the node changes hands. This agent delays its answers to
 //    creations and starts. When an answer is due, it refuses a protected container and lets every other one pass.
-// 4. `adopted`: this agent owns the node. Its real handlers get the list, the delayed events and all later ones.
+// 4. `adopted`: this agent owns the node. Its usual handlers get the list, the delayed events and all later events.
 //
-// From step 3 on, a protected container is stopped at its creation, which the kubelet retries. A refused start would end
-// a pod with `restartPolicy: Never`.
+// Where possible, a protected container is refused at its creation, which the kubelet retries. A refused start would
+// end a pod with `restartPolicy: Never`.
 
 import { once } from 'node:events';
 import { endsWithin, withoutUrgency } from '../base/event-loop.ts';
@@ -21,23 +22,38 @@ import type { PolicyPreview } from './policy-preview.ts';
 import { ReportedContainers } from './reported-containers.ts';
 
 export interface HandoverTimings {
-  /** How long the agent waits for a moment in which no protected container is starting. Only the rollout waits. */
+  /**
+   * How long the new agent waits for a moment in which no protected container is starting. No pod is delayed by this
+   * wait.
+   */
   readonly watchMs: number;
-  /** How long the agent then refuses protected containers to get that moment. Afterwards it continues without one. */
+  /**
+   * If no such moment comes, how long the agent refuses new protected containers to bring one about. Afterwards it
+   * continues with the handover in any case.
+   */
   readonly drainMs: number;
   /**
-   * For how many of the runtime's request timeouts the agent delays its answers. The runtime sends one event at a time,
-   * so every pod of the node waits. Afterwards the agent answers at once.
+   * For how long the agent delays its answers in total, as a multiple of the runtime's request timeout. Afterwards it
+   * answers at once. The limit matters because the runtime sends one event at a time, so every pod of the node waits.
    */
   readonly delayTimeouts: number;
-  /** After holding this long, the agent disconnects, so that a stuck handover does not stop protected pods for ever. */
+  /**
+   * If the agent does not own the node this long after it began to delay events, it disconnects. Otherwise a stuck
+   * handover would keep protected pods from starting forever.
+   */
   readonly holdMs: number;
 }
 
 const TIMINGS: HandoverTimings = { watchMs: 60_000, drainMs: 15_000, delayTimeouts: 5, holdMs: 120_000 };
-/** The share of the time for a reply for which a creation is delayed. The owner needs the rest to load its policies. */
+/**
+ * The share of the time for a reply for which a container's creation is delayed. If the agent gets the node in that
+ * time, it needs the rest to load the container's policies.
+ */
 const CREATION_DELAY_SHARE = 0.6;
-/** Policies change and containers are abandoned without an event of the runtime. */
+/**
+ * How often the agent checks again whether a protected container is starting. That can change without an event of the
+ * runtime, when a policy is edited or a created container never starts.
+ */
 const CHECK_AGAIN_MS = 250;
 const REPLACED = 'the agent of this node is being replaced, and cannot check the container yet';
 
@@ -48,13 +64,19 @@ interface HandoverConnectionParts {
   readonly policies: Omit<PolicyPreview, 'listed'>;
   /** Called when a container is refused, but not again for the kubelet's retries. */
   readonly onRefused?: (pod: NriPodSandbox, container: NriContainer, reason: string) => void;
-  /** Called when a connection ends before the runtime has sent its containers, until this agent owns the node. */
+  /**
+   * Called when a connection ends before the runtime has sent its containers, as long as this agent does not own the
+   * node.
+   */
   readonly onUnsynchronized?: () => void;
   readonly timings?: Partial<HandoverTimings>;
 }
 
 export class HandoverConnection {
-  /** The containers that were refused. The owner continues with this memory, and reports when they are bound. */
+  /**
+   * The containers that were refused. Once the agent owns the node, it uses this to report that they are bound after
+   * all.
+   */
   readonly refusalMemory = createRefusalMemory();
 
   readonly #parts: HandoverConnectionParts;
@@ -63,19 +85,24 @@ export class HandoverConnection {
   readonly #reported = new ReportedContainers();
   #phase: Phase = 'watching';
   #runtime: NriRuntime = { name: '', version: '', requestTimeoutMs: DEFAULT_REQUEST_TIMEOUT_MS };
-  /** Resolves at the next event after which no protected container may be starting. */
+  /**
+   * Wakes {@link holdWhenQuiet} when something has happened that may end its wait, such as the end of a container's
+   * start.
+   */
   #changed = Promise.withResolvers<undefined>();
-  /** When the wait for a moment in which no protected container is starting began. Each reconnection restarts it. */
+  /**
+   * When the agent began to wait for a moment in which no protected container is starting. A reconnection resets it.
+   */
   #waitStartMs = 0;
   #delayUntilMs = 0;
   #holdTimer: NodeJS.Timeout | undefined;
   #refusals = 0;
 
-  /** The real handlers, from the adoption on. */
+  /** The handlers that bind containers. They are set when this agent owns the node, and then get all events. */
   #owner: NriHandlers | undefined;
-  /** Resolves when the connection is adopted or closed. */
+  /** Resolves when the agent owns the node and has taken this connection over, or when the connection is closed. */
   readonly #released = Promise.withResolvers<undefined>();
-  /** Resolves when the owner has bound the list of containers, or the connection is closed. */
+  /** Resolves when the agent owns the node and has bound the listed containers, or when the connection is closed. */
   readonly #listBound = Promise.withResolvers<undefined>();
   #isListBound = false;
 
@@ -83,20 +110,22 @@ export class HandoverConnection {
     this.#parts = parts;
     this.#timings = { ...TIMINGS, ...parts.timings };
     const handlers = this.#createHandlers();
-    // The previous agent keeps the node until this agent is connected, however long that takes.
+    // There is no time limit for connecting, because the previous agent keeps the node until this agent is connected.
     this.#plugin = createNriPlugin({ ...parts.plugin, handlers, firstConnectTimeoutMs: Infinity });
   }
 
   /**
-   * Connects, waits until no protected container is starting, and then holds the runtime's events. If `owned` aborts,
-   * no other agent binds containers any more, so the hold begins at once. Call it once. It never rejects.
+   * Connects to the runtime, waits until no protected container is starting, and then begins to delay the runtime's
+   * events. Call it once. It never rejects.
+   * @param owned aborts when this agent has the node's lock. No other agent binds containers then, so the wait ends at
+   * once.
    */
   async holdWhenQuiet(owned: AbortSignal): Promise<void> {
     const { policies, plugin } = this.#parts;
     const { watchMs, drainMs } = this.#timings;
     const wake = (): void => this.#changed.resolve(undefined);
     owned.addEventListener('abort', wake, { once: true });
-    // It rejects only after `close`.
+    // The error can be ignored, because `start` rejects only after `close`.
     this.#plugin.start().catch(() => undefined);
     while (!owned.aborted && !this.#isClosed() && !this.#isConnected()) await this.#nextChange();
     if (!owned.aborted) await policies.prepare(this.#reported.pods);
@@ -116,18 +145,21 @@ export class HandoverConnection {
       await this.#nextChange();
     }
     owned.removeEventListener('abort', wake);
-    // No event may be answered between the check above and the hold.
+    // Do not await anything between the check above and this line, or a protected container could be created in
+    // between.
     if (!this.#isClosed()) this.#hold(performance.now() - this.#waitStartMs);
   }
 
-  /** Whether the owner can still adopt the connection. */
+  /**
+   * Whether the connection is delaying the runtime's events, and so can be taken over once this agent owns the node.
+   */
   get isHolding(): boolean {
     return this.#phase === 'holding';
   }
 
   /**
-   * Returns the owner's plugin. Its `start` passes this connection to the handlers, or makes a new connection if this
-   * one has been lost or closed.
+   * Returns the NRI plugin that the agent uses once it owns the node. The plugin's `start` passes this connection to
+   * `handlers`, or makes a new connection if this one has been lost or closed.
    */
   toPlugin(handlers: NriHandlers): NriPlugin {
     const replacement = createNriPlugin({ ...this.#parts.plugin, handlers });
@@ -191,7 +223,10 @@ export class HandoverConnection {
     log.info({ waitedMs: Math.round(waitedMs) }, 'new containers wait until this agent owns the node');
   }
 
-  /** Returns false if the owner needs a connection of its own. */
+  /**
+   * Passes this connection to the handlers that bind containers, beginning with the list of containers. Returns false
+   * if that is not possible, so that a new connection is needed.
+   */
   async #passTo(owner: NriHandlers): Promise<boolean> {
     const { plugin, policies } = this.#parts;
     if (this.#phase !== 'holding' || !this.#isConnected()) return false;
@@ -217,7 +252,8 @@ export class HandoverConnection {
 
   #createHandlers(): NriHandlers {
     const isAdopted = (): boolean => this.#owner !== undefined;
-    // StartContainer is too early for this, because the runtime may call the previous agent after this one.
+    // A start ends only at PostStartContainer. At StartContainer, the runtime may not have called the previous agent
+    // yet.
     const endStart = (container: NriContainer): void => {
       this.#reported.endStart(container);
       this.#changed.resolve(undefined);
@@ -241,7 +277,8 @@ export class HandoverConnection {
         await this.#owner?.removeContainer(pod, container);
       },
       connected: () => {
-        // Otherwise an outage of the runtime would use up the wait, and the hold would begin while containers start.
+        // Begin the wait for starting containers anew. Otherwise an outage of the runtime would use up the time, and
+        // the agent would then refuse the start of a container that is already created.
         this.#waitStartMs = performance.now();
         if (this.#phase === 'draining') this.#phase = 'watching';
         this.#changed.resolve(undefined);
@@ -306,9 +343,10 @@ export class HandoverConnection {
       await this.#owner.startContainer(pod, container, deadline);
       return;
     }
-    // CRI-O starts a refused container anyway, so the owner must find it in the list. containerd reports it as stopped.
+    // List the container even if it is refused below. CRI-O starts it anyway, so it must be bound after the handover.
+    // containerd reports a refused container as stopped, which removes it from the list.
     this.#reported.addRunning(pod, container);
-    // A protected container gets here only if the hold began without a quiet moment.
+    // A protected container gets here only if it was already created when the agent began to delay events.
     if (this.isHolding && policies.isProtected(pod, container)) throw this.#refuse(pod, container, REPLACED);
   }
 

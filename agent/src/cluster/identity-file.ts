@@ -19,10 +19,13 @@ const storedPod = object(
 );
 const identityFile = tolerant(object({ pods: list(storedPod, { max: Infinity }) }, {}));
 
-/** What an agent stores of a pod for the next agent. */
+/** The workload and the images of one pod, as an agent stores them for the next agent. */
 export type StoredPod = ValueOf<typeof storedPod>;
 
-/** Empty if there is no file. Rejects if it is unreadable or invalid. */
+/**
+ * Reads the pods that the previous agent stored. Returns an empty list if there is no file, and rejects if it is
+ * invalid.
+ */
 export async function readIdentityFile(stateDirectory: string): Promise<readonly StoredPod[]> {
   return (await readStateFile(join(stateDirectory, FILE_NAME), identityFile))?.pods ?? [];
 }

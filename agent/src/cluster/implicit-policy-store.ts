@@ -1,5 +1,5 @@
-// Keeps the policies that apply without being named in files, for an agent that starts while the API server is
-// unavailable.
+// Stores the policies that apply without being named, such as namespace defaults and cluster policies, in files on the
+// node. An agent that starts while the API server is unavailable enforces those files.
 
 import { mkdir, readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -14,18 +14,21 @@ import { writeFileAtomically } from '../base/atomic-file.ts';
 import { readBoundedFile } from '../base/bounded-file.ts';
 
 const SUFFIX = '.json';
-/** What follows the namespace in the name of each file. A namespace has no dot. */
+/**
+ * The part of a file's name that gives the policy's role, as in `shop.cluster.json`. The name of a namespace has no
+ * dot, so the names cannot collide.
+ */
 const INFIXES = [
   ['namespaceDefault', ''],
   ['namespaceWide', '.all-pods'],
   ['clusterWide', '.cluster'],
   ['clusterTrial', '.trial'],
 ] as const;
-/** The API server's limit for a request. */
+/** The size limit of a stored policy. It equals the API server's limit for a request. */
 const MAX_FILE_BYTES = 3 * 1024 * 1024;
 
 export interface ImplicitPolicyStore {
-  /** Skips and counts files that cannot be read. Never rejects. */
+  /** Returns all stored policies. A file that cannot be read is logged and skipped. Never rejects. */
   read(): Promise<readonly WorkloadPolicy[]>;
   /** Writes or removes the namespace's files in the background. */
   update(namespace: string): void;
@@ -55,7 +58,8 @@ export function createImplicitPolicyStore(parts: {
         policy: summary[role],
       }));
       await mkdir(directory, { recursive: true, mode: 0o700 });
-      // Writes first: a policy that changes its role must be in one of the files at any time.
+      // Write the new files before removing the old ones, so that a policy that changes its role is in some file at all
+      // times.
       for (const { file, policy } of files)
         if (policy !== undefined)
           await writeFileAtomically(file, JSON.stringify(workloadPolicyObject(policy)));

@@ -35,10 +35,12 @@ const storedPod = object(
 );
 const runFile = tolerant(object({ pods: list(storedPod, any) }, {}));
 
-/** What an agent stores of a pod's init containers for the next agent, also across a reboot. */
+/** The times at which a pod's init containers ran, as an agent stores them for the next agent, also across a reboot. */
 type StoredRuns = ValueOf<typeof storedPod>;
 
-/** Empty if there is no file. Rejects if it is unreadable or invalid. */
+/**
+ * Reads the stored times of init containers. Returns an empty list if there is no file, and rejects if it is invalid.
+ */
 export async function readInitRunFile(directory: string): Promise<readonly StoredRuns[]> {
   return (await readStateFile(join(directory, FILE_NAME), runFile))?.pods ?? [];
 }

@@ -1,5 +1,6 @@
-// Follows the init containers of the node's pods, for `initFiles`. It does so for every pod, because a policy can come
-// later than the pod. What it knows is stored beside the violation log, which survives a reboot.
+// Records when the init containers of the node's pods ran, which `initFiles: Allow` needs. It does so for every pod,
+// because a policy can be created after the pod. The times are stored beside the violation log, where they survive a
+// reboot.
 
 import { uptime } from 'node:os';
 import type { InitTimes } from '@runtime-enforcer/api/policy/init-runs';
@@ -16,22 +17,29 @@ import type { PodNames } from '../pods/pod-reader.ts';
 import { readInitRunFile, writeInitRunFile } from './init-run-file.ts';
 
 const STORE_DELAY_MS = 500;
-/** Kubelet writes a status shortly after a start. These are the pauses between the reads that wait for that. */
+/**
+ * The pauses between the reads of a pod whose status does not yet show a container's start. The kubelet writes the
+ * status some time after the start.
+ */
 const READ_PAUSES_MS = [100, 200, 400, 800, 1_500, 3_000, 6_000, 15_000, 30_000, 60_000, 120_000, 300_000];
 const READS = { concurrency: 8, slowMs: 500, backOff: { baseMs: 500, maxMs: 30_000, jitter: 1 } };
-/** A pod without a container is kept for this long: after a reboot, it may wait for its volumes or its network. */
+/**
+ * How long a pod without a container is remembered. After a reboot, a pod can wait long for its volumes or its network.
+ */
 const UNUSED_MS = 3_600_000;
 const MAX_UNUSED_PODS = 512;
 
 interface FollowedPod {
   readonly history: InitHistory;
-  /** Undefined until the runtime has reported the pod. */
+  /**
+   * The names by which the pod is read from the API server. They are undefined until the runtime has reported the pod.
+   */
   names?: PodNames;
-  /** The reads since its latest container appeared. */
+  /** How often the pod has been read since its latest container appeared. */
   reads: number;
-  /** The latest read has failed, and is retried. No container waits for an API server that does not answer. */
+  /** Whether the latest read has failed and is being retried. Containers do not wait for the pod while this is set. */
   isFailing?: boolean;
-  /** Resolves when no read is needed any more, or one has failed. */
+  /** Resolves when the pod need not be read again, or when a read has failed. */
   answered?: PromiseWithResolvers<void> | undefined;
   unusedSinceMs?: number | undefined;
 }
@@ -40,7 +48,9 @@ interface InitRunsParts {
   readonly pods: Pick<PodCache, 'get' | 'on'>;
   readonly directory: string;
   readonly containers: () => Iterable<Pick<IdentifiedContainer, 'podUid' | 'containerId'>>;
-  /** The times of these containers may have changed. Must not reject. */
+  /**
+   * Called when the init container times of these containers may have changed, to bind them again. It must not reject.
+   */
   readonly onChange: (containerIds: readonly string[]) => Promise<void>;
   readonly log: Logger;
   readonly failures: (place: string) => void;
@@ -48,7 +58,7 @@ interface InitRunsParts {
 
 export class InitRuns implements InitRunSource {
   readonly #parts: InitRunsParts;
-  /** By the pod's UID, from the oldest. */
+  /** The known pods by UID, with the oldest first. */
   readonly #pods = new Map<string, FollowedPod>();
   readonly #reads: WorkQueue;
   readonly #stores: WorkQueue;
@@ -62,7 +72,8 @@ export class InitRuns implements InitRunSource {
       process: (podUid, signal) => this.#read(podUid, signal),
       onFailure: (podUid, err) => this.#onReadFailure(podUid, err),
     });
-    // Once the cache has read a pod, the node confirms its policies. So a read that has failed here must not wait longer.
+    // When the cache has read a pod, the agent confirms that pod's policies to the controller. So if the read for the
+    // init containers has failed, retry it at once and not after its backoff.
     parts.pods.on('read', ({ names }) => {
       if (this.#pods.get(names.podUid)?.isFailing === true) this.#reads.add(names.podUid);
     });
@@ -73,7 +84,7 @@ export class InitRuns implements InitRunSource {
     });
   }
 
-  /** Restores what the previous agent knew. Call it before the first container is bound. Never rejects. */
+  /** Restores the times that the previous agent stored. Call it before any container is bound. Never rejects. */
   async start(): Promise<void> {
     try {
       for (const { podUid, layout, runs } of await readInitRunFile(this.#parts.directory))
@@ -127,10 +138,13 @@ export class InitRuns implements InitRunSource {
     }
   }
 
-  /** What is known for a container now. Begins to read what is missing. */
+  /**
+   * Returns the times of the init containers of a container's pod as far as they are known, and starts reading what is
+   * missing.
+   */
   timesOf(container: IdentifiedContainer): InitTimes | undefined {
     const pod = this.#use(container);
-    // The runtime may have sent no event for it.
+    // The container can be new here, because the runtime may have sent no event for it.
     if (pod.history.addContainer(container.containerName)) pod.reads = 0;
     this.#readIfNeeded(container.podUid, pod);
     return pod.history.times;
@@ -161,12 +175,16 @@ export class InitRuns implements InitRunSource {
     if (!this.#reads.has(podUid)) this.#reads.add(podUid);
   }
 
-  /** Returns the pause before the next read, if one is needed. */
+  /**
+   * Reads a pod's init containers and their times from the API server. Returns the pause before the next read, if one
+   * is needed.
+   */
   async #read(podUid: string, signal: AbortSignal): Promise<number | undefined> {
     const pod = this.#pods.get(podUid);
     if (pod?.names === undefined) return undefined;
     const { history, names } = pod;
-    // The layout never changes, so any earlier answer serves for it.
+    // The first read only has to show the init containers and their volumes. Those never change, so a cached pod is
+    // good enough.
     const age = history.layout === undefined ? 'any' : 'new';
     const found = history.needsRead ? await this.#parts.pods.get(names, age, { signal }) : undefined;
     const pauseMs = READ_PAUSES_MS[pod.reads++];
@@ -189,7 +207,10 @@ export class InitRuns implements InitRunSource {
     endWait(pod);
   }
 
-  /** Passes a change to the kernel and to the disk. A pod without such volumes waits for another write. */
+  /**
+   * Binds a pod's containers again with the changed times, and stores the times. If init containers fill none of the
+   * pod's volumes, the pod is only stored with the next write.
+   */
   async #publish(podUid: string, { history }: FollowedPod): Promise<void> {
     this.#isStoreDue = true;
     if (history.times === undefined) return;
@@ -207,7 +228,8 @@ export class InitRuns implements InitRunSource {
       if (pod.unusedSinceMs !== undefined)
         unused.push({ podUid, sinceMs: pod.unusedSinceMs, isReported: pod.names !== undefined });
     }
-    // A sandbox can start before a new agent has bound the running containers. Their pods then look unused too.
+    // Keep the pods that became unused last, and among those prefer the ones that the runtime has reported. Running
+    // pods can look unused too, if a sandbox starts before a new agent has bound their containers.
     unused.sort(
       (one, other) => other.sinceMs - one.sinceMs || Number(other.isReported) - Number(one.isReported),
     );

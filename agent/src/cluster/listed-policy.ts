@@ -1,5 +1,6 @@
-// The agent watches one table row for each policy of the cluster, and gets a whole policy only where its node needs it.
-// Both become a `ListedPolicy`, so that their versions can be compared.
+// The agent watches all policies of the cluster in table form, as `kubectl get` prints them, with one "row" for each
+// policy. It fetches a whole policy only if its node needs it. This file converts both forms to a `ListedPolicy`, so
+// that their versions can be compared.
 import type { Steps } from '@runtime-enforcer/api/base/steps';
 import { findOldest } from '@runtime-enforcer/api/policy/binding';
 import type { ImplicitRole } from '@runtime-enforcer/api/policy/policy-digest';
@@ -23,31 +24,37 @@ const MAX_REPORTED_ERRORS = 3;
 const ROW_KIND = 'TableRow';
 const NO_ROLES: readonly ImplicitRole[] = [];
 
-/** What an agent knows of every policy of the cluster. It omits the status, which changes often. */
+/** What an agent knows about every policy of the cluster, needed or not. It omits the status, which changes often. */
 export interface ListedPolicy {
   readonly name: string;
   readonly namespace: string;
   readonly uid: string | undefined;
   readonly generation: number | undefined;
-  /** The digest of its temporary exceptions, from its label. They are metadata, so a change does not raise the generation. */
+  /**
+   * The digest of the policy's temporary exceptions, from a label. They are stored in the metadata, so changing them
+   * does not raise the generation.
+   */
   readonly temporaryDigest: string | undefined;
   readonly promotedFrom: string | undefined;
-  /** The cluster policy of which it is a managed policy. */
+  /** The name of the cluster policy, if this policy is its copy in a namespace. */
   readonly manager: string | undefined;
   readonly mode: PolicyMode;
-  /** The roles in which it asks to apply to pods that do not name it. */
+  /** The ways in which the policy asks to apply to pods that do not name it, such as being the namespace's default. */
   readonly roles: readonly ImplicitRole[];
-  /** Only for a policy with roles. */
+  /** The creation time. It is set only if `roles` is not empty, because the oldest policy in each role applies. */
   readonly createdAt: string | undefined;
-  /** The name of the workload that it was made for. */
+  /** The name of the workload for which the policy was made. */
   readonly workload: string | undefined;
-  /** Absent for a row. A stored policy can be invalid if an older CRD admitted it. */
+  /**
+   * The whole parsed policy, or the reason why it is invalid, which is possible if an older CRD admitted it. It is
+   * absent if the agent has only the table columns.
+   */
   readonly reading?: PolicyReading;
 }
 
 type PolicyReading = { ok: true; policy: WorkloadPolicy } | { ok: false; problem: string };
 
-/** The columns of the chart's resource definition. */
+/** The table columns that the agent watches for each policy. They are printer columns of the chart's CRD. */
 export const POLICY_ROWS: TableView = {
   columns: [
     'Name',
@@ -83,8 +90,8 @@ export const POLICY_ROWS: TableView = {
 };
 
 /**
- * Converts a row or a whole policy. It parses a whole one on receipt, because raw objects take several times the memory.
- * Returns `cached` if nothing relevant changed.
+ * Converts a policy from the API server, whether it is whole or has only the table columns. A whole policy is parsed at
+ * once, because the raw object takes several times the memory. Returns `cached` if nothing relevant has changed.
  */
 export function* toListedPolicy(
   object: KubeObject,
@@ -115,7 +122,7 @@ export function* toListedPolicy(
   return isRow ? listed : { ...listed, reading: yield* read(object, listed, share) };
 }
 
-/** For an implicit policy that was stored on the node. */
+/** Converts a policy that the agent already has in parsed form, such as one that was stored on the node. */
 export function toStoredPolicy(policy: WorkloadPolicy): ListedPolicy {
   const { name, namespace, uid, generation, labels } = policy.metadata;
   const manager = labels.get(CLUSTER_POLICY_LABEL);
@@ -137,8 +144,8 @@ export function toStoredPolicy(policy: WorkloadPolicy): ListedPolicy {
 }
 
 /**
- * Whether two rows or policies describe the same version. Versions have no order: a restore of etcd keeps the UID and
- * lowers the generation. Every column that changes what a node enforces belongs here.
+ * Whether two descriptions of a policy are of the same version. Versions cannot be ordered, because a restore of etcd
+ * keeps the UID and lowers the generation. Every column that changes what a node enforces must be compared here.
  */
 export function isSameVersion(one: ListedPolicy, other: ListedPolicy): boolean {
   return (
@@ -153,8 +160,8 @@ export function isSameVersion(one: ListedPolicy, other: ListedPolicy): boolean {
 }
 
 /**
- * The rows of the policies that apply to a namespace: the oldest in each role. An invalid policy leaves its role to the
- * next oldest, and both are returned.
+ * Selects the policies that apply in a namespace without being named: the oldest one in each role, such as that of the
+ * default. An invalid policy is returned too, but leaves its role to the oldest valid one.
  */
 export function selectRows(
   candidates: readonly ListedPolicy[],

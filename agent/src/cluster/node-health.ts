@@ -1,11 +1,11 @@
 import type { HealthChecks } from '@runtime-enforcer/telemetry/health-endpoint';
 import type { NodeAgent } from '../node/node-agent.ts';
 
-/** The inputs of the probes. Components are set once they exist. */
+/** The state from which the liveness and readiness probes are answered. Each field is set once its component exists. */
 export interface HealthSubjects {
-  /** Set while another agent owns the node. */
+  /** The reason why this agent is not ready, while another agent owns the node. */
   standby?: string | undefined;
-  /** Set between `agent release` and `agent resume`. */
+  /** The reason why this agent is not ready, between the commands `agent release` and `agent resume`. */
   released?: string | undefined;
   node?: Pick<NodeAgent, 'synchronized' | 'attached' | 'notCalled'> | undefined;
   policies?: { waitingFor(): string | undefined } | undefined;
@@ -13,7 +13,10 @@ export interface HealthSubjects {
 
 const NOT_ATTACHED = 'the program is not attached: enforcement was removed from this node';
 
-/** The probes evaluate the current state. `notCalled` does not affect liveness, because a restart does not fix it. */
+/**
+ * Creates the checks of the liveness and readiness probes. If the kernel does not call the attached eBPF program, the
+ * agent is only not ready, because a restart would not repair that.
+ */
 export function createNodeHealth(): HealthChecks & { readonly subjects: HealthSubjects } {
   const subjects: HealthSubjects = {};
   return {

@@ -1,5 +1,6 @@
-// Only one agent enforces on a node: the one that holds the owner lock. This loop requests the node from its owner,
-// serves a term as the owner, and hands the node over when the next agent asks. In between, the agent stands by.
+// Only one agent enforces policies on a node: the "owner", which holds the node's lock. This loop requests the node
+// from the current owner, runs this agent as the owner, and hands the node over when the next agent asks. The code
+// calls one such period of ownership a "term". Outside a term, the agent stands by.
 
 import { setTimeout as delay } from 'node:timers/promises';
 import type { RunContext } from '../node/run-context.ts';
@@ -19,32 +20,43 @@ import type { Succession } from './succession.ts';
 
 const UNREACHABLE_RETRY_MS = 250;
 const UNRESPONSIVE_RETRY_MS = 5_000;
-/** A request also fails when the owner exits. New containers are then held for this long, in case its lock becomes free. */
+/**
+ * How long the agent still waits for the lock after a handover did not complete. The cause may be that the other agent
+ * has exited, and then its lock is about to become free. New containers stay delayed during this wait.
+ */
 const OWNER_EXIT_MS = 2_000;
-/** On a busy node, components stop slowly. A timeout would end the agent before it has stored its last violations. */
+/**
+ * Extra time for stopping the components, which is slow on a busy node. A timeout would end the agent before it has
+ * stored its last violations.
+ */
 const STOP_RESERVE_MS = 20_000;
 
 /** A period in which this agent owns the node. */
 export interface NodeTerm {
-  /** The components of the term. They stop before the lock is released. */
+  /** The components that run while the agent owns the node. They are stopped before the lock is released. */
   readonly stops: StopStack;
   readonly signal: AbortSignal;
-  /** Whether the term ends because another agent requested the node. */
+  /** Whether the agent is giving up the node because another agent has requested it. */
   readonly isHandingOver: boolean;
 }
 
 export interface OwnershipLoop {
   /**
-   * Requests the node from its owner. After handing it over, stands by until the successor exits. Rejects if `serve`
-   * rejects or a term does not stop cleanly.
+   * Requests the node from the agent that owns it, and runs `serve`. After handing the node over, it stands by until
+   * the new agent exits. Rejects if `serve` rejects, or if a component does not stop cleanly.
    */
   run(): Promise<void>;
-  /** Ends the current term. Call it after the termination, or after `run` has rejected. */
+  /**
+   * Stops the components and releases the node's lock. Call it after the termination signal, or after `run` has
+   * rejected.
+   */
   stop(): Promise<void>;
 }
 
 /**
- * @param serve runs a term, and resolves to start the next one. Errors after the end of the term are ignored
+ * Creates the loop in which this agent gets and gives up the node.
+ * @param serve does the agent's work while it owns the node. If it resolves, the agent releases the node and acquires
+ * it again. Errors after the agent has begun to give up the node are ignored.
  * @param onStandby receives the reason why this agent does not own the node, or undefined when it does
  */
 export function createOwnershipLoop(parts: {
@@ -58,10 +70,13 @@ export function createOwnershipLoop(parts: {
   const { node, succession, self, serve, onStandby } = parts;
   const { log, termination } = parts.context;
   const path = handoverPath(node.lockPath);
-  /** Pods of previous owners. An agent that restarts in one of them must not take the node back. */
+  /**
+   * The pods of the agents that owned the node before. An agent that restarts in one of them must not take the node
+   * back.
+   */
   const predecessors = new Set<string>();
   let mayAsk = true;
-  /** Whether the agent has a more specific reason for its standby than the held lock. */
+  /** Whether the readiness probe already has a more specific reason than that another agent holds the lock. */
   let hasReason = false;
   let acquiring: Promise<Pick<Ownership, 'release'>> | undefined;
   let endCurrent = (): Promise<void> => Promise.resolve();
@@ -75,8 +90,8 @@ export function createOwnershipLoop(parts: {
   };
 
   /**
-   * Makes one attempt to get the node. The agent connects to the runtime only for an owner that would hand over, because
-   * each registration can delay the pods of the node.
+   * Makes one attempt to get the node. The agent connects to the runtime only if the running agent would hand over,
+   * because each registration with the runtime can delay the pods of the node.
    */
   const request = async (owned: AbortSignal): Promise<HandoverAnswer> => {
     const isOwned = (): boolean => owned.aborted;
@@ -135,7 +150,10 @@ export function createOwnershipLoop(parts: {
     }
   };
 
-  /** Resolves with the handover, or with undefined if this agent starts another term. */
+  /**
+   * Runs `serve` while this agent owns the node. Resolves with the handover if another agent takes the node, or with
+   * undefined if `serve` has ended and this agent should acquire the node again.
+   */
   const holdTerm = async (ownership: Pick<Ownership, 'release'>): Promise<Handover | undefined> => {
     const over = new AbortController();
     const handover = Promise.withResolvers<Handover>();
@@ -152,11 +170,13 @@ export function createOwnershipLoop(parts: {
       over.abort();
       await stops.stop();
       await serving.catch(() => undefined);
-      // Stops components that were still starting.
+      // Stop again, because components that were still starting have been added since the first call.
       await stops.stop();
-      // The term may have ended before it adopted the connection.
+      // The agent may give up the node before it has taken over the connection from the handover, which is then still
+      // open.
       await succession.disconnect();
-      // If a component is still running, the lock is held until the process exits.
+      // If a component failed to stop, keep the lock until the process exits, so that two agents never write at the
+      // same time.
       if (problems.length === 0 || termination.aborted) ownership.release();
     };
     const endOnce = (): Promise<void> => (ending ??= end());
@@ -221,7 +241,7 @@ export function createOwnershipLoop(parts: {
       }
     },
     async stop() {
-      // The lock can become free together with the termination, and then starts one more term.
+      // Wait for the attempt to get the lock. It can succeed at the moment of termination, and must then be ended too.
       await acquiring?.catch(() => undefined);
       await endCurrent();
     },
@@ -233,7 +253,7 @@ interface Handover {
   readonly taken: Promise<void>;
 }
 
-/** Ends early when the signal aborts. */
+/** Waits for `ms`, or until the signal aborts. Never rejects. */
 async function pause(ms: number, signal: AbortSignal): Promise<void> {
   await delay(ms, undefined, { signal }).catch(() => undefined);
 }

@@ -1,4 +1,5 @@
-// What an agent does while it owns the node: it enforces, or it waits on a released node for `agent resume`.
+// What an agent does while it owns the node. Normally it enforces the policies. After `agent release`, it only waits
+// for `agent resume`.
 
 import { randomUUID } from 'node:crypto';
 import { PRODUCT_VERSION } from '@runtime-enforcer/api/platform/version';
@@ -24,22 +25,28 @@ import type { NodeTerm } from './ownership-loop.ts';
 import { serveObservers } from './serve-observers.ts';
 import type { Succession } from './succession.ts';
 
-/** Shutdown timeouts. The term's includes the gRPC server's timeout and the reserve of the ownership loop. */
+/**
+ * The time that each component gets to stop. `TERM_STOP_MS` must cover all of them, and also the gRPC server's timeout
+ * and the reserve in `ownership-loop.ts`.
+ */
 const AGENT_STOP_MS = 2_000;
 const STORE_STOP_MS = 5_000;
 const FILE_STOP_MS = 500;
-/** Generous, because `--on-exit=release` that runs out of time leaves the node enforcing without an agent. */
+/**
+ * The time for closing the eBPF program. It is generous, because if `--on-exit=release` runs out of time, the node
+ * keeps enforcing without an agent.
+ */
 const KERNEL_STOP_MS = 15_000;
 const METRICS_STOP_MS = 100;
-/** Must stay below the pod's `terminationGracePeriodSeconds`. */
+/** The time for stopping all components together. It must stay below the pod's `terminationGracePeriodSeconds`. */
 export const TERM_STOP_MS = 50_000;
 
-/** The components that outlive a term of ownership. */
+/** The components that live as long as the process, whether or not the agent owns the node. */
 export interface OwnerDependencies {
   readonly context: RunContext;
   readonly cluster: ClusterOptions;
   readonly client: ApiClient;
-  /** Undefined if the gRPC server is disabled. */
+  /** The certificates of the gRPC server. They are undefined if that server is disabled. */
   readonly certificates: CertificateStore | undefined;
   readonly exporter: LogExport | undefined;
   readonly node: SupportedNode;
@@ -48,7 +55,10 @@ export interface OwnerDependencies {
   readonly journalDirectory: string;
 }
 
-/** Adopts the previous agent's BPF maps and violation log, and enforces until `agent release` or the end of the term. */
+/**
+ * Takes over the previous agent's BPF maps and violation log, and enforces the policies. Resolves after `agent
+ * release`, or when the agent gives up the node.
+ */
 export async function enforce(term: NodeTerm, parts: OwnerDependencies): Promise<void> {
   const { stops, signal } = term;
   const { context, cluster, client, certificates, exporter, node, health } = parts;
@@ -104,7 +114,7 @@ export async function enforce(term: NodeTerm, parts: OwnerDependencies): Promise
   observers?.setServing(true);
   context.onReady();
   const mark = await waitForReleaseMark('set', options.stateDirectory, signal);
-  // The readiness probe already reports the release while this term shuts down.
+  // Set this now, so that the readiness probe reports the release while the components are still stopping.
   if (mark !== undefined) health.released = describeRelease(mark);
 }
 
@@ -121,7 +131,10 @@ async function openViolationStore({ stops }: NodeTerm, { context, journalDirecto
   return store;
 }
 
-/** Only the node's owner writes the file. A failure to open it must not stop enforcement. */
+/**
+ * Opens the violations file, which only the agent that owns the node may write. A failure is logged, and must not stop
+ * enforcement.
+ */
 async function openViolationsFile({ stops }: NodeTerm, { options, log, metrics }: RunContext) {
   if (options.violationsFile === undefined) return undefined;
   const file = new LineFile({ file: options.violationsFile, log, counters: metrics.counters });
@@ -132,7 +145,10 @@ async function openViolationsFile({ stops }: NodeTerm, { options, log, metrics }
   return file;
 }
 
-/** Owns a released node without enforcing, and serves its violation log. Resolves at `agent resume`. */
+/**
+ * Keeps the node after `agent release` without enforcing, and still serves the violation log. Resolves after `agent
+ * resume`.
+ */
 export async function waitReleased(
   term: NodeTerm,
   mark: ReleaseMark,

@@ -1,5 +1,5 @@
-// Records Events on pods: refused, unenforced and late containers, and violations. Events are rate limited for each pod
-// and for the node, and never block the caller.
+// Writes Events on pods, for violations and for containers that are refused, unchecked or bound late. Most Events are
+// rate limited for each pod and for the node. Writing an Event never blocks the caller.
 
 import { createTokenBucket } from '@runtime-enforcer/api/base/token-bucket';
 import type { Writable } from '@runtime-enforcer/api/base/writable';
@@ -23,31 +23,45 @@ import type { NriPodSandbox } from '../nri/messages.ts';
 import type { NodeViolation } from '../violations/node-violation.ts';
 import { createEventBudget } from './event-budget.ts';
 
-/** A wrong policy or an agent restart affects many pods at once, which must not overload the API server. */
+/**
+ * The rate limits for Events. A wrong policy or an agent restart affects many pods at once, and their Events must not
+ * overload the API server.
+ */
 const BOUNDED_EVENTS = {
   ofNode: { burst: 8, refillMs: 15_000 },
   ofPod: { burst: 3, refillMs: 60_000 },
 };
-/** Enough for the containers of a full node. Kubelet writes three Events for each of their starts. */
+/**
+ * The separate rate limit for Events about containers that started unchecked. It is enough for a full node, and is
+ * modest beside the three Events that the kubelet writes for each container start.
+ */
 const UNCHECKED_START_EVENTS = { burst: 250, refillMs: 15_000 };
-/** The API server deletes an Event one hour after its last update. */
+/**
+ * An Event about a lasting problem is written again after this time, because the API server deletes it after one hour.
+ */
 const RENEW_AFTER_MS = 1_800_000;
 const MAX_RENEWALS = 4;
 const UNCHECKED_STATES: readonly string[] = ['notEnforceable', 'waiting', 'refused'];
-/** A static pod's UID is a hash instead, which the API server does not know. */
+/**
+ * Matches the UID of a pod in the API server. The runtime gives a static pod a hash instead, which the API server does
+ * not know.
+ */
 const API_UID = /^[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}$/;
 
 type PodReference = Pick<NriPodSandbox, 'namespace' | 'name' | 'uid'>;
 
 export interface PodNotices extends ContainerNotices {
-  /** Writes up to four Events of unenforceable containers that were rate limited or expire soon, and revokes those that no longer hold: `status --pods` reads them. */
+  /**
+   * Keeps the Events about unenforceable containers current, because `status --pods` reads them. Each call writes up to
+   * four Events that were rate limited or will expire soon, and up to four that say that a problem has ended.
+   */
   renew(containers: Iterable<BoundContainer>): void;
-  /** Call for the first occurrence of a violation. */
+  /** Writes the Event for a violation. Call it only for the violation's first occurrence. */
   violation(violation: NodeViolation): void;
   counters(): { readonly written: number; readonly suppressed: number; readonly lost: number };
   /** Resolves when all pending Events are written or lost. */
   flush(): Promise<void>;
-  /** Drops pending Events. */
+  /** Stops writing, and drops the Events that are still pending. */
   stop(): Promise<void>;
 }
 
@@ -67,7 +81,8 @@ export function createPodNotices(parts: {
 
   const note = (pod: PodReference, reason: string, message: string, containerName?: string): void => {
     const { namespace, name, uid } = pod;
-    // The names come from the runtime and may be invalid in the API.
+    // The names come from the runtime. If they are not valid in the API, no such pod exists there, and no Event can be
+    // written.
     if (!isDnsLabel(namespace) || !isDnsSubdomain(name)) return;
     const subject: Writable<EventSubject> = {
       apiVersion: 'v1',
@@ -83,7 +98,8 @@ export function createPodNotices(parts: {
   };
 
   const hasBudget = createEventBudget(BOUNDED_EVENTS);
-  // A workload that monitors and records has a new violation for each value. That must not suppress a denial's Event.
+  // Violations in monitor mode have their own rate limit. If arguments are recorded, each new value is a new violation,
+  // and those Events must not crowd out the Event of a denial.
   const hasMonitorBudget = createEventBudget(BOUNDED_EVENTS);
   const uncheckedStarts = createTokenBucket(UNCHECKED_START_EVENTS);
   let rateLimited = 0;
@@ -102,7 +118,9 @@ export function createPodNotices(parts: {
     noteContainer({ namespace, name, uid }, containerName, reason, text);
   };
 
-  /** By container ID. */
+  /**
+   * For each container whose problem was reported, by container ID, the time at which its Event must be written again.
+   */
   const renewAt = new Map<string, number>();
   const noteNotEnforceable = (container: BoundContainer): void => {
     renewAt.set(container.containerId, performance.now() + RENEW_AFTER_MS);
@@ -111,7 +129,8 @@ export function createPodNotices(parts: {
 
   return {
     refused(pod, { id, name }, reason) {
-      // The binder keeps a refused container until its removal, although it may never run.
+      // Track the container, so that `renew` can report when it is bound after all. It stays known until the runtime
+      // removes it.
       renewAt.set(id, performance.now() + RENEW_AFTER_MS);
       noteContainer(pod, name, CONTAINER_EVENT.refused, `was prevented from starting: ${reason}`);
     },
@@ -128,7 +147,7 @@ export function createPodNotices(parts: {
     },
     boundLate(container, unchecked) {
       if (container.state !== 'enforced') return;
-      // Only this Event shows an unchecked start, and a reboot causes one for many containers at once.
+      // An unchecked start has its own, larger rate limit. Only this Event shows it, and a reboot causes many at once.
       const isOwed = unchecked !== undefined && uncheckedStarts.take(performance.now());
       if (!isOwed && !takeToken(container)) return;
       renewAt.delete(container.containerId);
@@ -159,7 +178,7 @@ export function createPodNotices(parts: {
       }
       const dueAt = ({ containerId }: BoundContainer): number => renewAt.get(containerId) ?? 0;
       const due = present.filter((each) => dueAt(each) <= performance.now());
-      // Takes no tokens, because the violations of other pods can exhaust them.
+      // These Events bypass the rate limit, because the violations of other pods can use it up.
       for (const each of due.sort((a, b) => dueAt(a) - dueAt(b)).slice(0, MAX_RENEWALS))
         noteNotEnforceable(each);
     },
@@ -182,7 +201,8 @@ export function createPodNotices(parts: {
         note(pod, 'ExecutableDenied', sentences.join(' '));
         return;
       }
-      // Another policy of the container may have denied the same exec.
+      // If a policy for all pods applies too, it may have denied this exec, so the Event must not say that nothing was
+      // denied.
       const outcome =
         enforcedForAllPods({ policies }).length === 0
           ? 'The violation was only reported, and nothing was denied.'

@@ -4,7 +4,10 @@ import type { PolicyWatch } from './policy-watch.ts';
 
 const COMPARE_MS = 300_000;
 
-/** Periodically repairs differences between the cache and the policy table. */
+/**
+ * Creates a task that periodically compares the policies in the kernel with those from the API server, and repairs
+ * them.
+ */
 export function createPolicyComparison(parts: {
   watch: Pick<PolicyWatch, 'compare'>;
   log: Logger;

@@ -18,19 +18,25 @@ const BACK_OFF: BackOffSettings = { baseMs: 200, maxMs: 30_000, jitter: 1 };
 /** A request that hangs is sent again after this long. */
 const TIMEOUT_MS = 10_000;
 
-/** The version of a policy that is to be fetched. */
+/** Describes a policy that must be fetched. `row` is the version that the watch of all policies has shown. */
 export interface PolicyRequest {
   readonly row: ListedPolicy;
-  /** False if the watch cache could return an older version than the node has. */
+  /**
+   * Whether the API server's watch cache may answer. It must not if it could return an older version than the agent
+   * has.
+   */
   readonly mayUseCache: boolean;
 }
 
 interface PolicyFetcherParts {
   readonly client: ApiClient;
   readonly share: PathSharing;
-  /** Undefined unless the node needs the policy and lacks the version of its row. */
+  /**
+   * Returns the request for a policy, or undefined if the node does not need the policy or already has its current
+   * version.
+   */
   readonly requestFor: (key: string) => PolicyRequest | undefined;
-  /** `policy` is the version that `row` describes, or a later one. */
+  /** Receives a fetched policy. It has the version that was requested, which is `row`, or a later one. */
   readonly onFetched: (key: string, policy: ListedPolicy, row: ListedPolicy) => void;
   readonly onFailure: (key: string, problem: string) => void;
   readonly log: Logger;
@@ -40,11 +46,13 @@ interface PolicyFetcherParts {
 export class PolicyFetcher {
   readonly #parts: PolicyFetcherParts;
   readonly #turns = new RequestTurns();
-  /** Merges duplicates, and retries failures. `RequestTurns` limits the concurrent requests. */
+  /**
+   * The queue of policy keys, which merges duplicates and retries failures. `#turns` limits the concurrent requests.
+   */
   readonly #queue: WorkQueue;
-  /** Resolved at the end of the next attempt. */
+  /** For each policy that a caller waits for, a promise that resolves when the next attempt to fetch it has ended. */
   readonly #attempts = new Map<string, PromiseWithResolvers<undefined>>();
-  /** The policies for whose next attempt a container waits. */
+  /** The keys of the policies that a starting container is waiting for. */
   readonly #urgent = new Set<string>();
   #lastProblem = '';
 
@@ -60,7 +68,10 @@ export class PolicyFetcher {
     this.#queue.start();
   }
 
-  /** Tries until the policy is fetched or no longer needed. Resolves when the next attempt has ended. Never rejects. */
+  /**
+   * Fetches a policy, and retries until that succeeds or the policy is no longer needed. The promise already resolves
+   * when the next attempt has ended, with or without success. Never rejects.
+   */
   fetch(key: string, urgency: Urgency): Promise<void> {
     const attempt = this.#attempts.get(key) ?? Promise.withResolvers<undefined>();
     this.#attempts.set(key, attempt);
@@ -72,7 +83,10 @@ export class PolicyFetcher {
     return attempt.promise;
   }
 
-  /** One request. Undefined if the policy does not exist. Rejects as {@link ApiClient.request} does. */
+  /**
+   * Sends one request for a policy, without retries. Returns undefined if the policy does not exist, and rejects if the
+   * request fails.
+   */
   async get(
     { namespace, name }: PolicyIdentity,
     request: Omit<ApiRequest, 'path'>,
@@ -94,7 +108,7 @@ export class PolicyFetcher {
     this.#attempts.delete(key);
     this.#urgent.delete(key);
     try {
-      // The row can change while the request waits for its turn.
+      // Ask again, because the policy may have changed or been deleted while this request was waiting to be sent.
       const request = this.#parts.requestFor(key);
       if (request === undefined) return;
       this.#parts.onFetched(key, await this.#read(request, signal), request.row);
@@ -107,7 +121,8 @@ export class PolicyFetcher {
 
   async #read({ row, mayUseCache }: PolicyRequest, signal: AbortSignal): Promise<ListedPolicy> {
     if (mayUseCache) {
-      // The watch cache answers without etcd. The cache of another API server than the watch's can be behind.
+      // Try the API server's watch cache first, which answers without etcd. Check the version, because the request can
+      // reach another API server than the watch did, and that server's cache can be behind.
       const cached = await this.get(row, { query: { resourceVersion: 0 }, signal });
       if (cached !== undefined && isSameVersion(cached, row)) return cached;
     }

@@ -1,6 +1,6 @@
-// Writes fetched policies to the policy table, and removes from the table those that are no longer fetched. A policy
-// that gives up a role, such as that of the namespace's default, waits until its successor is loaded, so that the
-// namespace's containers are never unchecked in between.
+// Loads fetched policies into the kernel's policy table, and removes those that are deleted or no longer needed. If a
+// policy gives up a role, such as that of the namespace's default, it stays until its replacement is loaded, so that
+// the namespace's containers are never unchecked in between.
 
 import { toPolicyKey } from '@runtime-enforcer/api/resources/policy-key';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
@@ -10,33 +10,41 @@ import { createBackgroundPacer } from '../base/pacer.ts';
 import type { PolicyApplier } from '../node/policy-applier.ts';
 import { type ListedPolicy, toStoredPolicy } from './listed-policy.ts';
 
-/** A policy takes about 10 KiB while it is loading. */
+/** The largest number of policies that are loaded at once. Each takes about 10 KiB of memory while it is loading. */
 const CONCURRENCY = 64;
-/** A policy that takes longer to load does not delay others. */
+/**
+ * A policy that takes longer than this to load no longer counts against {@link CONCURRENCY}, so it does not delay
+ * others.
+ */
 const SLOW_MS = 250;
 
 interface PolicyLoadQueueParts {
-  /** The whole policy, if the agent has it. */
+  /** Returns the whole policy, if the agent has fetched it. */
   readonly fetched: (key: string) => ListedPolicy | undefined;
   readonly applier: PolicyApplier;
-  /** The rows of the policies that apply in a namespace without being named. Empty if the node has no pod of it. */
+  /**
+   * Returns the policies that apply in a namespace without being named. The list is empty if the node has no pod there.
+   */
   readonly neededIn: (namespace: string) => readonly ListedPolicy[];
-  /** The table has loaded or rejected the policy. */
+  /** Called when a policy has been loaded into the table, or has been marked as invalid there. */
   readonly onApplied: (key: string) => void;
   readonly onIdle: () => void;
   readonly log: Logger;
 }
 
 export class PolicyLoadQueue {
-  /** By `namespace/name`. It runs from the start. */
+  /** The queue of policies to load or remove, by `namespace/name`. The constructor starts it. */
   readonly queue: WorkQueue;
 
   readonly #parts: PolicyLoadQueueParts;
   /** The latest valid version of each policy in the table. */
   readonly #accepted = new Map<string, WorkloadPolicy>();
-  /** The policies that the table has loaded or rejected. */
+  /** The keys of the policies that have been loaded into the table, or marked as invalid there. */
   readonly #applied = new Set<string>();
-  /** The policies that keep their role until the policy that takes it over is applied. */
+  /**
+   * The policies whose change or removal waits until the policy that replaces them, for example as the default, is
+   * loaded.
+   */
   readonly #postponed = new Set<string>();
 
   constructor(parts: PolicyLoadQueueParts) {
@@ -63,17 +71,20 @@ export class PolicyLoadQueue {
     await Promise.all(policies.map((policy) => applier.apply(policy, { stored: true })));
   }
 
-  /** The latest valid version of a policy in the table. */
+  /** Returns the latest valid version of a policy in the table. */
   accepted(key: string): WorkloadPolicy | undefined {
     return this.#accepted.get(key);
   }
 
-  /** Whether the policy is queued, or waits for its successor. */
+  /** Whether a change of the policy is queued, or waits until the policy that replaces it is loaded. */
   isPending(key: string): boolean {
     return this.queue.has(key) || this.#postponed.has(key);
   }
 
-  /** Call when a successor may have been applied, or is no longer needed. */
+  /**
+   * Retries the changes that wait for a replacing policy. Call it when such a policy may have been loaded or become
+   * unneeded.
+   */
   resumePostponed(): void {
     for (const key of this.#postponed) this.queue.add(key);
   }

@@ -1,11 +1,14 @@
 // Decides which policies this node needs: those that its pods name, those that were made for their workloads, and those
-// that apply to their namespaces without being named. A need ends a quarter of an hour after its last pod.
+// that apply in their namespaces without being named. A policy stays needed for 15 minutes after its last pod.
 
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import type { PolicyUser } from '../node/policy-source.ts';
 import type { ListedPolicy } from './listed-policy.ts';
 
-/** Exceeds the kubelet's longest back-off and the interval of `expire`, so that a crashing container keeps its policies. */
+/**
+ * How long a policy stays needed after its last pod was seen. This is longer than the kubelet's longest restart backoff
+ * plus the interval of `expire`, so that a crashing container keeps its policies.
+ */
 const KEEP_MS = 900_000;
 
 type Select = (namespace: string) => readonly ListedPolicy[];
@@ -16,17 +19,19 @@ export class PolicyNeeds {
 
   readonly #select: Select;
   readonly #now: () => number;
-  /** The results of `#select`, by namespace. */
+  /** Caches for each namespace the policies that apply there without being named. */
   readonly #selections = new Map<string, readonly ListedPolicy[]>();
 
-  /** This map and the next two hold when a pod was last added. */
+  /** The namespaces that have pods on this node, each with the time at which a pod was last seen. */
   readonly #namespaces = new Map<string, number>();
-  /** By `namespace/name`, the policies that pods name. */
+  /** The policies that pods name, by `namespace/name`, each with the time at which such a pod was last seen. */
   readonly #policies = new Map<string, number>();
-  /** By `namespace/name`, the workloads whose pods name no policy. */
+  /**
+   * The workloads whose pods name no policy, by `namespace/name`, each with the time at which such a pod was last seen.
+   */
   readonly #unboundWorkloads = new Map<string, number>();
 
-  /** @param select finds the rows of the policies that apply to a namespace without being named */
+  /** @param select returns the policies that apply in a namespace without being named */
   constructor(select: Select, now = () => performance.now()) {
     this.#select = select;
     this.#now = now;
@@ -47,19 +52,19 @@ export class PolicyNeeds {
     return roles.length > 0 && this.neededIn(namespace).includes(row);
   }
 
-  /** The rows of the policies that apply to a namespace without being named. */
+  /** Returns the policies that apply in a namespace without being named, whether or not the node has a pod there. */
   selectionOf(namespace: string): readonly ListedPolicy[] {
     const selection = this.#selections.get(namespace) ?? this.#select(namespace);
     this.#selections.set(namespace, selection);
     return selection;
   }
 
-  /** The selection of a namespace, or nothing if the node has no pod of it. */
+  /** Returns the policies that apply in a namespace without being named, or none if the node has no pod there. */
   neededIn(namespace: string): readonly ListedPolicy[] {
     return this.#namespaces.has(namespace) ? this.selectionOf(namespace) : [];
   }
 
-  /** Call when the selection of a namespace may have changed. */
+  /** Call this when the policies that apply in a namespace without being named may have changed. */
   invalidate(namespace: string): void {
     this.#selections.delete(namespace);
   }
@@ -72,7 +77,7 @@ export class PolicyNeeds {
     return this.#unboundWorkloads.size;
   }
 
-  /** Forgets what no pod has needed for a quarter of an hour. */
+  /** Forgets the namespaces, policies and workloads that no pod has needed for 15 minutes. */
   expire(): void {
     this.#selections.clear();
     const limitMs = this.#now() - KEEP_MS;
@@ -80,7 +85,9 @@ export class PolicyNeeds {
       for (const [key, atMs] of addedAtMs) if (atMs < limitMs) addedAtMs.delete(key);
   }
 
-  /** Treats everything as just needed, so that nothing expires for another quarter of an hour. */
+  /**
+   * Treats every known namespace, policy and workload as just needed, so that nothing expires for another 15 minutes.
+   */
   renew(): void {
     const nowMs = this.#now();
     for (const addedAtMs of this.#all()) for (const key of addedAtMs.keys()) addedAtMs.set(key, nowMs);
@@ -91,7 +98,7 @@ export class PolicyNeeds {
   }
 }
 
-/** The key of the policy that a pod names, if any. */
+/** Returns the `namespace/name` of the policy that a pod names in its label, if it names one. */
 export function namedKey({ namespace, labels }: PolicyUser): string | undefined {
   const name = labels.get(POLICY_LABEL);
   return name === undefined || name === '' ? undefined : `${namespace}/${name}`;

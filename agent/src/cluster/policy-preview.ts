@@ -1,5 +1,5 @@
-// Finds out which containers are protected, for an agent that does not own its node yet. It runs a policy watch that loads
-// nothing into the kernel, and applies the same rules as the owner.
+// Finds out which containers must not start unchecked, for a new agent that does not own its node yet. It watches the
+// policies without loading them into the kernel, and decides by the same rules as the agent that owns the node.
 
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { toPolicyKey } from '@runtime-enforcer/api/resources/policy-key';
@@ -44,7 +44,8 @@ export function startPolicyPreview(parts: {
     },
     users: () => [],
     onUnloaded: () => undefined,
-    // The owner's watch logs the same facts when it loads the policies.
+    // Log at debug level what is only information. The agent logs the same facts again when it owns the node and loads
+    // the policies.
     log: {
       debug: (fields, message) => log.debug(fields, message),
       info: (fields, message) => log.debug(fields, message),
@@ -74,7 +75,10 @@ export function startPolicyPreview(parts: {
   };
 }
 
-/** A pod that names a policy is protected whatever the policy says, so the preview does not request that policy. */
+/**
+ * Removes the policy label from a pod, so that the named policy is not fetched. A pod that names a policy must not
+ * start unchecked, whatever that policy says.
+ */
 function withoutNamedPolicy({ namespace, labels, annotations }: NriPodSandbox): PolicyUser {
   const others = new Map(labels);
   others.delete(POLICY_LABEL);

@@ -1,19 +1,26 @@
-// How far the agent has got with each policy. A policy is in exactly one stage, and only `transition` changes it.
-// Any stage returns to `idle` when the policy is deleted, or is no longer needed.
+// Tracks how far the agent has got with fetching each policy. A policy is in exactly one stage, and only `transition`
+// changes it. A policy returns to `idle` from any stage when it is deleted or no longer needed.
+//
+// A "row" is the short form of a policy that the watch of all policies delivers (see `listed-policy.ts`).
 
 import type { PolicyMode } from '@runtime-enforcer/api/resources/container-rules';
 import { isSameVersion, type ListedPolicy } from './listed-policy.ts';
 
 export type PolicyStage =
-  /** The agent has at most the row of the policy. */
+  /** The agent has not fetched the policy, and knows at most the few columns that the watch delivers. */
   | { readonly name: 'idle' }
   /** The node needs the policy, and no request for it has succeeded. */
   | { readonly name: 'failed'; readonly mode: PolicyMode; readonly problem: string }
-  /** The agent has the whole policy. It is current if it has the version of its row. */
+  /** The agent has the whole policy. It is current if the watch shows the same version. */
   | { readonly name: 'fetched'; readonly policy: ListedPolicy }
-  /** A request overtook the watch. The policy is current until the watch delivers another row than this one. */
+  /**
+   * The fetched policy is newer than what the watch has shown. It counts as current until the watch delivers a change.
+   */
   | { readonly name: 'ahead'; readonly policy: ListedPolicy; readonly row: ListedPolicy | undefined }
-  /** The policy predates a restore of etcd, after which a generation can name another spec. It is not current. */
+  /**
+   * The policy was fetched before a restore of etcd, and must be fetched again. After a restore, the same generation
+   * can stand for another spec.
+   */
   | { readonly name: 'stale'; readonly policy: ListedPolicy };
 
 type StageName = PolicyStage['name'];
@@ -27,23 +34,23 @@ export function policyOf(stage: PolicyStage): ListedPolicy | undefined {
   return 'policy' in stage ? stage.policy : undefined;
 }
 
-/** Policies are named `namespace/name`. */
+/** Holds the stage of each policy, by `namespace/name`. */
 export class PolicyStages {
-  /** Omits the idle policies, which are most of the cluster's. */
+  /** The stages of the policies that are not idle. Most policies of a cluster are idle on any one node. */
   readonly #stages = new Map<string, PolicyStage>();
   readonly #onTransition: OnTransition;
 
-  /** @param onTransition is also called if a policy enters the stage that it was in */
+  /** @param onTransition is called at each transition, also if a policy enters the stage that it was already in */
   constructor(onTransition: OnTransition) {
     this.#onTransition = onTransition;
   }
 
-  /** Gives a policy that the previous agent has stored its first stage. */
+  /** Records a policy that the previous agent has stored as fetched, without calling `onTransition`. */
   restore(key: string, policy: ListedPolicy): void {
     this.#stages.set(key, { name: 'fetched', policy });
   }
 
-  /** Does nothing, and returns false, unless the policy is in one of the stages `from`. */
+  /** Moves a policy to the stage `next` if it is in one of the stages `from`. Returns whether it has done so. */
   transition(key: string, from: readonly StageName[], next: PolicyStage): boolean {
     const previous = this.of(key);
     if (!from.includes(previous.name)) return false;
@@ -57,19 +64,21 @@ export class PolicyStages {
     return this.#stages.get(key) ?? IDLE;
   }
 
-  /** The whole policy, whether or not it is current. */
+  /** Returns the whole policy if the agent has fetched it, whether or not that version is current. */
   policy(key: string): ListedPolicy | undefined {
     return policyOf(this.of(key));
   }
 
-  /** Whether the agent has the version of the row, or a newer one. */
+  /** Whether the agent has fetched the version of the policy that the watch shows, or a newer one. */
   isCurrent(key: string, row: ListedPolicy): boolean {
     const stage = this.of(key);
     if (stage.name === 'ahead' && stage.row === row) return true;
     return (stage.name === 'fetched' || stage.name === 'ahead') && isSameVersion(stage.policy, row);
   }
 
-  /** A snapshot of the policies that are not idle. */
+  /**
+   * Returns a copy of the list of policies that are not idle, so that the caller can change stages while it iterates.
+   */
   entries(): [key: string, stage: PolicyStage][] {
     return [...this.#stages];
   }

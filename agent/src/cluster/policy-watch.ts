@@ -1,10 +1,11 @@
-// Reconciles the policies in the kernel with the API server.
+// Keeps the policies in the kernel equal to those in the API server.
 //
-// The agent watches one row for each policy of the cluster. It fetches the policies that the node needs
-// (`policy-needs.ts`), again whenever their row shows another version, and loads them (`policy-load-queue.ts`). Of any
-// other policy it only reports the revision. Events move a policy between stages (`policy-stages.ts`), and `#onTransition`
-// does what a stage requires. If the resource definition lacks the columns, the watch delivers whole policies, and all of
-// them count as fetched.
+// The agent watches all policies of the cluster in table form, with one "row" of a few columns for each policy. It
+// fetches only the policies that the node needs (`policy-needs.ts`), fetches them again when their row shows another
+// version, and loads them (`policy-load-queue.ts`). For any other policy, it only reports which version it has seen.
+//
+// Each policy is in one stage (`policy-stages.ts`), and `#onTransition` does what a new stage requires. If the CRD
+// lacks the columns, the watch delivers whole policies, and all of them count as fetched.
 
 import { describeError } from '@runtime-enforcer/api/base/errors';
 import { finishSteps } from '@runtime-enforcer/api/base/steps';
@@ -48,29 +49,37 @@ import {
 import type { Urgency } from './request-turns.ts';
 
 const RESYNC_MS = 3_600_000;
-/** The agent is not ready while a policy has been pending for longer. */
+/** The agent is not ready while a policy has been waiting longer than this to be loaded. */
 const OVERDUE_MS = 5_000;
-/** Leaves time to bind the container before the runtime's default deadline. */
+/**
+ * How long a container waits for its policies from the API server. It leaves time to bind the container within the
+ * runtime's default timeout of 2 s.
+ */
 const GET_TIMEOUT_MS = 700;
 const UNREAD = 'the API server has not returned it';
 
 type RowIndex = 'promotedFrom' | 'implicit';
 
-/** `listing` until the cache is synced, then `fetching` until the agent has each policy that the node needs at its start. */
+/**
+ * How far the agent's start has got. It is `listing` until the API server has listed the policies, then `fetching`
+ * until the agent has every policy that the node needs, and then `complete`.
+ */
 type Phase = 'listing' | 'fetching' | 'complete';
 
 interface PolicyWatchParts {
   readonly client: ApiClient;
   readonly table: Pick<LoadedPolicies, 'complete' | 'state' | 'states'>;
   readonly applier: PolicyApplier;
-  /** The containers of the node. */
+  /** Returns the containers of the node, whose policies must stay loaded. */
   readonly users: () => Iterable<PolicyUser>;
-  /** Receives the state of each policy that is not in the table, and undefined when it has none. */
+  /**
+   * Receives the state to report for a policy that is not loaded into the kernel, or undefined to remove that state.
+   */
   readonly onUnloaded: (key: string, state: PolicyState | undefined) => void;
   readonly log: Logger;
   readonly failures: (place: string) => void;
   readonly timings?: Partial<ReflectorTimings>;
-  /** For tests. */
+  /** The clock by which unused policies expire. Only tests replace it. */
   readonly now?: () => number;
 }
 
@@ -83,9 +92,14 @@ export class PolicyWatch implements PolicySource {
   readonly #fetcher: PolicyFetcher;
   readonly #loader: PolicyLoadQueue;
 
-  /** The policies and the namespaces that are to be reconciled. A list changes many at once. */
+  /**
+   * The policies and the namespaces that must be reconciled. They are collected because one list changes many at once.
+   */
   readonly #dirty = { policies: new Set<string>(), namespaces: new Set<string>() };
-  /** By namespace, the name of a managed policy that a pod has announced before its row, and whose request failed. */
+  /**
+   * For each namespace, the name of a cluster policy's copy that a pod's annotation has named, that the watch has not
+   * delivered yet, and that the agent has failed to fetch.
+   */
   readonly #announced = new Map<string, string>();
 
   #phase: Phase = 'listing';
@@ -94,10 +108,13 @@ export class PolicyWatch implements PolicySource {
   readonly #loaded = Promise.withResolvers<undefined>();
   readonly #complete = Promise.withResolvers<undefined>();
   readonly #failed = Promise.withResolvers<undefined>();
-  /** Resolves when the cache is synced and every policy that came with it has been loaded or has failed. */
+  /**
+   * Resolves when the API server has listed the policies, and every policy fetched until then has been loaded or has
+   * failed.
+   */
   readonly loaded: Promise<void> = this.#loaded.promise;
   readonly complete: Promise<void> = this.#complete.promise;
-  /** Resolves at the first failure to list or watch. */
+  /** Resolves when listing or watching the policies fails for the first time. */
   readonly failed: Promise<void> = this.#failed.promise;
 
   constructor(parts: PolicyWatchParts) {
@@ -146,7 +163,10 @@ export class PolicyWatch implements PolicySource {
     void this.#reflector.synced.then(() => this.#onSynced());
   }
 
-  /** Loads stored policies, which apply until the cache is synced. Call before `start`. */
+  /**
+   * Loads the policies that were stored on the node, so that they apply before the API server answers. Call it before
+   * `start`.
+   */
   async restore(policies: readonly WorkloadPolicy[]): Promise<void> {
     for (const policy of policies) this.#stages.restore(toPolicyKey(policy.metadata), toStoredPolicy(policy));
     await this.#loader.restore(policies);
@@ -156,7 +176,7 @@ export class PolicyWatch implements PolicySource {
     this.#reflector.start();
   }
 
-  /** Loaded policies stay in the kernel. */
+  /** Stops watching and fetching. The loaded policies stay in the kernel. */
   async stop(): Promise<void> {
     await Promise.all([this.#loader.queue.stop(), this.#reflector.stop(), this.#fetcher.stop()]);
   }
@@ -167,9 +187,11 @@ export class PolicyWatch implements PolicySource {
       this.#awaitPolicies([pod], 'urgent'),
       announced && endsWithin(GET_TIMEOUT_MS, this.#fetchAnnounced(announced)),
     ]);
-    // A large policy that the pod asks for may take longer to load than the API server may take to return it.
+    // The wait above is short, and a large policy can take longer to load. So also wait until the policies that the pod
+    // names are loaded.
     const askedFor = [namedKey(pod), announced && toPolicyKey(announced)].filter((key) => key !== undefined);
-    // The container's start would also wait for a policy of the namespace that has no version in the kernel yet.
+    // Also wait for the namespace's policies that have no version in the kernel yet. Otherwise the container's start
+    // would wait for them and could be refused, which is worse than a refused creation.
     const unloaded = this.#needs
       .selectionOf(pod.namespace)
       .map(toPolicyKey)
@@ -203,11 +225,12 @@ export class PolicyWatch implements PolicySource {
   existence(key: string): PolicyExistence {
     const isListed = this.#rows.get(key) !== undefined;
     const reading = isListed ? this.#stages.policy(key)?.reading : undefined;
-    // The previous valid version stays in force.
+    // An invalid policy still counts as existing if an earlier valid version of it is in force.
     if (reading !== undefined)
       return reading.ok || this.#loader.accepted(key) !== undefined ? 'exists' : reading;
     if (this.#phase !== 'listing' && !isListed) return 'missing';
-    // Inherited policies apply until those of the node are fetched.
+    // While the agent is starting, a policy from the previous agent counts as existing although it has not been fetched
+    // yet.
     if (this.#phase !== 'complete' && this.#parts.table.state(key) !== undefined) return 'exists';
     return isListed ? { problem: UNREAD } : 'not known';
   }
@@ -229,7 +252,7 @@ export class PolicyWatch implements PolicySource {
     return this.#rows.byIndex('promotedFrom', `${namespace}/${shortName(proposal)}`).length > 0;
   }
 
-  /** The reason why the agent is not ready, if any. */
+  /** Returns what the policies are waiting for if that keeps the agent from being ready, and otherwise undefined. */
   waitingFor(): string | undefined {
     if (this.#phase === 'listing') return 'the policy cache is not synced';
     let overdue = this.#loader.queue.countOlderThan(OVERDUE_MS);
@@ -238,8 +261,8 @@ export class PolicyWatch implements PolicySource {
   }
 
   /**
-   * Unloads the policies that no pod needs any more. Queues those that are needed and not in the table, or only in the
-   * table, and returns their number.
+   * Unloads the policies that no pod needs any more, and repairs differences between the kernel and the API server.
+   * Returns the number of differences: policies that are fetched but not loaded, or loaded but deleted.
    */
   compare(): number {
     if (this.#phase === 'listing') return 0;
@@ -289,7 +312,8 @@ export class PolicyWatch implements PolicySource {
         const { policy } = next;
         if (policy === previousPolicy) break;
         this.#loader.queue.add(key);
-        // An invalid policy leaves its role to another.
+        // If the policy has become invalid or valid again, another policy may now be the one that applies to the
+        // namespace.
         const isValidityNew = (previousPolicy?.reading?.ok ?? true) !== policy.reading?.ok;
         if (isValidityNew && policy.roles.length > 0) this.#selectAgain(policy.namespace);
         break;
@@ -300,7 +324,7 @@ export class PolicyWatch implements PolicySource {
     }
   }
 
-  // The watch
+  // The following methods handle the events of the watch.
 
   #onRowChange(change: StoreChange<ListedPolicy>): void {
     const { key, value } = change;
@@ -311,7 +335,10 @@ export class PolicyWatch implements PolicySource {
     if (value.roles.length > 0 || (previous?.roles.length ?? 0) > 0) this.#selectAgain(value.namespace);
   }
 
-  /** A list is as new as anything that was fetched before it. */
+  /**
+   * Handles a complete list of the policies. The list is at least as new as anything that was fetched before it, so no
+   * fetched policy is ahead of the watch any more.
+   */
   #onListed(isOlder: boolean): void {
     if (isOlder) this.#onEtcdRestored();
     for (const [key, stage] of this.#stages.entries()) {
@@ -354,7 +381,7 @@ export class PolicyWatch implements PolicySource {
     this.#lastProblem = problem;
   }
 
-  // Reconciling
+  // The following methods reconcile the policies that have changed.
 
   #reconcileSoon(key: string): void {
     this.#schedule();
@@ -378,8 +405,8 @@ export class PolicyWatch implements PolicySource {
     for (const row of [...namespaces].flatMap((namespace) => this.#needs.neededIn(namespace))) {
       const key = toPolicyKey(row);
       if (this.#stages.of(key).name !== 'idle' || policies.has(key)) continue;
-      // The policy takes over a role although it has not changed. Generation 0 withdraws the node's confirmation of its
-      // revision until the policy is loaded.
+      // This unchanged policy begins to apply, for example because the previous default was deleted. Report it with
+      // generation 0 until it is loaded, so that the controller does not treat it as confirmed on this node.
       this.#parts.onUnloaded(key, toRevisionState({ ...row, generation: 0 }));
       void this.#fetcher.fetch(key, 'background');
     }
@@ -389,7 +416,10 @@ export class PolicyWatch implements PolicySource {
     this.#advance();
   }
 
-  /** If a policy was deleted and created again, its previous version stays in force until the next one is fetched. */
+  /**
+   * Fetches or unloads one policy, according to what the watch shows. If the policy was deleted and created again, the
+   * previous version stays in force until the new one is fetched.
+   */
   #reconcilePolicy(key: string): void {
     const row = this.#rows.get(key);
     const stage = this.#stages.of(key);
@@ -406,7 +436,7 @@ export class PolicyWatch implements PolicySource {
     }
   }
 
-  /** The inherited and the stored policies may have been deleted in the meantime. */
+  /** Unloads the policies from the previous agent or from the node's files that no longer exist in the API server. */
   #unloadDeleted(): void {
     for (const key of this.#parts.table.states().keys()) {
       if (this.#rows.get(key) === undefined) this.#stages.transition(key, ANY_STAGE, IDLE);
@@ -421,7 +451,7 @@ export class PolicyWatch implements PolicySource {
     }
   }
 
-  /** Enters the phase `complete`, and resolves `loaded` and `complete`, when they are due. */
+  /** Checks how far the agent's start has got, and resolves the promises `loaded` and `complete` when they are due. */
   #advance(): void {
     if (this.#phase === 'listing') return;
     if (this.#phase === 'fetching' && this.#hasAllNeeded()) {
@@ -437,7 +467,7 @@ export class PolicyWatch implements PolicySource {
     if (this.#phase === 'complete') this.#complete.resolve(undefined);
   }
 
-  // Fetching
+  // The following methods fetch policies.
 
   async #awaitPolicies(pods: readonly PolicyUser[], urgency: Urgency): Promise<void> {
     const keys = new Set<string>();
@@ -456,11 +486,14 @@ export class PolicyWatch implements PolicySource {
       await this.#loader.queue.flush(key);
     };
     if (await endsWithin(GET_TIMEOUT_MS, Promise.all(pending.map(load)))) return;
-    // A container may run without them now, so the node no longer confirms them.
+    // The wait has timed out, so a container may now run without these policies. Stop confirming those that were never
+    // fetched.
     for (const key of pending) this.#onFetchFailure(key, 'timeout');
   }
 
-  /** Fetches a managed policy whose row the watch has not delivered yet. */
+  /**
+   * Fetches the copy of a cluster policy that a pod's annotation names, if the watch has not delivered that policy yet.
+   */
   async #fetchAnnounced(identity: PolicyIdentity): Promise<void> {
     const { namespace, name } = identity;
     const key = toPolicyKey(identity);
@@ -478,7 +511,10 @@ export class PolicyWatch implements PolicySource {
     }
   }
 
-  /** @param row the row when the request was sent */
+  /**
+   * Records a fetched policy.
+   * @param row what the watch showed of the policy when the request was sent
+   */
   #onFetched(key: string, policy: ListedPolicy, row: ListedPolicy): void {
     const request = this.#requestFor(key);
     if (request === undefined) return;
@@ -490,15 +526,21 @@ export class PolicyWatch implements PolicySource {
     );
   }
 
-  /** A policy of which the agent has a previous version stays in force. */
+  /**
+   * Marks a policy as failed after a request for it has failed. If the agent has an earlier version, that stays in
+   * force.
+   */
   #onFetchFailure(key: string, problem: string): void {
     const mode = this.#requestFor(key)?.row.mode;
     if (mode !== undefined) this.#stages.transition(key, WITHOUT_POLICY, { name: 'failed', mode, problem });
   }
 
-  // Queries
+  // The following methods only read the state.
 
-  /** Undefined unless the node lacks the version of the policy's row, and needs the policy or has another version. */
+  /**
+   * Returns the request for a policy if it must be fetched. That is so if the agent lacks the version that the watch
+   * shows, and either needs the policy or has an outdated version of it.
+   */
   #requestFor(key: string): PolicyRequest | undefined {
     const row = this.#rows.get(key);
     if (row === undefined || row.reading !== undefined || this.#stages.isCurrent(key, row)) return undefined;
@@ -522,7 +564,7 @@ export class PolicyWatch implements PolicySource {
     return this.#rows.get(key) !== undefined || this.#hasPolicy(key);
   }
 
-  /** The needed policies of which the agent has no version. */
+  /** Counts the policies that the node needs, and of which the agent has fetched no version. */
   #countMissing(): number {
     let count = 0;
     for (const [key, row] of this.#rows.entries())
@@ -536,12 +578,16 @@ export class PolicyWatch implements PolicySource {
   }
 }
 
-/** The state of a policy that the node does not need. */
+/**
+ * Returns the state to report for a policy that the node does not need. It only says which version the agent has seen.
+ */
 function toRevisionState(row: ListedPolicy): PolicyState {
   return { state: 'ready', mode: row.mode, paths: 0, digest: '', revision: toRevision(row) };
 }
 
-/** The copy of a cluster policy that existed when admission saw the pod. */
+/**
+ * Returns the copy of a cluster policy that existed when the pod was admitted. The webhook names it in an annotation.
+ */
 function announcedPolicy({ namespace, annotations }: PolicyUser): PolicyIdentity | undefined {
   const name = annotations?.get(MANAGED_POLICY_ANNOTATION);
   return name !== undefined && isDnsSubdomain(name) ? { namespace, name } : undefined;

@@ -1,11 +1,11 @@
-// The pods and containers of a node, as the runtime reports them to an agent that does not own the node yet. The agent
-// keeps the latest state and no queue of events, so the list is only as long as the node is full.
+// Keeps the list of a node's pods and containers for a new agent that does not own the node yet. It stores only the
+// latest state and no queue of events, so its size is bounded by what runs on the node.
 
 import type { NriContainer, NriPodSandbox } from '../nri/messages.ts';
 
 /**
- * The kubelet starts a container right after creating it. A container that has not started after this time is taken to
- * be abandoned, because the runtime does not report every creation that another plugin has refused.
+ * A container that has not started this long after its creation is taken to be abandoned. The kubelet normally starts a
+ * container at once, and the runtime does not always report that another plugin has refused a creation.
  */
 const STARTING_MAX_MS = 45_000;
 
@@ -18,7 +18,10 @@ interface StartingContainer {
 export class ReportedContainers {
   readonly #pods = new Map<string, NriPodSandbox>();
   readonly #containers = new Map<string, NriContainer>();
-  /** The containers between their creation and the end of their start, by {@link nameOf}. A retry replaces its predecessor. */
+  /**
+   * The containers that are created and have not finished starting, by {@link nameOf}. A retry replaces the earlier
+   * attempt.
+   */
   readonly #starting = new Map<string, StartingContainer>();
 
   get pods(): readonly NriPodSandbox[] {
@@ -52,7 +55,9 @@ export class ReportedContainers {
     this.#starting.set(nameOf(container), { pod, container, createdAtMs: performance.now() });
   }
 
-  /** The container still counts as starting until {@link endStart}. */
+  /**
+   * Records that the runtime is starting a container. The container still counts as starting until {@link endStart}.
+   */
   addRunning(pod: NriPodSandbox, container: NriContainer): void {
     this.addPod(pod);
     this.#containers.set(container.id, { ...container, state: 'running' });
@@ -65,12 +70,12 @@ export class ReportedContainers {
 
   /** Forgets a container that has stopped or was removed. */
   remove(container: NriContainer): void {
-    // The events of a failed creation can lack the container's name, which the creation had.
+    // Prefer the stored container, because the events after a failed creation can lack the container's name.
     this.endStart(this.#containers.get(container.id) ?? container);
     this.#containers.delete(container.id);
   }
 
-  /** Whether one of the containers that `matches` accepts has been created, and its start has not ended. */
+  /** Whether any container that `matches` accepts has been created, and has not finished starting. */
   isStarting(matches: (pod: NriPodSandbox, container: NriContainer) => boolean): boolean {
     const abandonedBeforeMs = performance.now() - STARTING_MAX_MS;
     return this.#starting

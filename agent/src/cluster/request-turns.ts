@@ -1,22 +1,29 @@
 // Decides which request for a policy the agent sends next.
 //
-// An urgent request is one for which a container waits. It starts at once. The other requests run in the background: a
-// few at a time, one for each namespace, and the namespaces take turns. A request that has become slow gives up its
-// place, and counts only against the limits that keep connections free.
+// A request is urgent if a container waits for it, and then starts at once. The other requests run in the background: a
+// few at a time, one for each namespace, and the namespaces in rotation. A request that has become slow no longer holds
+// up the next one, and counts only against the larger limits that keep some connections free.
 
-/** Each concurrent request needs a connection, whose handshake costs the API server more than the request. */
+/**
+ * The largest number of background requests that run at once, not counting slow ones. Each needs its own connection,
+ * whose handshake costs the API server more than the request does.
+ */
 const MAX_PROMPT = 4;
 const SLOW_MS = 500;
-/** Open background requests of the node, above which only a namespace without one may start another. */
+/**
+ * Once this many background requests are open, including slow ones, only a namespace that has none may start another.
+ */
 const MAX_SHARED = 10;
-/** Open background requests of the node. The client has 32 connections. */
+/** The largest number of open background requests. It leaves some of the client's 32 connections for other requests. */
 const MAX_BACKGROUND = 20;
-/** A container has at most five policies. */
+/**
+ * The largest number of urgent requests that one namespace may have open. One container needs at most five policies.
+ */
 const MAX_URGENT_OF_NAMESPACE = 6;
 
 export type Urgency = 'urgent' | 'background';
 
-/** Call it when the request has ended. */
+/** The function that the caller must call when its request has ended, so that the next request can start. */
 type EndTurn = () => void;
 type Waiting = Map<string, (endTurn: EndTurn) => void>;
 
@@ -26,13 +33,13 @@ interface Lane {
 }
 
 export class RequestTurns {
-  /** By namespace. The first one is next. */
+  /** The waiting and the open requests of each namespace. The first namespace in the map is served next. */
   readonly #lanes = new Map<string, Lane>();
-  /** The lanes with a background request that is not slow yet. */
+  /** The namespaces that have an open background request which is not slow yet. */
   readonly #prompt = new Set<Lane>();
   #openInBackground = 0;
 
-  /** Resolves when the request may be sent. A key must not wait twice. */
+  /** Resolves when the request for the policy `key` may be sent. Only one request for each key may be waiting. */
   take(namespace: string, key: string, urgency: Urgency): Promise<EndTurn> {
     const lane = this.#lanes.get(namespace) ?? createLane();
     this.#lanes.set(namespace, lane);
@@ -93,7 +100,7 @@ export class RequestTurns {
       if (hasPlace) {
         hasPlace = false;
         this.#prompt.delete(lane);
-        // The namespace goes to the end of the line.
+        // Move the namespace to the end of the map, so that the other namespaces are served before its next request.
         this.#lanes.delete(namespace);
         this.#lanes.set(namespace, lane);
       }

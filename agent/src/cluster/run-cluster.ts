@@ -24,12 +24,15 @@ import { clearNodeAtUninstallation } from './uninstallation.ts';
 
 const SERVER_STOP_MS = 200;
 const CLIENT_STOP_MS = 300;
-/** Includes the time for the answers to the events that a handover holds. */
+/** The time for closing the connection of a handover. It includes answering the runtime's events that were delayed. */
 const SUCCESSION_STOP_MS = 1_000;
-/** What the kubelet gives to pods whose requests equal their limits. */
+/** The `oom_score_adj` that the kubelet gives to pods whose requests equal their limits. */
 const GUARANTEED_OOM_SCORE = '-997';
 
-/** Runs the agent in cluster mode until termination. If it rejects, the started components are in `stops`. */
+/**
+ * Runs the agent in a cluster until it is terminated. If it rejects, the caller must still stop the components in
+ * `stops`.
+ */
 export async function runCluster(
   context: RunContext,
   cluster: ClusterOptions,
@@ -38,7 +41,8 @@ export async function runCluster(
   const { options, log, metrics, stops } = context;
   const journalDirectory = cluster.journalDirectory ?? join(options.stateDirectory, 'journal');
   await ensureDirectory(journalDirectory, '--journal-dir', 0o700);
-  // The agent requests little memory, so the kernel would kill it first when tenants exhaust the node's memory.
+  // Lower the OOM score. The agent requests little memory, so the kernel would otherwise kill it first when memory runs
+  // out.
   await writeFile('/proc/self/oom_score_adj', GUARANTEED_OOM_SCORE).catch((err: unknown) =>
     log.info(
       { err },
@@ -117,8 +121,8 @@ function identity({ ownPod }: ClusterOptions): AgentIdentity {
 }
 
 /**
- * A missing certificate is not fatal: without an agent, containers would start unchecked. Clients cannot connect until
- * there is a valid key pair.
+ * Loads and watches the certificates of the gRPC server. A missing certificate is not fatal, because containers would
+ * start unchecked without an agent. Clients cannot connect until there is a valid key pair.
  */
 async function openCertificates(
   { log, metrics, stops }: RunContext,
@@ -152,7 +156,7 @@ async function openCertificates(
   return store;
 }
 
-/** Without `kubeconfig`, uses the pod's service account. */
+/** Creates the client of the API server, from `kubeconfig` or otherwise from the pod's service account. */
 function openClusterClient({ stops }: RunContext, kubeconfig: string | undefined): ApiClient {
   try {
     const pool = createPooledConfig((config) => {

@@ -12,10 +12,13 @@ import {
 } from '../server/observer-server.ts';
 
 const OBSERVER_STOP_MS = 2_300;
-/** IPv4 and, if available, IPv6. */
+/** An empty host makes the server listen on all IPv4 addresses, and on all IPv6 addresses if the node has IPv6. */
 const ALL_ADDRESSES = '';
 
-/** Starts the gRPC server. Rejects with a {@link CommandError} that names the port. */
+/**
+ * Starts the gRPC server that the controller and the debugger read. Rejects with a {@link CommandError} if it cannot
+ * listen.
+ */
 export async function serveObservers(
   { log, stops, metrics }: { log: Logger; stops: StopStack; metrics: Pick<AgentMetrics, 'observeServer'> },
   { grpcPort, grpcControllerName, grpcDebuggerName }: ClusterOptions,

@@ -1,5 +1,5 @@
-// What a new agent does before it asks the owner for the node: it lists the policies, connects to the container runtime,
-// and holds new containers. The owner keeps the node until all of that has succeeded.
+// What a new agent does before it asks the running agent for the node: it lists the policies, connects to the container
+// runtime, and begins to delay new containers. The running agent keeps the node until all of that has succeeded.
 
 import { once } from 'node:events';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
@@ -35,18 +35,20 @@ export class Succession {
     this.#node = node;
   }
 
-  /** The connection that holds new containers, if there is one. */
+  /** The connection to the runtime that is delaying new containers until this agent owns the node, if there is one. */
   get connection(): HandoverConnection | undefined {
     return this.#connection?.isHolding === true ? this.#connection : undefined;
   }
 
   /**
-   * Resolves when the agent may ask for the node, or soon after `owned` has aborted.
+   * Lists the policies and connects to the runtime. Resolves when the agent may ask for the node, or soon after `owned`
+   * has aborted.
    * @param onWait receives the reason why the agent is not ready yet
    */
   async prepare(owned: AbortSignal, onWait: (sentence: string) => void): Promise<void> {
     const { options, log, metrics } = this.#context;
-    // No agent binds containers on a released node. A mark that cannot be read is reported when the term begins.
+    // After `agent release`, no agent binds containers, so there is nothing to prepare. An error in reading that file
+    // is ignored here, and is reported when this agent owns the node.
     const mark = await readReleaseMark(options.stateDirectory).catch(() => undefined);
     if (mark !== undefined || owned.aborted) return;
     onWait(WAITS_FOR_POLICIES);
@@ -87,7 +89,10 @@ export class Succession {
     metrics.unobserve();
   }
 
-  /** Disconnects from the runtime. A connected agent satisfies the runtime's validator, even if it binds nothing. */
+  /**
+   * Disconnects from the runtime. An agent that binds nothing must not stay connected, because the runtime would take
+   * it for the required plugin and start containers.
+   */
   async disconnect(): Promise<void> {
     const connection = this.#connection;
     this.#connection = undefined;

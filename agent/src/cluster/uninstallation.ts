@@ -1,5 +1,6 @@
-// The last agent that exits on a node removes enforcement if the product is uninstalled. The agent decides after it has
-// given up the node, so a slow API server delays neither the violation log nor the takeover by the next agent.
+// Removes enforcement from the node when the last agent exits because Runtime Enforcer is uninstalled. The agent
+// decides that only after it has given up the node, so a slow API server delays neither the violation log nor the next
+// agent.
 
 import { addAbortListener } from 'node:events';
 import { OwnerBusyError } from '../kernel/owner-lock.ts';
@@ -7,11 +8,17 @@ import type { SupportedNode } from '../node/kernel-side.ts';
 import type { RunContext } from '../node/run-context.ts';
 import type { OwnDaemonSet } from './daemon-set.ts';
 
-/** From the signal on. Of the pod's `terminationGracePeriodSeconds`, this leaves a slow node 20 s to remove the pins. */
+/**
+ * How long after the termination signal the agent still tries to find out whether it is uninstalled. Of the pod's grace
+ * period, this leaves a slow node 20 s to remove the eBPF programs.
+ */
 const DECISION_MS = 40_000;
 const STOP_MS = 55_000;
 
-/** Adds the decision to the agent's shutdown. It runs after the components that are added later have stopped. */
+/**
+ * Adds a step to the agent's shutdown that removes enforcement if the agent's DaemonSet is deleted. The step runs after
+ * the components that are started later have stopped.
+ */
 export function clearNodeAtUninstallation(
   { termination, stops, log }: Pick<RunContext, 'termination' | 'stops' | 'log'>,
   node: SupportedNode,
@@ -22,7 +29,8 @@ export function clearNodeAtUninstallation(
 
   stops.add('uninstallation', STOP_MS, async () => {
     if (!termination.aborted) return;
-    // In a rollout the next agent owns the node by now, and the API server gets no request.
+    // In a rollout, the next agent holds the lock by now. Checking that first spares the API server a request from
+    // every node.
     const probe = await ownIfFree(node);
     if (probe === undefined) return;
     probe.release();
@@ -47,7 +55,10 @@ export function clearNodeAtUninstallation(
   });
 }
 
-/** Undefined if another agent owns the node. That agent decides at its own exit. */
+/**
+ * Acquires the node's lock, or returns undefined if another agent holds it. That agent makes the decision when it
+ * exits.
+ */
 async function ownIfFree(node: SupportedNode): Promise<{ release(): void } | undefined> {
   try {
     return await node.ownNow();

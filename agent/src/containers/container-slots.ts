@@ -145,7 +145,7 @@ export class ContainerSlots {
   }
 
   /**
-   * Tells the kernel which of a container's mounts are volumes that init containers fill, as `initFiles: Allow` needs
+   * Records which of a container's mounts are volumes that init containers fill, as `initFiles: Allow` needs
    * it. The map entry is keyed by the mount namespace. It therefore stays when the container is bound again, or when
    * this agent knows less than the previous one. Throws a NativeError if the write fails.
    */

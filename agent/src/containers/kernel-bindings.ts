@@ -7,7 +7,7 @@ import { readModeInForce } from '../policies/policy-words.ts';
 import { presentCgroupId, type CgroupTree } from './cgroup-tree.ts';
 import { readSlots, REFUSED_POLICY_ID } from './slot-entry.ts';
 
-/** Reads what the kernel really holds for the containers, as opposed to what the agent believes that it wrote. */
+/** Reads what the kernel really holds for the containers, as opposed to what the agent has recorded. */
 export interface KernelReadings {
   /** Returns the containers in the BPF maps, sorted by cgroup ID and then by the index of their map entry. */
   bindings(): Promise<readonly ReportedBinding[]>;

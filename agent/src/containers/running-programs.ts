@@ -75,7 +75,7 @@ export interface RunningPrograms {
 }
 
 /**
- * The sources from which the agent tells whether a running file comes from the image, a volume or an init container.
+ * The facts that show whether a running file comes from the image, a volume or an init container.
  */
 interface FileSources extends MountFacts {
   readonly stateOf?: (pid: number) => FileState | undefined;

@@ -13,9 +13,14 @@ export interface AgentStatus {
   readonly nodeName: string;
   readonly startedAt: string;
   readonly attachment: EnforcerAttachment;
-  /** False if the program was detached. Restarting the agent attaches it again. */
+  /**
+   * Whether the eBPF program is attached to the kernel. If something has detached it, restarting the agent attaches it
+   * again.
+   */
   readonly attached: boolean;
-  /** Cause and remedy, while the kernel does not call the attached program. */
+  /**
+   * Set while the eBPF program is attached but the kernel does not call it. The text gives the cause and the remedy.
+   */
   readonly notCalled?: string | undefined;
   readonly override: Override;
   readonly nriConnected: boolean;
@@ -23,7 +28,9 @@ export interface AgentStatus {
   readonly recursionMisses: number;
   readonly policies: readonly ({ readonly name: string } & PolicyState)[];
   readonly containers: readonly ContainerStatus[];
-  /** Only in standalone mode. */
+  /**
+   * The policy files that are invalid. Only a standalone agent, which reads policies from a directory, has this field.
+   */
   readonly rejectedFiles?: readonly RejectedFile[];
 }
 
@@ -36,11 +43,14 @@ export type ContainerStatus = Pick<
   BoundContainer,
   'namespace' | 'podName' | 'containerName' | 'containerId' | 'state' | 'problem'
 > & {
-  /** The policy that its pod names, or else the default. */
+  /** The policy that the container's pod names, or otherwise the default policy of its namespace. */
   readonly policy?: string;
   /** The policies for all pods that are enforced in addition to `policy`. */
   readonly allPodsPolicies?: readonly string[];
-  /** Counted in the kernel, so it includes dropped records. An exec counts once for each policy that objects. */
+  /**
+   * The number of violations as the kernel has counted them, including those whose records were dropped. An exec that
+   * violates two policies counts twice.
+   */
   readonly violations: number;
 };
 

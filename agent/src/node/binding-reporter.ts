@@ -1,4 +1,4 @@
-// Turns what the binder has done to running containers into counters, log lines and pod Events.
+// Reports the results of binding running containers, as metrics, log lines and Events on their pods.
 
 import type { UncheckedStart } from '@runtime-enforcer/api/resources/container-event';
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
@@ -7,26 +7,28 @@ import type { AgentCounters } from '../base/metrics.ts';
 import type { LateContainer, ReconcileReport } from '../containers/container-binder.ts';
 import type { NriContainer, NriPodSandbox } from '../nri/messages.ts';
 
-/** Callbacks must not throw or reject. */
+/**
+ * The callbacks through which the rest of the agent learns what happened to containers. They must not throw or reject.
+ */
 export interface RuntimeEvents {
-  /** The BPF maps match the runtime's containers, so the program can be activated. */
+  /** Called when the BPF maps match the runtime's list of containers, so that the eBPF program can be activated. */
   onReconciled(): Promise<void>;
   onBoundLate(container: LateContainer): void;
-  /** A container could not be bound, and another attempt may succeed. */
+  /** Called when a container could not be bound, and another attempt may succeed. */
   onPending?(): void;
-  /** Called before the container is unbound. */
+  /** Called before a container that has ended is removed from the BPF maps. */
   onRemove(container: BoundContainer): void;
 }
 
-/** Reports container states as pod Events. Must not throw or block. */
+/** Reports the states of containers as Events on their pods. The methods must not throw or block. */
 export interface ContainerNotices {
   refused?(pod: NriPodSandbox, container: NriContainer, reason: string): void;
   boundAfterRefusal?(pod: NriPodSandbox, container: NriContainer): void;
-  /** The container starts unbound because of fail-open. */
+  /** Reports a container that starts without its policy, because a fail-open setting allows that. */
   unenforced?(pod: NriPodSandbox, container: NriContainer, reason: string, chartValue?: string): void;
   boundLate?(container: BoundContainer, unchecked?: UncheckedStart): void;
   notEnforceable?(container: BoundContainer): void;
-  /** The container runs unchecked until its policy is loaded. */
+  /** Reports a container that runs unchecked until its policy is loaded. */
   waiting?(container: BoundContainer, problem: string): void;
 }
 

@@ -19,13 +19,19 @@ import type { PolicySelector } from './policy-selector.ts';
 import type { PolicySource } from './policy-source.ts';
 
 /**
- * The share of the time for a reply to CreateContainer in which the policies must be loaded and a synchronization must
- * end. A start waits equally long, so a wait that would fail the start fails the creation instead.
+ * The share of the time for a reply to CreateContainer for which the agent waits until the policies are loaded and the
+ * running containers are bound. The container's start would wait for the same things, so if they take too long, the
+ * creation is refused and the kubelet can try again.
  */
 const READY_SHARE = 0.85;
-/** The share of that time after which a container no longer waits for the facts of its pod. */
+/**
+ * The share of the time for a reply to CreateContainer for which the agent waits to read the pod from the API server.
+ */
 const POD_SHARE = 0.75;
-/** How long containers that already run wait for the facts of their pods. They are unchecked meanwhile. */
+/**
+ * How long the agent waits to read the pods of containers that already run. Those containers may be unchecked
+ * meanwhile.
+ */
 const RUNNING_POD_MS = 500;
 
 interface ContainerPreparationParts {
@@ -35,37 +41,42 @@ interface ContainerPreparationParts {
   readonly initRuns?: InitRunSource | undefined;
 }
 
-/** No method rejects. */
+/**
+ * Fetches what the agent needs to bind a container, and waits for it for a limited time. None of its methods rejects.
+ */
 export class ContainerPreparation {
   readonly #parts: ContainerPreparationParts;
-  /** Resolves when the latest synchronization with the runtime has ended. */
+  /** Resolves when the agent has processed the runtime's latest list of containers. */
   #synchronized: Promise<unknown> = Promise.resolve();
 
   constructor(parts: ContainerPreparationParts) {
     this.#parts = parts;
   }
 
-  /** Makes new containers wait until a synchronization with the runtime has ended. */
+  /**
+   * Makes the creation of new containers wait until the agent has processed this list of containers from the runtime.
+   */
   waitForSynchronization(synchronization: Promise<void>): void {
     this.#synchronized = Promise.allSettled([synchronization]);
   }
 
   /**
-   * Requests the policies and the owners of a new pod before its first container needs them. The requests follow each
-   * other, because a second connection would cost more than both of them.
+   * Requests the policies and the owners of a new pod before its first container needs them. The requests are sent one
+   * after the other, because opening a second connection would cost more than both requests.
    */
   async prepareSandbox(pod: NriPodSandbox): Promise<void> {
     const { policies, identities, initRuns } = this.#parts;
     initRuns?.onSandbox(pod);
     await policies.prepare(pod);
-    // The client frees a connection in the turn after its response.
+    // The API client frees a connection one iteration of the event loop after the response. Wait for that, to reuse it.
     await nextTurn();
     identities?.request(toPodNames(pod));
   }
 
   /**
-   * Waits for what a new container needs, and ends within `budgetMs`. Returns false if the container's policies are
-   * still loading or a synchronization still runs, because the start of the container could then miss its deadline.
+   * Waits for the policies and the pod facts that a new container needs, and ends within `budgetMs`. Returns false if
+   * the policies are still loading or the running containers are still being bound, because the container's start could
+   * then miss its deadline.
    */
   async prepareCreation(pod: NriPodSandbox, container: NriContainer, budgetMs: number): Promise<boolean> {
     const { policies, identities, initRuns } = this.#parts;
@@ -82,11 +93,14 @@ export class ContainerPreparation {
     return isReady;
   }
 
-  /** Waits briefly for what containers need that already run, whether the runtime or a scan has reported them. */
+  /**
+   * Waits briefly for the policies and the pod facts of containers that already run. The containers can come from the
+   * runtime's list or from a scan of the cgroups.
+   */
   async prepareRunning(pods: readonly NriPodSandbox[], containers: readonly NriContainer[]): Promise<void> {
     const { policies, identities, initRuns } = this.#parts;
-    // If Kubernetes has cut a pod's name, only the pod's owners show its workload. Without them, the pod would lose the
-    // exceptions that it already has in the kernel.
+    // If Kubernetes has truncated a pod's name, only the pod's owners show its workload. Without reading them first,
+    // the pod would lose the exceptions that it already has in the kernel.
     const withCutNames = pods.filter(({ name, labels }) => workloadFromPod(name, labels).truncated);
     await Promise.all([
       policies.prepareRunning(pods),

@@ -1,6 +1,9 @@
-// Binds containers that start without an NRI event: restored checkpoints, and all while the agent is disconnected. The
-// watch is notified of the log link that the kubelet creates right after each start. It also removes ended containers and
-// repairs the BPF maps.
+// Finds and binds the containers that start without an NRI event. These are restored checkpoints, and all containers
+// that start while the agent is disconnected. The kubelet creates a link to a container's log right after each start,
+// and a new link triggers a scan of the cgroups.
+//
+// At intervals, it also compares the known containers with their cgroups and with the BPF maps. That "comparison"
+// removes containers that have ended, and repairs the maps.
 
 import { createDirectoryWatch, type DirectoryWatch } from '@runtime-enforcer/certs/directory-watch';
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
@@ -23,23 +26,31 @@ import { mapInParallel } from '@runtime-enforcer/api/base/parallel';
 import { createPeriodicTask, type PeriodicTask } from '../base/periodic-task.ts';
 import { forEachPaced } from '../base/pacer.ts';
 
-/** Polling interval while the log links cannot be watched, and the longest time from a notification to the scan. */
+/**
+ * How often the directory of log links is polled if it cannot be watched. It is also the longest delay between a new
+ * link and the scan of the cgroups.
+ */
 const POLL_MS = 500;
-/** A working runtime has synchronized by then. */
+/** The delay before the first scan of the cgroups. By then, a working runtime has sent its list of containers. */
 const FIRST_POLL_MS = 1_000;
-/** How often the known containers, their cgroups and the kernel's maps are compared. */
+/** How often the known containers are compared with their cgroups and with the BPF maps. */
 const COMPARE_MS = { connected: 30_000, notConnected: 5_000 };
-/** From a failure to bind a container to the first retry. Later ones are part of each comparison. */
+/**
+ * The delay before the first retry after a container could not be bound. Later retries happen every {@link COMPARE_MS}.
+ */
 const RETRY_MS = 1_000;
-/** Backoff after a failure to get a pod. */
+/** The backoff after the agent has failed to get a pod from the API server. */
 const READ_AGAIN_MS = { first: 1_000, max: 30_000 };
-/** Backoff between NRI registrations caused by unidentified containers. */
+/**
+ * The backoff between the NRI registrations with which the agent asks for the names of containers that it cannot
+ * identify.
+ */
 const REGISTER_AGAIN_MS = { first: 300_000, max: 86_400_000 };
 const PARALLEL = 8;
-/** Size of the caches of pods and containers from NRI. */
+/** The largest number of pods, and of created containers, that are remembered from NRI events. */
 const CACHE_SIZE = 4_096;
 
-/** A container that a scan has identified. */
+/** A container that was found in the cgroup tree, described in the same form as one that the runtime reports. */
 interface FoundContainer {
   readonly pod: NriPodSandbox;
   readonly container: NriContainer;
@@ -47,17 +58,19 @@ interface FoundContainer {
 
 export interface PodFacts {
   readonly labels: ReadonlyMap<string, string>;
-  /** By container name. */
+  /** The images in the pod's spec, by container name. */
   readonly images: ReadonlyMap<string, string>;
 }
 
-/** Resolves with undefined if the pod does not exist. Rejects if the request fails. */
+/**
+ * Reads the pod of a container. Resolves with undefined if the pod does not exist, and rejects if the request fails.
+ */
 export type ReadPod = (names: ContainerNames, signal: AbortSignal) => Promise<PodFacts | undefined>;
 
 /** Provides the pods that NRI has not reported to this agent. */
 export interface PodSource {
   readonly readPod?: ReadPod;
-  /** Receives all pods of the node while the agent is connected. Must not reject. */
+  /** Stores all pods of the node for a later agent. It is called while the agent is connected, and must not reject. */
   readonly storePods?: (pods: readonly NriPodSandbox[]) => Promise<void>;
 }
 
@@ -67,14 +80,17 @@ interface ContainerWatchParts {
   /** A path to the root directory of the node. */
   readonly hostRoot: string;
   readonly binder: Pick<ContainerBinder, 'container' | 'containers' | 'hasEnded' | 'bindRunning' | 'verify'>;
-  /** Awaited before these containers are bound. Must not reject. */
+  /** Fetches the policies and the pod facts of these containers before they are bound. It must not reject. */
   readonly prepare?: (pods: readonly NriPodSandbox[], containers: readonly NriContainer[]) => Promise<void>;
   readonly podSource: PodSource;
   readonly isConnected: () => boolean;
   /** Registers with the runtime again, which then sends all containers. */
   readonly register: () => Promise<void>;
   readonly onReport: (report: ReconcileReport) => void;
-  /** Called after each scan while disconnected. `isComplete`: all containers of the node are identified. */
+  /**
+   * Called after each scan of the cgroups while the agent is disconnected from the runtime.
+   * @param isComplete whether the scan has identified all containers of the node
+   */
   readonly onScanned: (isComplete: boolean) => Promise<void>;
   readonly remove: (containerId: string) => Promise<void>;
   readonly log: Logger;
@@ -82,7 +98,7 @@ interface ContainerWatchParts {
   readonly timings?: { readonly pollMs: number; readonly firstPollMs: number; readonly compareMs: number };
 }
 
-/** The time of the next attempt, with a delay that doubles. */
+/** Holds the time of the next attempt. The delay doubles with each attempt, up to a limit. */
 class Retry {
   atMs: number | undefined;
   readonly #limits: { readonly first: number; readonly max: number };
@@ -110,17 +126,17 @@ export class ContainerWatch {
   readonly #task: PeriodicTask;
   readonly #stopping = new AbortController();
 
-  /** The pods from NRI, by uid. */
+  /** The pods that the runtime has reported, by UID. */
   readonly #pods = new Map<string, NriPodSandbox>();
-  /** The containers that NRI has reported as created, by id. */
+  /** The containers whose creation the runtime has reported, by container ID. */
   readonly #created = new Map<string, ContainerNames & Pick<NriContainer, 'image' | 'credentials'>>();
   #hasNewPods = false;
 
-  /** The log links of the previous poll. */
+  /** The names of the kubelet's log links at the previous poll. */
   #links: ReadonlySet<string> = new Set();
-  /** The containers that the previous comparison could not identify. */
+  /** The IDs of the containers whose pod and name the previous periodic check could not find. */
   #unidentifiedBefore: ReadonlySet<string> = new Set();
-  /** Containers that failed to bind. They are retried at the next comparison. */
+  /** The IDs of the containers that could not be bound. Scans skip them until the next periodic check. */
   readonly #failed = new Set<string>();
 
   #compareAtMs = 0;
@@ -153,22 +169,27 @@ export class ContainerWatch {
     await this.#task.stop();
   }
 
-  /** Call when `isConnected` has changed. */
+  /** Call this when the agent has connected to the runtime, or has lost the connection. */
   connectionChanged(): void {
     this.#scanSoon();
   }
 
-  /** Advances the next comparison, which retries the containers that could not be bound. */
+  /**
+   * Brings the next periodic check forward, so that the containers that could not be bound are retried within a second.
+   */
   compareSoon(): void {
     this.#compareAtMs = Math.min(this.#compareAtMs, performance.now() + RETRY_MS);
     this.#scanSoon();
   }
 
-  /** Caches pods from NRI, and a container created in the first of them. */
+  /**
+   * Remembers pods that the runtime has reported, so that a later scan needs no request to the API server for them.
+   * @param created a container that has just been created in the first of these pods
+   */
   remember(pods: readonly NriPodSandbox[], created?: NriContainer): void {
     this.#hasNewPods ||= pods.some(({ uid }) => !this.#pods.has(uid));
     if (this.#hasNewPods && this.#parts.podSource.storePods !== undefined) this.#scanSoon();
-    // Annotations can be large and are not needed.
+    // Drop the annotations, because they can be large and are not needed here.
     for (const pod of pods) setNewest(this.#pods, pod.uid, { ...pod, annotations: new Map() }, CACHE_SIZE);
     const [pod] = pods;
     if (created === undefined || pod === undefined) return;
@@ -190,7 +211,7 @@ export class ContainerWatch {
     if (this.#hasScanned) this.#task.schedule();
   }
 
-  /** Returns the time until the next poll. */
+  /** Polls once, and returns the number of milliseconds until the next poll. */
   async #run(): Promise<number> {
     this.#hasScanned = true;
     const isWatched = await this.#linkWatch.follow();
@@ -231,7 +252,10 @@ export class ContainerWatch {
     if (hasNewLinks || isComparisonDue || isPodReadDue) await this.#scan({ isConnected, isComparisonDue });
   }
 
-  /** Binds the unknown containers of the cgroup tree. A comparison also checks the known ones. */
+  /**
+   * Binds the containers in the cgroup tree that the agent does not know. If the periodic check is due, it also checks
+   * the known containers.
+   */
   async #scan({
     isConnected,
     isComparisonDue,
@@ -239,7 +263,8 @@ export class ContainerWatch {
     isConnected: boolean;
     isComparisonDue: boolean;
   }): Promise<void> {
-    // A pod that NRI reports during the listing must not count as ended.
+    // Take the known pods before listing the cgroups. A pod that appears during the listing would otherwise count as
+    // ended.
     const knownPods = [...this.#pods.keys()];
     const cgroups = await listPodCgroups(this.#parts.tree);
     if (isComparisonDue) this.#forgetEndedPods(knownPods, new Set(cgroups.map(({ podUid }) => podUid)));
@@ -269,7 +294,10 @@ export class ContainerWatch {
     return added.some((link) => this.#isUnknown(link));
   }
 
-  /** Also true for a known container whose cgroup could not be found from the runtime's description. */
+  /**
+   * Whether the container of a cgroup must be bound. That is so if the container is unknown, or if the agent could not
+   * find its cgroup from the path that the runtime reported.
+   */
   #needsBinding({ containerId }: PodCgroup): boolean {
     const known = this.#parts.binder.container(containerId);
     const isUnlocated =
@@ -297,7 +325,8 @@ export class ContainerWatch {
   async #removeIfEnded({ containerId, cgroupPath, state }: BoundContainer): Promise<void> {
     const { binder, remove, failures, log } = this.#parts;
     if (this.#isStopped()) return;
-    // The cgroup of an ignored container is never resolved.
+    // Skip the containers that need no binding. The agent never looked up their cgroups, so it cannot see whether they
+    // ended.
     if (cgroupPath === '' && state !== 'refused' && state !== 'notEnforceable') return;
     try {
       if (await binder.hasEnded(containerId)) await remove(containerId);
@@ -307,7 +336,10 @@ export class ContainerWatch {
     }
   }
 
-  /** Returns the cgroups that could not be identified, and whether a pod request failed. */
+  /**
+   * Identifies and binds the containers of these cgroups. Returns the cgroups whose pod and name could not be found,
+   * and whether a request for a pod has failed.
+   */
   async #bind(
     cgroups: readonly PodCgroup[],
   ): Promise<{ readonly unnamed: readonly PodCgroup[]; readonly hasReadFailed: boolean }> {
@@ -337,7 +369,10 @@ export class ContainerWatch {
     return { unnamed, hasReadFailed: problem !== undefined };
   }
 
-  /** Rejects if the request for the pod fails. */
+  /**
+   * Finds the pod, the name and the first process of the container in a cgroup. Rejects if the request for the pod
+   * fails.
+   */
   async #identify(cgroup: PodCgroup): Promise<FoundContainer | 'unnamed' | 'notRunning'> {
     const linked = await findContainerNames(this.#parts.logDirectory, this.#links, cgroup.containerId);
     const names = linked ?? this.#createdNames(cgroup.containerId);
@@ -345,7 +380,8 @@ export class ContainerWatch {
     if (names === undefined || known === undefined) return 'unnamed';
     const process = await findFirstProcess(`${this.#parts.tree.root}${cgroup.path}`);
     if (process === undefined) return 'notRunning';
-    // A slot keeps the root that its container had when it was bound, and a slow runtime may not have changed it yet.
+    // Without a log link, the container may still be in setup, and its process may still have the node's root
+    // directory. Binding it now would record that wrong root for the container's whole life.
     if (linked === undefined && (await hasRoot(process.pid, this.#parts.hostRoot))) return 'notRunning';
     const { pod, image } = known;
     const created = this.#created.get(cgroup.containerId);
@@ -365,7 +401,10 @@ export class ContainerWatch {
     return { pod, container };
   }
 
-  /** The names from CreateContainer, but only once no StartContainer event is expected any more. */
+  /**
+   * Returns the names that the runtime sent when it created the container. While the agent is connected, it does so
+   * only if an earlier check already found the container, because otherwise the StartContainer event may still come.
+   */
   #createdNames(containerId: string): ContainerNames | undefined {
     const mayGetEvent = this.#parts.isConnected() && !this.#unidentifiedBefore.has(containerId);
     return mayGetEvent ? undefined : this.#created.get(containerId);
@@ -376,7 +415,8 @@ export class ContainerWatch {
     containerId: string,
   ): Promise<{ readonly pod: NriPodSandbox; readonly image: string } | undefined> {
     const known = this.#pods.get(names.podUid);
-    // Without an image, the container is bound again when the identity source has read the image from its pod.
+    // If the image is unknown, leave it empty. The container is bound again when its pod has been read from the API
+    // server.
     if (known !== undefined) return { pod: known, image: this.#created.get(containerId)?.image ?? '' };
     const facts = await this.#parts.podSource.readPod?.(names, this.#stopping.signal);
     if (facts === undefined) return undefined;
@@ -395,7 +435,9 @@ export class ContainerWatch {
     return { pod, image: facts.images.get(names.containerName) ?? '' };
   }
 
-  /** Each pod has one sandbox, which has a cgroup but no log link. */
+  /**
+   * Removes one cgroup of each pod from the list, because each pod has a sandbox, which has a cgroup but no log link.
+   */
   #withoutSandboxes(cgroups: readonly PodCgroup[]): readonly PodCgroup[] {
     const sandboxIds = new Set(Array.from(this.#pods.values(), ({ id }) => id));
     const sandboxes = new Map<string, string>();
@@ -406,8 +448,9 @@ export class ContainerWatch {
   }
 
   /**
-   * Registers again for containers that two comparisons could not identify. A registration blocks all pod starts on the
-   * node while any container is stopping.
+   * Registers with the runtime again, to get the names of containers that two periodic checks in a row could not
+   * identify. That is the last resort, because a registration blocks all pod starts on the node while any container is
+   * stopping.
    */
   async #registerIfNeeded(unidentified: readonly PodCgroup[]): Promise<void> {
     const containerIds = unidentified.map(({ containerId }) => containerId);

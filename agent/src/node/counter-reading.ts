@@ -1,5 +1,7 @@
-// Reads the kernel's counters of execs and violations. The kernel marks a slot when one of its counters changes, and a
-// reading visits only the marked slots. All slots are read once a minute, in case a mark was lost.
+// Reads the kernel's counters of execs and violations. The counters are kept by "slot", the index of a container's
+// entry in the `containers` map. When a counter changes, the kernel sends a notification for its slot, which the code
+// calls a "mark". Only those slots are read, except that all slots are read once a minute in case a notification was
+// lost.
 
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
 import type { BoundContainer } from '../base/bound-container.ts';
@@ -7,9 +9,9 @@ import { forEachPaced } from '../base/pacer.ts';
 import type { RecordKey, SeenEntry } from '../kernel/enforcer.ts';
 import { createPeriodicTask, type PeriodicTask } from '../base/periodic-task.ts';
 
-/** From a mark to the reading, which limits how often the counts of a container are reported. */
+/** The delay from the kernel's notification to the reading. It limits how often a container's counts are reported. */
 const READING_MS = 3_000;
-/** All containers are read at least this often, in case a mark was lost. */
+/** The counters of all containers are read at least this often, in case a notification from the kernel was lost. */
 const FALLBACK_MS = 60_000;
 
 type ContainerSlot = Pick<BoundContainer, 'slot' | 'generation'> & { readonly container: BoundContainer };
@@ -18,15 +20,20 @@ type SlotTotal = ContainerSlot & { readonly total: bigint };
 
 interface CounterReadingParts {
   containers: () => Iterable<BoundContainer>;
-  /** Lets the kernel mark the slot again. */
+  /** Lets the kernel send a notification again when a counter of this map entry changes. */
   rearm: (slot: number) => void;
-  /** Violations of a container so far. */
+  /** Returns the number of violations that the kernel has counted so far for this map entry. */
   total: (slot: number) => bigint;
-  /** The counts that changed since the last call. */
+  /** Returns the counts for single programs that have changed since the previous call. */
   seen: () => Promise<readonly SeenEntry[]>;
-  /** The counts of one container under one policy; `seen` are those that changed. */
+  /**
+   * Receives the counts of one container under one policy: the total of violations, and the changed counts by program.
+   */
   onContainer: (container: BoundContainer, slot: number, total: bigint, seen: readonly SeenEntry[]) => void;
-  /** Ends each reading. `presentIds` also has the containers that were not read. */
+  /**
+   * Called at the end of each reading, with the IDs of all known containers, including those that were not read this
+   * time.
+   */
   onRead: (presentIds: ReadonlySet<string>) => void;
   onFailure: () => void;
   log: Logger;
@@ -36,19 +43,27 @@ export class CounterReading {
   readonly #parts: CounterReadingParts;
   readonly #task: PeriodicTask;
 
-  /** The slots that the kernel has marked since the previous reading. */
+  /**
+   * The map entries whose counters have changed since the previous reading, according to the kernel's notifications.
+   */
   readonly #marked = new Set<number>();
-  /** The slots of the previous reading. They are read once more, because only that shows that a record was lost. */
+  /**
+   * The map entries that had changed at the previous reading. They are read once more, because only a second reading
+   * shows that a record of a violation was lost, and is not merely late.
+   */
   #toReadAgain = new Set<number>();
-  /** The slots that containers have left, with their last totals. */
+  /** The map entries that containers no longer use, each with its last total of violations. */
   readonly #left: SlotTotal[] = [];
-  /** Changed counts, by slot and generation. They wait for their container's mark, because totals must be read first. */
+  /**
+   * The changed counts by program, for each map entry and generation. They are kept here until the entry's total has
+   * been read too, because the total must be read first.
+   */
   readonly #changedCounts = new Map<string, Map<RecordKey, SeenEntry>>();
-  /** From when the next reading includes all slots. */
+  /** The time from which the next reading includes all containers, on the clock of `performance.now()`. */
   #readAllAtMs = 0;
 
   #latestReading: Promise<void> = Promise.resolve();
-  /** A reading that has not started. Concurrent callers share it. */
+  /** The reading that is queued and has not started yet. Callers that arrive meanwhile share it. */
   #queuedReading: Promise<void> | undefined;
   #isStarted = false;
   #hasRead = false;
@@ -67,7 +82,7 @@ export class CounterReading {
     });
   }
 
-  /** Starts the readings, or makes the next one include all containers. */
+  /** Starts the periodic readings. If they have already started, it makes the next reading include all containers. */
   start(): void {
     this.#isStarted = true;
     this.#readAllAtMs = 0;
@@ -84,13 +99,16 @@ export class CounterReading {
     this.#readSoon();
   }
 
-  /** Reads all containers as soon as the current reading has finished. Never rejects. */
+  /** Reads the counters of all containers as soon as the current reading has finished. Never rejects. */
   read(): Promise<void> {
     this.#readAllAtMs = 0;
     return this.#enqueue();
   }
 
-  /** Saves a container's total for the next reading, before its slot is reused. Costs one lookup. Never throws. */
+  /**
+   * Saves a container's totals for the next reading, before its map entries can be used for another container. Never
+   * throws.
+   */
   leave(container: BoundContainer): void {
     try {
       this.#left.push(...slotsOf(container).map((each) => this.#withTotal(each)));
@@ -129,7 +147,7 @@ export class CounterReading {
       for (const slot of this.#marked) rearm(slot);
       this.#marked.clear();
 
-      // Totals are read first, so that the per-path counts include every exec in a total.
+      // Read the totals first, so that every exec in a total is also in the counts by program.
       const totals = [...leaving, ...due.map((each) => this.#withTotal(each))];
       for (const entry of await seen()) this.#addChangedCount(entry);
       await forEachPaced(totals, (each) => {
@@ -152,7 +170,8 @@ export class CounterReading {
   }
 
   #addChangedCount(entry: SeenEntry): void {
-    // Violations while no agent was running may have left no mark.
+    // Read this entry again next time, because violations from the time when no agent ran may have caused no
+    // notification.
     if (!this.#hasRead && entry.mode !== undefined) this.#toReadAgain.add(entry.slot);
     const counts = this.#changedCounts.get(slotKey(entry)) ?? new Map<RecordKey, SeenEntry>();
     counts.set(entry.key, entry);

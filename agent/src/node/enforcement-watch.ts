@@ -1,5 +1,5 @@
-// Checks that the node still enforces. It detects a changed override, a detached program, and an attached program that
-// the kernel does not call.
+// Checks that the node still enforces its policies. It detects three things: that `agent override` has changed the
+// node's mode, that the eBPF program was detached, and that the program is attached but the kernel does not call it.
 
 import { createDirectoryWatch } from '@runtime-enforcer/certs/directory-watch';
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
@@ -7,17 +7,25 @@ import type { KernelEnforcer } from '../kernel/enforcer.ts';
 import { createPeriodicTask } from '../base/periodic-task.ts';
 
 const TIMINGS = {
-  /** While something is wrong, or notifications are unavailable. */
+  /** How often the state is checked while something is wrong, or while the directory of pins cannot be watched. */
   pollMs: 2_000,
-  /** Interval of the self-test, which is also the fallback for notifications. */
+  /**
+   * How often a self-test checks that the kernel calls the program. The other checks run then too, in case a change was
+   * missed.
+   */
   testMs: 60_000,
-  /** Pins change several at a time. */
+  /**
+   * The delay after a change in the directory of pins. Several pins usually change together, and one check covers them
+   * all.
+   */
   debounceMs: 100,
 };
 
 export interface EnforcementWatch {
   readonly attached: boolean;
-  /** Cause and remedy, while the kernel does not call the attached program. */
+  /**
+   * Set while the eBPF program is attached but the kernel does not call it. The text gives the cause and the remedy.
+   */
   readonly notCalled: string | undefined;
   start(): void;
   stop(): Promise<void>;
@@ -25,7 +33,10 @@ export interface EnforcementWatch {
 
 export function createEnforcementWatch(parts: {
   enforcer: Pick<KernelEnforcer, 'override' | 'attached' | 'selfTest'>;
-  /** Where the links are pinned. `agent override` touches it too. Without it, the watch polls. */
+  /**
+   * The directory in which the eBPF program's links are pinned. A change there triggers a check, and `agent override`
+   * causes such a change too. Without the directory, the state is polled.
+   */
   pinDirectory?: string | undefined;
   log: Logger;
   failures: (place: string) => void;

@@ -1,6 +1,7 @@
-// The protocol by which the next agent takes a node over, in JSON lines on a Unix socket. The successor sends a
-// request, the owner accepts or refuses it, and the successor confirms. The owner then stops and releases the owner
-// lock, and the successor acquires it. A successor that hangs up without confirming has only learned the answer.
+// The protocol by which a new agent takes a node over from the running one, in JSON lines on a Unix socket. The new
+// agent sends a request, the running agent accepts or refuses it, and the new agent confirms. The running agent then
+// stops and releases the node's lock, and the new agent acquires it. If the new agent hangs up without confirming,
+// nothing changes.
 
 import { createConnection, type Server, type Socket } from 'node:net';
 import { dirname, join } from 'node:path';
@@ -9,10 +10,10 @@ import { listenPrivately } from './status-socket.ts';
 
 const REQUEST_MS = 5_000;
 const ANSWER_MS = 5_000;
-/** Time limit for the successor to acquire the released lock. */
+/** How long the previous agent waits for the new agent to acquire the lock, before it competes for the lock again. */
 const TAKE_MS = 10_000;
 const MAX_CONNECTIONS = 4;
-/** The successor's confirmation of an accepted request. */
+/** The message with which the new agent confirms its request after the running agent has accepted it. */
 const GO = 'go';
 const MAX_LINE_BYTES = 16 * 1024;
 
@@ -22,17 +23,18 @@ export function handoverPath(lockPath: string): string {
 
 /** The socket on which the owner of a node receives handover requests. */
 export interface HandoverSocket {
-  /** Rejects with a {@link CommandError}. */
+  /** Starts listening. Rejects with a {@link CommandError} if the socket cannot be created. */
   start(): Promise<void>;
   /** Stops listening. Open connections are still served. */
   stop(): void;
 }
 
 /**
- * @param refuse returns the reason to refuse a successor, if any
- * @param predecessors the pods of this agent and the previous owners
- * @param handOver stops the term and releases the lock; called at most once. `taken` resolves when the successor has
- * acquired the lock or given up
+ * Creates the running agent's side of the handover protocol.
+ * @param refuse returns the reason to refuse a new agent, if there is one
+ * @param predecessors returns the pods of this agent and of the agents that owned the node before it
+ * @param handOver stops this agent's work and releases the lock, and is called at most once. Its argument `taken`
+ * resolves when the new agent has acquired the lock or has given up.
  */
 export function createHandoverSocket(parts: {
   path: string;
@@ -60,13 +62,14 @@ export function createHandoverSocket(parts: {
       return;
     }
     socket.write(`${JSON.stringify({ predecessors: predecessors() })}\n`);
-    // The requester may have exited while this process was suspended.
+    // Hand over only after a confirmation. The new agent may only have asked, or may have exited while this one was
+    // suspended.
     if ((await readLine(socket, REQUEST_MS)) !== GO || isOver) {
       socket.destroy();
       return;
     }
     isOver = true;
-    // The successor listens on the same path.
+    // Stop listening now, because the new agent will listen on the same path.
     stop();
     const taken = Promise.withResolvers<undefined>();
     socket.on('close', () => taken.resolve(undefined));
@@ -90,12 +93,12 @@ export function createHandoverSocket(parts: {
 }
 
 export type HandoverAnswer =
-  /** The owner stops and releases the lock. `ended` resolves when either side closes the connection. */
+  /** The running agent has agreed to hand over. `ended` resolves when either side closes the connection. */
   | { readonly kind: 'accepted'; readonly predecessors: readonly string[]; readonly ended: Promise<void> }
   | { readonly kind: 'refused'; readonly reason: string }
-  /** The socket is not listening, for example while the owner starts or exits. */
+  /** Nothing listens on the socket, for example because the running agent is just starting or exiting. */
   | { readonly kind: 'unreachable' }
-  /** No valid response. The owner keeps the node. */
+  /** The running agent gave no valid answer, and keeps the node. */
   | { readonly kind: 'silent'; readonly reason: string };
 
 interface HandoverRequest {
@@ -106,14 +109,17 @@ interface HandoverRequest {
 }
 
 /**
- * Requests a handover. Abort `done` after acquiring the lock or giving up: the previous owner then competes for the
- * lock again. Never rejects.
+ * Asks the running agent to hand the node over. Abort `done` after acquiring the lock or giving up, because the
+ * previous agent then competes for the lock again. Never rejects.
  */
 export function requestHandover(request: HandoverRequest): Promise<HandoverAnswer> {
   return ask(request, (socket) => socket.write(`${JSON.stringify(GO)}\n`));
 }
 
-/** Returns the answer that {@link requestHandover} would get, while the owner keeps the node. Never rejects. */
+/**
+ * Returns the answer that {@link requestHandover} would get, without making the running agent give up the node. Never
+ * rejects.
+ */
 export function previewHandover(request: HandoverRequest): Promise<HandoverAnswer> {
   return ask(request, (socket) => socket.destroy());
 }
@@ -149,7 +155,7 @@ async function ask(parts: HandoverRequest, onAccepted: (socket: Socket) => void)
   return { kind: 'silent', reason: typeof answer === 'string' ? answer : 'its answer is invalid' };
 }
 
-/** Parses the next line as JSON. Rejects after the timeout. */
+/** Reads the next line from the socket, and parses it as JSON. Rejects if no line arrives within `timeoutMs`. */
 async function readLine(socket: Socket, timeoutMs: number): Promise<unknown> {
   const line = Promise.withResolvers<string>();
   let text = '';
@@ -169,14 +175,14 @@ async function readLine(socket: Socket, timeoutMs: number): Promise<unknown> {
     clearTimeout(timer);
     socket.off('data', onData);
     socket.off('close', onClose);
-    // Discards further data, so that `close` is emitted.
+    // Discard any further data. With unread data, the socket would never emit `close`.
     socket.resume();
   }
 }
 
 export interface AgentIdentity {
   readonly pid: number;
-  /** `namespace/name`, or empty if unknown. */
+  /** The agent's pod as `namespace/name`, or empty if it is unknown. */
   readonly pod: string;
   readonly version: string;
 }

@@ -3,27 +3,42 @@ import type { ContainerIdentity, IdentifiedContainer } from '../base/bound-conta
 import type { NriContainer, NriPodSandbox } from '../nri/messages.ts';
 import type { PodNames } from '../pods/pod-reader.ts';
 
-/** Names the workloads and the images of containers. An agent without an API server has none, and goes by the runtime. */
+/**
+ * Finds the workload and the image of each container through the API server. A standalone agent has no such source, and
+ * uses what the runtime reports.
+ */
 export interface IdentitySource {
-  /** Begins to read a pod, unless it is known. */
+  /** Starts reading a pod in the background, unless it is already known. */
   request(pod: PodNames): void;
-  /** What is known of a container now. Begins to read what is missing. */
+  /**
+   * Returns the workload and the image of a container as far as they are known now, and starts reading what is missing.
+   */
   identify(container: IdentifiedContainer): ContainerIdentity;
-  /** Whether neither this agent nor the previous one has read the pod's workload and images. Begins to read them. */
+  /**
+   * Whether a pod's workload or images are still guesses, because neither this agent nor the previous one has read the
+   * pod. It also starts reading a pod that is new.
+   */
   isProvisional(pod: PodNames): boolean;
-  /** Reads these pods, and waits until they and their containers are known, at most for `limitMs`. Never rejects. */
+  /**
+   * Reads these pods, and waits until their workloads and images are known, but for at most `limitMs`. Never rejects.
+   */
   awaitPods(pods: readonly PodNames[], limitMs: number): Promise<void>;
 }
 
-/** Learns when the init containers of each pod ran. An agent without an API server has none, and allows no file that they left. */
+/**
+ * Finds out when the init containers of each pod ran, as `initFiles: Allow` needs it. A standalone agent has no such
+ * source, and so that setting allows no file there.
+ */
 export interface InitRunSource {
   onSandbox(pod: NriPodSandbox): void;
   onCreated(pod: NriPodSandbox, container: NriContainer): void;
-  /** Call before the container is bound. */
+  /** Records the start of a container. Call it before the container is bound. */
   onStarted(pod: NriPodSandbox, container: NriContainer): void;
-  /** Call with the runtime's state at each connection, before its containers are bound. */
+  /**
+   * Records the runtime's list of pods and containers. Call it at each connection, before those containers are bound.
+   */
   onConnected(pods: readonly NriPodSandbox[], containers: readonly NriContainer[]): void;
-  /** Waits until the runs of these pods are known, at most for `limitMs`. Never rejects. */
+  /** Waits until it is known when the init containers of these pods ran, but for at most `limitMs`. Never rejects. */
   awaitPods(pods: readonly Pick<PodNames, 'podUid'>[], limitMs: number): Promise<void>;
 }
 
@@ -31,7 +46,7 @@ export function toPodNames({ namespace, name, uid }: NriPodSandbox): PodNames {
   return { namespace, podName: name, podUid: uid };
 }
 
-/** Whether a policy allows the files of init containers to any container. */
+/** Whether a policy has `initFiles: Allow` for any container, so that the agent must know when init containers ran. */
 export function needsInitRuns({ spec }: Pick<WorkloadPolicy, 'spec'>): boolean {
   const all = [spec.defaultRules, ...spec.rulesByContainer.values(), ...(spec.exceptions ?? [])];
   return all.some((rules) => rules?.executables?.initFiles === 'Allow');

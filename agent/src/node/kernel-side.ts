@@ -1,3 +1,5 @@
+// Checks that the node can run the agent, loads the eBPF program, and creates the components that write its maps.
+
 import { stat } from 'node:fs/promises';
 import { release } from 'node:os';
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
@@ -27,7 +29,10 @@ import { probeNode, type NodeReport } from '../kernel/load/probe.ts';
 import { createPolicyTable, type LoadedPolicies } from '../policies/policy-table.ts';
 import { createLoadLearning, type LoadLearning } from '../kernel/load-learning.ts';
 
-/** Loading leaves several MiB of holes in the C heap. The first trim follows V8's collection after the start. */
+/**
+ * When the agent returns free memory of the C heap to the system. Loading the eBPF program leaves several MiB of it
+ * unused. The first time comes after the garbage collection that V8 runs after the start.
+ */
 const TRIM_MS = { first: 20_000, next: 300_000 };
 
 /** The BPF program and the components that manage its maps. */
@@ -37,33 +42,53 @@ export interface KernelHandles {
   readonly binder: ContainerBinder;
   readonly readings: KernelReadings;
   readonly tree: Pick<CgroupTree, 'root'>;
-  /** Absent unless the agent learns. On a node without an earlier agent, its programs are not attached yet. */
+  /**
+   * The eBPF programs that record loaded libraries for learning. It is absent unless the agent learns. If no agent ran
+   * on the node before, these programs are not attached yet.
+   */
   readonly loadLearning?: LoadLearning | undefined;
-  /** Absent if nothing is pinned. */
+  /** The directory in which the eBPF programs and maps are pinned. It is absent if nothing is pinned. */
   readonly pinDirectory?: string;
 }
 
 export interface OpenKernelHandles extends KernelHandles {
-  /** `release` removes enforcement from the node. Otherwise the pinned program stays attached. */
+  /**
+   * Closes the agent's handles. With `release`, enforcement is removed from the node; otherwise the program stays
+   * attached.
+   */
   close(options: { readonly release: boolean }): Promise<void>;
 }
 
 /** A node that meets the agent's requirements. */
 export interface SupportedNode {
-  /** The agent that locks this file owns the node. */
+  /**
+   * The path of the lock file. The agent that holds this lock owns the node, and only that agent writes the BPF maps.
+   */
   readonly lockPath: string;
-  /** Waits until no other agent owns the node; `onWait` is called once if there is one. Rejects when `signal` aborts. */
+  /**
+   * Acquires the node's lock, and waits for it if another agent holds it. `onWait` is then called once. Rejects if
+   * `signal` aborts.
+   */
   own(wait: {
     readonly signal: AbortSignal;
     readonly onWait: (sentence: string) => void;
   }): Promise<Pick<Ownership, 'release'>>;
-  /** Rejects with an {@link OwnerBusyError} if another agent owns the node. */
+  /** Acquires the node's lock without waiting. Rejects with an {@link OwnerBusyError} if another agent holds it. */
   ownNow(): Promise<Pick<Ownership, 'release'>>;
-  /** Loads the BPF program; requires ownership. After a NativeError the previous program stays attached. */
+  /**
+   * Loads the eBPF program. The caller must hold the node's lock. After a NativeError, the previous program stays
+   * attached.
+   */
   open(): Promise<OpenKernelHandles>;
-  /** Finds the node's cgroups, which needs no ownership. Throws if no cgroup file system is mounted. */
+  /**
+   * Finds the node's cgroup tree, which is possible without the node's lock. Throws if no cgroup file system is
+   * mounted.
+   */
   openCgroupTree(): Pick<CgroupTree, 'root'>;
-  /** Removes the pinned programs and maps; requires ownership. */
+  /**
+   * Removes the pinned eBPF programs and maps, which ends enforcement on the node. The caller must hold the node's
+   * lock.
+   */
   removeEnforcement(): Promise<unknown>;
 }
 
@@ -73,7 +98,10 @@ interface KernelSideParts {
   readonly failures: (place: string) => void;
 }
 
-/** Probes the node without changing it. Throws a {@link CommandError} that lists all unmet requirements. */
+/**
+ * Checks whether the node meets the agent's requirements, without changing the node. Throws a {@link CommandError} that
+ * lists all unmet requirements.
+ */
 export function probeSupportedNode(parts: KernelSideParts): SupportedNode {
   const { options, log } = parts;
   const { addon, probeObject } = builtFiles();
@@ -123,7 +151,8 @@ async function open(
     const { maps, settings, fileChecks } = enforcer;
     const learning = options.learnDirectory !== undefined || options.cluster?.learningSelector !== undefined;
     const loadLearning = learning ? createLoadLearning(fileChecks) : undefined;
-    // Require the programs for load learning first. Otherwise the policy table would detach those of the previous agent.
+    // Claim the programs that record loaded libraries before creating the policy table. Otherwise the table would find
+    // the previous agent's programs unused, and detach them.
     const inherited = enforcer.attachment.adopted === 'fresh' ? undefined : loadLearning?.attach();
     const grace = createGracePeriod(native);
     const table = await createPolicyTable({ native, maps, fileChecks, log, countFailure });

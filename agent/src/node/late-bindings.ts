@@ -1,5 +1,6 @@
-// Decides which containers count as bound late: they ran without a policy that should have checked them from the start.
-// The count raises an alert, so it leaves out containers without a policy, and containers that are older than theirs.
+// Decides which containers count as bound late, which means that they ran without a policy that should have checked
+// them from their start. The count raises an alert, so it leaves out containers without a policy, and those to which a
+// new policy only begins to apply while they run.
 
 import { setNewest } from '@runtime-enforcer/api/base/bounded-map';
 import type { UncheckedStart } from '@runtime-enforcer/api/resources/container-event';
@@ -14,7 +15,10 @@ interface LateBindingParts {
   readonly policies: Pick<PolicySource, 'policy' | 'complete'>;
   readonly notices?: ContainerNotices | undefined;
   readonly counters: AgentCounters;
-  /** Checks the programs that the container already runs. It is called for every container, counted or not. */
+  /**
+   * Compares the programs that a container already runs with its policies. It is called whether or not the container
+   * counts.
+   */
   readonly check: (container: LateContainer) => void;
 }
 
@@ -22,7 +26,10 @@ export class LateBindings {
   readonly #parts: LateBindingParts;
   /** Whether the policies of the pods that ran at the agent's start have been loaded. */
   #hasFirstPolicies: boolean;
-  /** The ids of containers that were found running without a policy. One of the first policies may still apply to them. */
+  /**
+   * The IDs of the containers that were found running without a policy while the agent was still loading its first
+   * policies. If one of those policies turns out to apply to such a container, the container is counted then.
+   */
   readonly #uncounted = new Map<string, true>();
 
   constructor(parts: LateBindingParts) {
@@ -40,8 +47,8 @@ export class LateBindings {
   }
 
   /**
-   * Reports a running container that was bound because a policy was loaded. The container counts if it had to wait for
-   * that policy, and not if the policy only now begins to cover it.
+   * Reports a running container that was bound because a policy was loaded. The container counts as bound late if it
+   * had to wait for that policy, but not if the policy only now begins to apply to it.
    */
   onPolicyLoaded(container: LateContainer): void {
     const { containerId, policies, latePolicies, wasLateOrInherited = false } = container;
@@ -54,7 +61,8 @@ export class LateBindings {
 
   #report(container: LateContainer, { isCounted }: { readonly isCounted: boolean }): void {
     const { notices, counters, check } = this.#parts;
-    // A container can be bound between its creation and its first exec. Nothing has run unchecked then.
+    // Report nothing if the container was bound between its creation and its first exec, because nothing ran unchecked
+    // then.
     if (container.start?.hasExecuted !== false) {
       if (isCounted) counters.add('containers_bound_late');
       notices?.boundLate?.(container, this.#findUncheckedStart(container));
@@ -62,13 +70,16 @@ export class LateBindings {
     check(container);
   }
 
-  /** Returns undefined if each of the late policies is a trial, or is newer than the container. */
+  /**
+   * Returns the period in which the container ran without a policy that already existed when it started. Returns
+   * undefined if each policy that was applied late is a trial, or is newer than the container.
+   */
   #findUncheckedStart({ start, policies, latePolicies }: LateContainer): UncheckedStart | undefined {
     if (start === undefined) return undefined;
     for (const { key, role } of policies) {
       if (role === 'trial' || !latePolicies.includes(key)) continue;
       const metadata = this.#parts.policies.policy(key)?.metadata;
-      // The API server rounds this time down to a second.
+      // The API server rounds the creation time down to a second, so add a second to be sure that the policy is older.
       if (metadata !== undefined && Date.parse(metadata.creationTimestamp ?? '') + 1_000 <= start.startedMs)
         return { policyName: metadata.name, fromMs: start.startedMs, untilMs: Date.now() };
     }

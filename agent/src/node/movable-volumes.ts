@@ -9,8 +9,9 @@ import type { Mount } from '../kernel/mount-info.ts';
 import { findMovableVolumes } from '../kernel/writable-mounts.ts';
 
 /**
- * Creates a function that warns if a container can change the path of a denied or restricted program on a read-only
- * volume. The kernel cannot detect that rename, because it leaves no trace in the overlay.
+ * Returns a function that logs a warning if a container could evade `denied` or `allowedInScripts` for a program on a
+ * read-only volume. The container does that by renaming a directory above the mount point, which changes the program's
+ * path. The kernel cannot detect such a rename, because it leaves no trace in the overlay file system.
  */
 export function createMovableVolumeCheck(parts: {
   readonly policy: (key: string) => WorkloadPolicy | undefined;
@@ -25,7 +26,7 @@ export function createMovableVolumeCheck(parts: {
       const rules = spec && resolveRules(spec, subject, Date.now()).executables;
       const entries = [...(rules?.denied ?? []), ...(rules?.allowedInScripts ?? [])];
       if (rules?.readOnlyVolumes !== 'Allow' || entries.length === 0) continue;
-      // The runtime must not wait for this.
+      // Yield first, so that the runtime does not have to wait for this check before it starts the container.
       await nextTurn();
       await pace();
       const mountPoints: string[] = [];

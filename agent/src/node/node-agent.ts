@@ -47,7 +47,10 @@ import { createRunningProcessCheck, type RunningProcessCheck } from './running-p
 import { createRuntimeHandlers, type RuntimeHandlers } from './runtime-handlers.ts';
 import { findUncheckedContainers } from './unchecked-containers.ts';
 
-/** How often the wall clock is compared with the kernel's. Only monitor windows depend on it. */
+/**
+ * How often the wall clock is compared with the kernel's clock. That matters only for policies that let pods ask for
+ * monitor mode until a set time (`allowPodMonitorUntil`), so it happens more often while there is such a policy.
+ */
 const CLOCK_MS = { withWindows: 3_000, otherwise: 60_000 };
 
 type ContainerStatus = AgentStatus['containers'][number];
@@ -59,14 +62,17 @@ interface NodeAgentParts {
   readonly learner: Learner | undefined;
   readonly policies: PolicySource;
   readonly podSource: PodSource;
-  /** Returns the plugin for a connection that already exists. Without it, the agent connects by itself. */
+  /**
+   * Returns an NRI plugin that uses the connection which the agent made during a handover. If this is absent, the agent
+   * opens a new connection.
+   */
   readonly adoptConnection?: ((handlers: NriHandlers) => NriPlugin) | undefined;
   readonly refusalMemory?: RefusalMemory | undefined;
   readonly identities?: IdentitySource;
   readonly initRuns?: InitRunSource;
   readonly notices?: ContainerNotices;
   readonly onImplicitChanged?: (namespace: string) => void;
-  /** Called when `synchronized`, `attached`, `notCalled`, the override or the active program has changed. */
+  /** Called when the connection to the runtime, the state of the eBPF program or the node's override has changed. */
   readonly onStateChange?: (() => void) | undefined;
   readonly log: Logger;
   readonly metrics: AgentMetrics;
@@ -92,9 +98,9 @@ export class NodeAgent {
   readonly #handlers: RuntimeHandlers;
   readonly #plugin: NriPlugin;
   readonly #containerWatch: ContainerWatch;
-  /** Whether the records of the program are being read. */
+  /** Whether the agent has begun to read the eBPF program's records of violations and learned programs. */
   #isActive = false;
-  /** Whether the new program is to be activated as soon as the policies are known. */
+  /** Whether a newly loaded eBPF program waits for the policies before it replaces the previous agent's program. */
   #awaitsPolicies = false;
 
   constructor(parts: NodeAgentParts) {
@@ -157,7 +163,7 @@ export class NodeAgent {
     this.applier = this.#createApplier();
   }
 
-  /** Whether the NRI connection is established and synchronized. */
+  /** Whether the agent is connected to the container runtime, and has processed the runtime's list of containers. */
   get synchronized(): boolean {
     return this.#plugin.connected;
   }
@@ -166,7 +172,9 @@ export class NodeAgent {
     return this.#enforcementWatch.attached;
   }
 
-  /** Cause and remedy, while the kernel does not call the attached program. */
+  /**
+   * Set while the eBPF program is attached but the kernel does not call it. The text gives the cause and the remedy.
+   */
   get notCalled(): string | undefined {
     return this.#enforcementWatch.notCalled;
   }
@@ -194,7 +202,10 @@ export class NodeAgent {
     });
   }
 
-  /** Connects to the container runtime. Resolves when its containers are bound; rejects if it is unreachable. */
+  /**
+   * Connects to the container runtime, and resolves when its containers are bound. Rejects if the runtime is
+   * unreachable.
+   */
   async start(): Promise<void> {
     await this.#previousContainers.load();
     this.#containerWatch.start();
@@ -202,7 +213,10 @@ export class NodeAgent {
     await this.#plugin.start();
   }
 
-  /** Stops everything except the kernel side, and flushes pending counts to the tracker and the learner. */
+  /**
+   * Stops all work, and passes the last counts of violations and learned programs on. The eBPF program and its maps
+   * stay open.
+   */
   async stop(): Promise<void> {
     await this.#containerWatch.stop();
     await this.#plugin.stop();
@@ -211,7 +225,8 @@ export class NodeAgent {
     await this.#clock.stop();
     await this.#processCheck.settled();
     await this.#counterReading.stop();
-    // A record that is read after the last reading would not reach the violation log.
+    // Stop reading the kernel's records before the last reading of its counters. A later record would not reach the
+    // violation log.
     await this.#parts.kernel.enforcer.stopEvents();
     await this.#counterReading.read();
     await this.#previousContainers.settled();
@@ -242,7 +257,10 @@ export class NodeAgent {
     this.#parts.onStateChange?.();
   }
 
-  /** The maps match the runtime's containers. New maps replace the previous agent's only when the policies are known. */
+  /**
+   * Activates the eBPF program once the maps match the runtime's containers. If this agent has created new maps, it
+   * first waits for the policies, so that the previous agent's program enforces until the new maps are complete.
+   */
   async #onReconciled(): Promise<void> {
     const { kernel, policies, log, metrics } = this.#parts;
     if (!kernel.enforcer.pending || policies.complete === undefined) {
@@ -261,7 +279,7 @@ export class NodeAgent {
       });
   }
 
-  /** Activates the program and its maps, and starts reading its records. */
+  /** Puts the eBPF program and its maps into force, and starts reading the program's records and counters. */
   async #activate(): Promise<void> {
     const { kernel, tracker, learner, metrics } = this.#parts;
     const { enforcer, binder } = kernel;
@@ -341,7 +359,10 @@ export class NodeAgent {
     });
   }
 
-  /** Adds to the handlers what the other components must know of each event. */
+  /**
+   * Returns the handlers for the runtime's events. They wrap `#handlers`, and also pass each event to the other
+   * components.
+   */
   #createNriHandlers(): NriHandlers {
     const { options } = this.#parts;
     const handlers: NriHandlers = {
@@ -360,7 +381,8 @@ export class NodeAgent {
       createContainer: (pod, container, budgetMs) => this.#createContainer(pod, container, budgetMs),
       startContainer: (pod, container, deadline) => this.#startContainer(pod, container, deadline),
     };
-    // A new pod's policies and owners are requested before its first container. Standalone agents do not subscribe.
+    // Request a new pod's policies and owners before its first container needs them. A standalone agent has no API
+    // server, so it does not subscribe to this event.
     if (options.cluster !== undefined) handlers.runPod = (pod) => void this.#preparation.prepareSandbox(pod);
     return handlers;
   }
@@ -398,7 +420,10 @@ export class NodeAgent {
     policies.anticipate([bound]);
   }
 
-  /** Binds containers again whose workload, image or init times have become known. Never rejects. */
+  /**
+   * Binds containers again after their workload, their image or the times of their init containers have become known.
+   * Never rejects.
+   */
   async identitiesChanged(containerIds: readonly string[]): Promise<void> {
     const { kernel, log, metrics } = this.#parts;
     try {

@@ -1,5 +1,5 @@
-// Finds the pods whose environment makes the runtime's Synchronize message exceed its size limit. Such a pod keeps the
-// agent from connecting.
+// Finds the pods whose environment variables are so large that the runtime cannot send its list of containers. The list
+// would exceed the size limit of an NRI message, so such pods keep the agent from connecting.
 
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
 import type { LargePod } from '../base/metrics.ts';
@@ -12,22 +12,31 @@ import {
   listPodCgroups,
 } from '../containers/kubelet-discovery.ts';
 
-/** The NRI library does not split Synchronize messages below about eight containers. */
+/**
+ * The runtime splits a large list of containers into several messages, but not into fewer than about eight containers
+ * each.
+ */
 const CONTAINERS_PER_MESSAGE = 8;
 const MESSAGE_MAX_BYTES = 4 * 1_048_576;
 const LARGE_BYTES = MESSAGE_MAX_BYTES / CONTAINERS_PER_MESSAGE;
-/** A single failed synchronization can have other causes. */
+/**
+ * The agent looks for large pods only after this many failed connections, because a single failure can have other
+ * causes.
+ */
 const FAILURES_MIN = 2;
 const EXAMINE_AGAIN_MS = 30_000;
 const PODS_SHOWN_MAX = 10;
 
 export interface OversizedPods {
-  /** Call when a connection ends before synchronization. Does not block. */
+  /**
+   * Call this when a connection ends before the runtime has sent its containers. It searches for large pods in the
+   * background.
+   */
   failed(): void;
-  /** Call after a successful synchronization. */
+  /** Call this when the runtime has sent its containers. It forgets the failures and the large pods. */
   reset(): void;
   readonly pods: number;
-  /** At most ten, in descending size. */
+  /** The ten largest of the oversized pods, with the largest first. */
   readonly largest: readonly LargePod[];
   settled(): Promise<void>;
 }
@@ -36,7 +45,7 @@ export function createOversizedPods(parts: {
   readonly openTree: () => Pick<CgroupTree, 'root'>;
   readonly logDirectory: string;
   readonly binder?: Pick<ContainerBinder, 'container'>;
-  /** The end of the log message: what happens until the pods are smaller. */
+  /** Says what happens until the pods are smaller. It becomes the end of the log message. */
   readonly consequence: string;
   readonly log: Logger;
   readonly failures: (place: string) => void;

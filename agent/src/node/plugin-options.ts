@@ -1,7 +1,10 @@
 import type { NriPluginOptions } from '../nri/plugin.ts';
 import type { RunContext } from './run-context.ts';
 
-/** The name by which pods require the agent, and under which both agents of a handover register with the runtime. */
+/**
+ * The agent's name as an NRI plugin. Pods name it to require the agent, and both agents of a handover register under
+ * it.
+ */
 const PLUGIN_NAME = 'runtime-enforcer-agent';
 
 export function toPluginOptions({

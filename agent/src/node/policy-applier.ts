@@ -11,13 +11,16 @@ import type { ContainerBinder, LateContainer, ReconcileReport } from '../contain
 import type { AgentCounters } from '../base/metrics.ts';
 import type { LoadedPolicies } from '../policies/policy-table.ts';
 
-/** Loads policy changes into the kernel and rebinds the affected containers. Never rejects. */
+/** Loads changes of policies into the kernel, and binds the affected containers again. Its methods never reject. */
 export interface PolicyApplier {
-  /** Resolves when the policy is in force or has failed. `origin` holds log fields that identify its source. */
+  /**
+   * Loads a policy, and resolves when it is in force or has failed.
+   * @param origin log fields that say where the policy came from
+   */
   apply(policy: WorkloadPolicy, origin: object): Promise<void>;
   /** Marks an invalid policy as failed. Its previous version stays in force. */
   reject(key: string, message: string, origin: object): Promise<void>;
-  /** Running containers whose pod names the policy keep their last allow-list. */
+  /** Removes a policy that was deleted. Running containers whose pod names the policy keep their last allow-list. */
   remove(key: string): Promise<void>;
 }
 
@@ -27,11 +30,13 @@ export function createPolicyApplier(parts: {
   /** Called when the policies that apply to a namespace without being named may have changed. */
   onImplicitChanged?: ((namespace: string) => void) | undefined;
   onBoundLate: (container: LateContainer) => void;
-  /** Called after a policy with a monitor window was applied. */
+  /**
+   * Called after a policy was applied that lets pods ask for monitor mode until a set time (`allowPodMonitorUntil`).
+   */
   onMonitorWindow?: () => void;
-  /** Called for each container of a policy that has changed. */
+  /** Called for each container of a policy that has changed, with the policy's previous spec. */
   onChanged?: (container: BoundContainer, key: string, previous: WorkloadPolicySpec) => void;
-  /** Called after the containers of a changed policy were compared with the kernel. */
+  /** Called with the result of binding the containers of a changed policy again. */
   onRebound?: (report: ReconcileReport) => void;
   log: Logger;
   counters: AgentCounters;
@@ -48,12 +53,16 @@ export function createPolicyApplier(parts: {
       if (container.policies.some((each) => each.key === key)) onChanged?.(container, key, previous);
   };
 
-  /** Returns the policies whose containers must be bound again. */
+  /**
+   * Records whether a policy applies without being named, and returns the policies whose containers must be bound
+   * again.
+   */
   const updateImplicit = (key: string, policy: WorkloadPolicy | undefined): readonly string[] => {
     if (!binder.implicit.update(key, policy)) return [key];
     const { namespace } = parsePolicyKey(key);
     parts.onImplicitChanged?.(namespace);
-    // Any policy that applies without being named makes the binder visit all containers of the namespace.
+    // Another policy may take this one's place, for example as the default. One such key is enough, because for any
+    // policy that applies without being named, the binder visits all containers of the namespace.
     const other = binder.implicit.keys(namespace).find((each) => each !== key);
     return other === undefined ? [key] : [key, other];
   };
@@ -77,11 +86,13 @@ export function createPolicyApplier(parts: {
     }
   };
 
-  // The table loads a failed policy by itself when there is room. Some containers need another slot for that version.
+  // If a policy failed because the maps were full, the table loads it by itself when there is room. Its containers must
+  // then be bound again, because some need another map entry for the new version.
   const failed = new Set<string>();
   const recovering = new Set<string>();
   const onRecovered = async (key: string): Promise<void> => {
-    // Binding can make the policy fail and recover again. The periodic comparison retries that.
+    // Binding the containers can make the policy fail and recover again. Do not loop on that; the periodic check
+    // retries it.
     if (recovering.has(key)) return;
     recovering.add(key);
     await catchErrors(key, () => bindAgain(key));
@@ -98,7 +109,9 @@ export function createPolicyApplier(parts: {
       const key = toPolicyKey(policy.metadata);
       return catchErrors(key, async () => {
         failed.delete(key);
-        // A pod that the policy ceases to cover must not get the next rules, nor a newly covered pod the previous ones.
+        // The order matters if the policy's binding changes. If it covers fewer pods, unbind those first, so that they
+        // never get the new rules. If it covers more, load the new rules first, so that those pods never get the old
+        // ones.
         const growth = reachOf(policy.spec) - reachOf(applied.get(key) ?? policy.spec);
         let concerned = growth > 0 ? undefined : updateImplicit(key, policy);
         if (growth < 0) {
@@ -118,7 +131,7 @@ export function createPolicyApplier(parts: {
           log.info(fields, 'policy loaded');
           reportChange(key, policy.spec);
         }
-        // One line per policy, however many paths a tenant lists.
+        // Log only the first warning, because a tenant's policy can have any number of questionable paths.
         const [problem] = await runInSlices(findPathWarnings(policy.spec, 1));
         if (problem !== undefined)
           log.warn({ policy: key, ...origin, problem }, 'the policy may not do what is intended');
@@ -136,7 +149,8 @@ export function createPolicyApplier(parts: {
         await table.remove(key);
         for (const each of concerned) await bindAgain(each);
         const retained = table.state(key) !== undefined;
-        // A policy that is created again is compared with the allow-lists that its containers retained.
+        // Keep a deleted policy's spec while containers still have its allow-lists. If the policy is created again,
+        // their running programs are compared with both versions.
         deleted.add(key);
         for (const each of deleted) {
           const state = table.state(each)?.state;
@@ -148,7 +162,9 @@ export function createPolicyApplier(parts: {
   };
 }
 
-/** Orders the bindings by the pods that they cover: those that name the policy, also those that name none, or all. */
+/**
+ * Ranks a policy by the pods that it covers: 0 for those that name it, 1 for a namespace default, and 2 for all pods.
+ */
 function reachOf({ binding }: WorkloadPolicySpec): number {
   if (binding.allPods === true) return 2;
   return binding.namespaceDefault === true ? 1 : 0;

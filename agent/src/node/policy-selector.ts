@@ -10,11 +10,11 @@ import { namedPolicy } from '../base/bound-container.ts';
 import { type AgentPodIdentity, isOwnPod } from '../containers/own-pods.ts';
 import type { NriContainer, NriPodSandbox } from '../nri/messages.ts';
 
-/** Finds the policies of a container from the NRI messages alone. */
+/** Returns the policies that apply to a container. It uses only the NRI messages, and sends no request for the pod. */
 export type PolicySelector<P> = (pod: NriPodSandbox, container: NriContainer) => PolicySelection<P>;
 
 export function createPolicySelector<P extends Selectable>(sources: {
-  /** By `namespace/name`. */
+  /** Returns the policy with the key `namespace/name`. */
   readonly policy: (key: string) => P | undefined;
   readonly implicitIn: (namespace: string) => NamespacePolicies<P>;
   readonly ownPod: AgentPodIdentity;

@@ -1,9 +1,12 @@
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 
-/** The result of a lookup. `problem`: the policy exists, and is invalid or could not be read. */
+/**
+ * Whether a policy exists. `not known` means that the policies have not been listed yet. An object with `problem` means
+ * that the policy exists, but is invalid or could not be read.
+ */
 export type PolicyExistence = 'exists' | 'missing' | 'not known' | { readonly problem: string };
 
-/** A pod, or one of its containers. */
+/** A pod or a container, reduced to the fields that decide which policies it needs. */
 export interface PolicyUser {
   readonly namespace: string;
   readonly labels: ReadonlyMap<string, string>;
@@ -11,35 +14,42 @@ export interface PolicyUser {
   readonly workload?: { readonly name: string };
 }
 
-/** A policy that applies to a namespace without being named, and that the source has not read. */
+/** A policy that applies in a namespace without being named, and whose rules the agent has not fetched yet. */
 export interface UnreadPolicy {
   readonly name: string;
-  /** False if it is in monitor mode, or if its mode is not known. */
+  /** Whether the policy is known to be in protect mode. */
   readonly protects: boolean;
 }
 
 /**
- * Gives the containers of a node their policies: from the API server, or from a directory. Policies are named
- * `namespace/name`. No method rejects.
+ * Supplies the policies that the containers of a node need, either from the API server or from a directory. A policy's
+ * key is `namespace/name`. None of the methods rejects.
  */
 export interface PolicySource {
   /**
-   * Loads the policies of a starting pod ahead of all others. Waits only briefly for the API server, but until a policy
-   * that has arrived is loaded. Afterwards, `existence` and `unreadIn` show what is missing.
+   * Loads the policies of a starting pod ahead of all others. It waits only briefly for the API server, but once a
+   * policy has arrived, it waits until that policy is loaded. Afterwards, `existence` and `unreadIn` show what is
+   * missing.
    */
   prepare(pod: PolicyUser): Promise<void>;
   /** Loads the policies of pods that already run. Waits briefly, and continues in the background. */
   prepareRunning(pods: readonly PolicyUser[]): Promise<void>;
-  /** Declares that all running pods were passed to `prepareRunning`. */
+  /**
+   * Declares that all running pods have been passed to `prepareRunning`, so that the source knows which policies are
+   * needed.
+   */
   onPodsKnown(): void;
-  /** Preloads the policies that were made for the workloads of these containers, because their next pods may name them. */
+  /**
+   * Loads in advance the policies that were made for the workloads of these containers, because their next pods may
+   * name them.
+   */
   anticipate(containers: Iterable<PolicyUser>): void;
   /**
-   * Resolves when each policy of the pods that ran at the agent's start has been loaded or has failed. Absent if the
-   * source has loaded them before the runtime connects.
+   * Resolves when every policy of the pods that ran at the agent's start has been loaded or has failed. It is absent if
+   * the source loads all policies before the agent connects to the runtime.
    */
   readonly complete?: Promise<void>;
-  /** The latest valid version of a policy that is loaded. */
+  /** Returns the latest valid version of a policy, if the policy is loaded. */
   policy(key: string): WorkloadPolicy | undefined;
   existence(key: string): PolicyExistence;
   unreadIn(namespace: string): readonly UnreadPolicy[];

@@ -1,8 +1,9 @@
-// Keeps the names of the containers that have a policy in `container-slots.json`. The BPF maps hold no names, and the
-// runtime forgets a container that ends. The file lets the next agent report what such a container did in between.
+// Stores the names of the containers that have a policy in the file `container-slots.json`. The BPF maps hold no names,
+// and the runtime forgets a container that has ended. With this file, the next agent can still report the violations of
+// a container that ended while no agent ran.
 //
-// The file never serves to bind a container. It is updated at least once a minute and at the exit, so that of
-// a killed agent can lack the containers of its last minute.
+// The file is never used to bind a container. It is updated at least once a minute and when the agent exits, so after a
+// crash it can lack the containers of the last minute.
 
 import { join } from 'node:path';
 import { POLICY_ROLES } from '@runtime-enforcer/api/policy/applied-policies';
@@ -58,9 +59,9 @@ interface PreviousContainersParts {
 export class PreviousContainers {
   readonly #parts: PreviousContainersParts;
   readonly #file: string;
-  /** What the previous agent stored, until {@link takeEnded}. */
+  /** The containers that the previous agent stored. They are kept until {@link takeEnded} is called. */
   #previous: readonly StoredContainer[] = [];
-  /** What the file holds; undefined if that is not known. */
+  /** The containers that the file holds now, or undefined if its content is not known. */
   #stored: readonly BoundContainer[] | undefined;
   #writing: Promise<void> = Promise.resolve();
 
@@ -69,7 +70,7 @@ export class PreviousContainers {
     this.#file = join(parts.stateDirectory, FILE_NAME);
   }
 
-  /** Never rejects. */
+  /** Reads the containers that the previous agent stored. A failure is logged, and does not reject. */
   async load(): Promise<void> {
     try {
       const file = await readStateFile(this.#file, containerFile);
@@ -80,14 +81,17 @@ export class PreviousContainers {
     }
   }
 
-  /** The previous agent's containers that have ended, and whose slots no other container has taken since. */
+  /**
+   * Returns the previous agent's containers that have ended, and whose counts are still in the BPF maps. Only the first
+   * call returns any.
+   */
   takeEnded(): readonly BoundContainer[] {
     const previous = this.#previous.map(toEndedContainer);
     this.#previous = [];
     return previous.filter((container) => this.#parts.binder.hasVacated(container));
   }
 
-  /** Stores the present containers in the background, if they have changed. */
+  /** Writes the current containers to the file in the background, if they have changed. */
   store(): void {
     const containers = [...this.#parts.binder.containers()];
     const present = containers.filter(({ policies }) => policies.some(({ slot }) => slot !== 0));
@@ -103,7 +107,7 @@ export class PreviousContainers {
       });
   }
 
-  /** Never rejects. */
+  /** Resolves when the pending writes have ended. Never rejects. */
   settled(): Promise<void> {
     return this.#writing;
   }

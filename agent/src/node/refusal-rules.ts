@@ -1,5 +1,5 @@
-// Decides which containers the agent may refuse, from their policies and the fail-open settings. The owner of a node and
-// an agent that is about to take the node over both use these rules, so that they refuse the same containers.
+// Decides which containers the agent may refuse, from their policies and the fail-open settings. During a handover,
+// both the running agent and the new agent use these rules, so that they refuse the same containers.
 
 import {
   isStaticPod,
@@ -10,7 +10,10 @@ import type { NriContainer, NriPodSandbox } from '../nri/messages.ts';
 import type { PolicySource, UnreadPolicy } from './policy-source.ts';
 import { type Applied, policyRefusal, type Refusal } from './refusals.ts';
 
-/** Whether containers may start without enforcement, and the names under which users set that. */
+/**
+ * A setting that lets containers start although their policy cannot be enforced, with the names under which users set
+ * it.
+ */
 export interface FailOpenSetting {
   readonly isOpen: boolean;
   readonly variable: string;
@@ -39,7 +42,10 @@ export class RefusalRules {
     return policyRefusal(pod, (key) => this.#parts.policies.existence(key));
   }
 
-  /** POLICY_FAILOPEN decides if the pod's label names a policy that does not exist. NRI_FAILOPEN decides everything else. */
+  /**
+   * Returns the fail-open setting that applies to a pod. That is POLICY_FAILOPEN if it is set and the pod's label names
+   * a policy that does not exist, and NRI_FAILOPEN in all other cases.
+   */
   failOpenSetting(pod: NriPodSandbox, applied?: Applied): FailOpenSetting {
     const { policyFailOpen } = this.#parts;
     const isNamedPolicy = applied === undefined || applied.role === 'named';
@@ -50,8 +56,8 @@ export class RefusalRules {
   }
 
   /**
-   * Returns a policy in protect mode that applies to the pod's namespace, and whose rules the agent does not have yet.
-   * Such a policy never stops static pods and pods on the host network, because a node needs them to become ready.
+   * Returns a policy in protect mode that applies to the pod's namespace, and whose rules the agent has not fetched
+   * yet. It returns none for static pods and pods on the host network, because a node needs those pods to become ready.
    */
   unreadProtection(pod: NriPodSandbox, container: NriContainer): UnreadPolicy | undefined {
     if (isStaticPod(pod.annotations) || pod.hostNetwork === true || container.hostNetwork === true)
@@ -60,7 +66,7 @@ export class RefusalRules {
   }
 
   /**
-   * Returns the setting that decides whether the container starts when the agent has no time to bind it. Returns
+   * Returns the fail-open setting that decides whether a container starts if the agent has no time to bind it. Returns
    * undefined if none of the container's policies may refuse it.
    */
   settingWhenLate(pod: NriPodSandbox, container: NriContainer): FailOpenSetting | undefined {

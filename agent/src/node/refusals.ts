@@ -13,9 +13,12 @@ const REFUSALS_MAX = 4_096;
 
 /** Why a container may not be created or started. */
 export interface Refusal {
-  /** Used for deduplication, because `reason` can name processes and files that differ at each attempt. */
+  /**
+   * The kind of cause. Repeated refusals are recognized by it, because `reason` can name other processes or files each
+   * time.
+   */
   readonly kind: 'unknown' | 'invalid' | 'failed' | 'not known' | 'not enforceable' | 'late' | 'unbindable';
-  /** A clause without a final period. */
+  /** The cause in words. It becomes part of a longer sentence, so it has no final period. */
   readonly reason: string;
 }
 
@@ -30,12 +33,15 @@ const ROLE_WORDS = {
   trial: 'policy on trial',
 } as const satisfies Record<PolicyRole, string>;
 
-/** The text of the error that the runtime passes on to the kubelet. */
+/** Returns the error message for a refused container, which the runtime passes on to the kubelet. */
 export function describeRefusal(pod: NriPodSandbox, container: NriContainer, reason: string): string {
   return `container ${shownName(pod.name)}/${shownName(container.name)} ${REFUSAL_MARK}: ${reason}`;
 }
 
-/** Checks the policy that the pod's label names. Returns undefined if there is no reason to refuse. */
+/**
+ * Returns the reason to refuse a pod's containers if the policy that its label names is missing, invalid or not known
+ * yet.
+ */
 export function policyRefusal(
   pod: NriPodSandbox,
   existence: (namespacedName: string) => PolicyExistence,
@@ -52,7 +58,10 @@ export function policyRefusal(
   return { kind, reason: policyReason(pod, kind) };
 }
 
-/** @param message why the policy could not be loaded or enforced, for `failed` and `not enforceable` */
+/**
+ * Describes why a pod's policy keeps its container from starting.
+ * @param message why the policy could not be loaded or enforced, for the problems `failed` and `not enforceable`
+ */
 export function policyReason(
   { name, namespace, labels }: NriPodSandbox,
   problem: 'unknown' | 'invalid' | 'failed' | 'not known' | 'not enforceable',
@@ -76,11 +85,11 @@ export function policyReason(
   }
 }
 
-/** Deduplicates refusals while the kubelet retries a container. */
+/** Remembers refused containers, so that a refusal is reported only once while the kubelet retries the container. */
 export interface RefusalMemory {
-  /** True once for each container of a pod and kind of refusal. */
+  /** Records a refusal. Returns false if the previous refusal of this container of the pod was of the same kind. */
   isNew(pod: NriPodSandbox, container: NriContainer, refusal: Refusal): boolean;
-  /** Call when the container starts. Returns whether it had been refused. */
+  /** Forgets the refusal of a container that now starts. Returns whether the container had been refused. */
   forget(pod: NriPodSandbox, container: NriContainer): boolean;
 }
 

@@ -1,3 +1,6 @@
+// Reads and writes the file `released` in the state directory. `agent release` creates it and `agent resume` removes
+// it. While the file exists, no agent enforces policies on the node.
+
 import { readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { createDirectoryWatch } from '@runtime-enforcer/certs/directory-watch';
@@ -6,17 +9,21 @@ import { createPeriodicTask } from '../base/periodic-task.ts';
 import { ensureDirectory } from '../base/writable-directory.ts';
 
 const NAME = 'released';
-/** While notifications are unavailable, and otherwise. */
+/**
+ * How often the file is checked if its directory cannot be watched. With a watch, it is checked every `FALLBACK_MS`.
+ */
 const POLL_MS = 1_000;
 const FALLBACK_MS = 60_000;
 
 /** The file that disables enforcement on a node from `agent release` until `agent resume`. */
 export interface ReleaseMark {
-  /** RFC 3339, or empty if unknown. */
+  /** When enforcement was disabled, as an RFC 3339 time. It is empty if the file does not say. */
   readonly since: string;
 }
 
-/** Resolves with undefined if there is no mark. Rejects with other file system errors. */
+/**
+ * Reads the file that `agent release` creates. Returns undefined if it does not exist, and rejects for other errors.
+ */
 export async function readReleaseMark(stateDirectory: string): Promise<ReleaseMark | undefined> {
   let text: string;
   try {
@@ -25,7 +32,7 @@ export async function readReleaseMark(stateDirectory: string): Promise<ReleaseMa
     if ((error as NodeJS.ErrnoException).code === 'ENOENT') return undefined;
     throw error;
   }
-  // Any content counts, so that an operator can create the mark with touch.
+  // Accept any content, so that an administrator can create the file with `touch`.
   const since = Date.parse(text.trim());
   return { since: Number.isNaN(since) ? '' : new Date(since).toISOString() };
 }
@@ -35,7 +42,7 @@ export async function writeReleaseMark(stateDirectory: string): Promise<void> {
   await writeFileAtomically(join(stateDirectory, NAME), `${new Date().toISOString()}\n`);
 }
 
-/** Returns whether the mark existed. */
+/** Removes the file that `agent release` creates, and returns whether it existed. */
 export async function removeReleaseMark(stateDirectory: string): Promise<boolean> {
   const isMarked = (await readReleaseMark(stateDirectory)) !== undefined;
   await rm(join(stateDirectory, NAME), { force: true });
@@ -46,7 +53,10 @@ export function describeRelease({ since }: ReleaseMark): string {
   return `enforcement was removed from this node by agent release${since === '' ? '' : ` at ${since}`}; agent resume restores it`;
 }
 
-/** Waits until the mark is set or removed, or `signal` aborts. Read errors count as no change. Never rejects. */
+/**
+ * Waits until the file of `agent release` exists or is absent, as `is` says, or until `signal` aborts. If the file
+ * cannot be read, it keeps waiting. Never rejects.
+ */
 export async function waitForReleaseMark(
   is: 'set' | 'removed',
   stateDirectory: string,

@@ -12,15 +12,17 @@ import type { StopStack } from '../base/stop-stack.ts';
 
 const SERVER_STOP_MS = 200;
 
-/** State that both modes of a running agent share. */
+/** The options and the services that a running agent has, both in a cluster and standalone. */
 export interface RunContext {
   readonly options: RunOptions;
   readonly log: Logger;
   readonly metrics: AgentMetrics;
-  /** Standard output. */
+  /** The agent's standard output. */
   readonly out: BoundedOutput;
   readonly stops: StopStack;
-  /** Called when the agent becomes ready, also after standby. */
+  /**
+   * Called when the agent becomes ready. That can happen again after the agent has waited for another agent to exit.
+   */
   readonly onReady: () => void;
   /** Called when the policies that existed at the start are loaded. */
   readonly onPoliciesLoaded: () => void;
@@ -28,7 +30,7 @@ export interface RunContext {
   readonly termination: AbortSignal;
 }
 
-/** Serves `agent status`. @throws CommandError naming the directory */
+/** Starts the socket that answers the command `agent status`. Rejects with a CommandError if it cannot listen. */
 export async function startStatusSocket(
   { options }: RunContext,
   stops: StopStack,
@@ -39,7 +41,10 @@ export async function startStatusSocket(
   stops.add('status socket', SERVER_STOP_MS, () => socket.stop());
 }
 
-/** Serves metrics if an address is set, over TLS if there are certificates. @throws CommandError */
+/**
+ * Starts the metrics endpoint if an address is set, with TLS if there are certificates. Rejects with a CommandError if
+ * it cannot listen.
+ */
 export async function startMetricsEndpoint(
   { options, log, metrics, stops }: RunContext,
   certificates?: CertificateStore,

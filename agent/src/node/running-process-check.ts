@@ -1,5 +1,5 @@
-// Reports or learns the processes that were already running when their container was bound, or when its policy became
-// stricter. The kernel checks only later execs.
+// Checks the processes that were already running when their container was bound, or when its policy became stricter.
+// The kernel checks only later execs, so this file reports those programs as violations, or learns them.
 
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Writable } from '@runtime-enforcer/api/base/writable';
@@ -24,14 +24,23 @@ import { needsInitRuns, type InitRunSource } from './identity-source.ts';
 
 const PARALLEL = 4;
 const MAX_LOGGED_PROGRAMS = 20;
-/** How long a check waits for the runs of a pod's init containers, without which their files would be reported. */
+/**
+ * How long a check waits to learn when a pod's init containers ran. Without that, their files would count as
+ * violations.
+ */
 const INIT_RUNS_MS = 30_000;
-/** Between the readings of a process that enters a container. Five minutes in all: kubelet gives up after two. */
+/**
+ * The pauses between the checks of a process that looks like the runtime entering a container. They add up to five
+ * minutes, whereas the kubelet gives up on a real request after two.
+ */
 const ENTERING_DELAYS_MS = [1_000, 4_000, 15_000, 40_000, 60_000, 60_000, 60_000, 60_000];
 
 export interface RunningProcessCheck {
   add(container: LateContainer): void;
-  /** Reports only what the `previous` version of the policy allowed, or did not deny. */
+  /**
+   * Checks a container's running programs after an edit of its policy. It reports only the programs that the `previous`
+   * version allowed, or that it only monitored while the new version is in protect mode.
+   */
   addChanged(container: BoundContainer, key: string, previous: WorkloadPolicySpec): void;
   /** Resolves when all added containers are checked. */
   settled(): Promise<void>;
@@ -39,7 +48,7 @@ export interface RunningProcessCheck {
 
 interface Check {
   readonly container: BoundContainer;
-  /** Undefined if the container is only learned. */
+  /** The policy with which the running programs are compared. It is undefined if the container is only learned. */
   readonly policy: ContainerPolicy | undefined;
   readonly previous?: WorkloadPolicySpec;
 }
@@ -65,7 +74,7 @@ export function createRunningProcessCheck(parts: {
   const examine = async (check: Check): Promise<void> => {
     const { container, policy: { slot } = container } = check;
     if (check.policy === undefined && learner === undefined) return;
-    // All containers of a node can be due at once, and the runtime's requests come first.
+    // Yield first, because all containers of the node can be due at once, and requests of the runtime have priority.
     await nextTurn();
     const { programs, entering = [], incomplete } = await binder.running(container);
     if (container.isLearned && slot === container.slot) learner?.running(container, programs);
@@ -116,8 +125,10 @@ export function createRunningProcessCheck(parts: {
   };
 
   /**
-   * The kernel checks the command that the runtime executes, so the runtime's own process needs no report. An imitation
-   * stays, or leaves a child that runs its file. Processes are followed by their parent, so that a fork does not help.
+   * Follows processes that look like the container runtime entering the container, and reports those that are
+   * imitations. A real one needs no report, because the kernel checks the command that it executes. An imitation keeps
+   * running, or leaves a child that runs the same file. The processes are recognized by their parent, so forking does
+   * not hide them.
    */
   const followEntering = async (check: Check, first: readonly EnteringProcess[]): Promise<void> => {
     const message =
@@ -143,7 +154,7 @@ export function createRunningProcessCheck(parts: {
     );
   };
 
-  /** The programs that violate the policy. Their action is `monitor`, because they were not denied. */
+  /** Returns the running programs that violate the policy. Their action is `monitor`, because they were not denied. */
   const unlisted = async (
     { container, policy: bound, previous }: Check,
     programs: readonly RunningProgram[],
@@ -162,15 +173,17 @@ export function createRunningProcessCheck(parts: {
     const checksImage = drift === 'Deny' || imageFiles === 'All';
     const occurrences: Occurrence[] = [];
     for (const { pid, otherMountNamespace, ...file } of programs) {
-      // Thousands of processes times 1,000 patterns would block the event loop.
+      // Yield regularly, because matching thousands of processes against 1,000 patterns would block the event loop.
       await pace();
       const mountNamespace = otherMountNamespace ? 'other' : 'own';
-      // Who started a running process is unknown, so no condition is held against it.
+      // The caller of a running process is unknown. Treat it as the container's first program, so that no rule on
+      // callers applies.
       const attempt = { ...file, mountNamespace, caller: FIRST_PROGRAM } as const;
       const decision = decide(rules, attempt, pathBytesMax);
       if (decision.outcome !== 'violation') continue;
       const before = earlier && decide(earlier, attempt, pathBytesMax);
-      // A violation of the previous version too is reported again only if its mode has become protect.
+      // A program that also violated the previous version was reported then. Report it again only if the mode has
+      // become protect.
       if (before?.outcome === 'violation' && (before.action === 'protect' || decision.action === 'monitor'))
         continue;
       const executablePath = displayExecutable(file.path, file.kind);
@@ -217,10 +230,11 @@ export function createRunningProcessCheck(parts: {
   function add(check: Check): void {
     const { container, policy: bound, previous } = check;
     const key = `${container.containerId} ${bound?.key ?? ''}`;
-    // The programs of a container without an overlay or a first process cannot be judged.
+    // Skip a policy that the kernel cannot enforce here. Without an overlay or a first process, for example, the agent
+    // lacks the facts that the rules need.
     if (bound?.slot === 0 || (container.state === 'notEnforceable' && container.isPending !== true)) return;
     if (queue.isIdle()) idle = Promise.withResolvers();
-    // Of several changes in a row, the state before the first one counts.
+    // If the policy changes several times before the check runs, compare with the version from before the first change.
     pending.set(key, previous ? { ...(pending.get(key) ?? check), container, policy: bound } : check);
     queue.add(key);
   }

@@ -33,7 +33,9 @@ import {
 import type { PolicySource } from './policy-source.ts';
 import { shownName } from '../base/shown-name.ts';
 
-/** A failure to enforce a policy, and what follows from it. */
+/**
+ * Describes a failure to enforce a policy on a container, with the facts that decide whether the container is refused.
+ */
 interface Obstacle {
   readonly refusal: Refusal;
   readonly applied: Applied | undefined;
@@ -42,14 +44,20 @@ interface Obstacle {
   readonly cause?: unknown;
 }
 
-/** Some runtimes send StopContainer before the last process has exited. RemoveContainer is the fallback. */
+/**
+ * The pauses between the checks of whether a stopped container has ended. Some runtimes send StopContainer before the
+ * last process has exited. If it still runs after the last check, RemoveContainer unbinds it.
+ */
 const ENDED_PAUSES_MS = [0, 50, 250, 1_000, 5_000];
 
 export interface RuntimeHandlers extends NriHandlers {
   createContainer(pod: NriPodSandbox, container: NriContainer): void;
-  /** Call after `createContainer` if the container's start could miss its deadline. Throws if that start would be refused. */
+  /**
+   * Refuses a container's creation by throwing, if its start would be refused when the agent runs out of time. Call it
+   * after `createContainer`, if the agent may not be ready in time for the start.
+   */
   readonly checkLateCreation: (pod: NriPodSandbox, container: NriContainer) => void;
-  /** Updates counters, logs and Events with the result of a reconciliation. */
+  /** Reports the result of binding running containers, as metrics, log lines and Events. */
   readonly report: (result: ReconcileReport) => void;
   /** Like `report`, but only for the containers that are not bound as they should be. */
   readonly reportProblems: (result: ReconcileReport) => void;
@@ -60,7 +68,7 @@ export interface RuntimeHandlers extends NriHandlers {
 interface RuntimeHandlerParts extends ReportingParts, RefusalRuleParts {
   readonly binder: ContainerBinder;
   readonly policies: Pick<PolicySource, 'prepare' | 'existence' | 'unreadIn'>;
-  /** Awaited before a container is bound that has started at its deadline. Must not reject. */
+  /** Fetches the policies and pod facts of a container that had to start before it was bound. It must not reject. */
   readonly prepareRunning?: (pod: NriPodSandbox, container: NriContainer) => Promise<void>;
   /** The containers that this agent refused during the handover, before it owned the node. */
   readonly refusalMemory?: RefusalMemory | undefined;
@@ -103,7 +111,9 @@ class StartGate {
   readonly #parts: RuntimeHandlerParts;
   readonly #refusals: RefusalMemory;
   readonly #rules: RefusalRules;
-  /** The ids of the containers that have started at their deadline, and are still to be bound. */
+  /**
+   * The IDs of the containers that were allowed to start because the agent ran out of time, and are still to be bound.
+   */
   readonly #startedUnbound = new Set<string>();
 
   constructor(parts: RuntimeHandlerParts) {
@@ -112,7 +122,10 @@ class StartGate {
     this.#rules = new RefusalRules(parts);
   }
 
-  /** Refuses a container for the reasons that are known before it has a process. */
+  /**
+   * Refuses a container at its creation, for the reasons that are known before it has a process, such as a missing
+   * policy.
+   */
   checkCreation(pod: NriPodSandbox, container: NriContainer): void {
     const { select, binder, failOpen } = this.#parts;
     const { isExempt, applied } = select(pod, container);
@@ -140,7 +153,10 @@ class StartGate {
     });
   }
 
-  /** The kubelet retries a refused creation in every pod, while a refused start ends a pod that never restarts. */
+  /**
+   * Refuses the creation of a container whose start would be refused for lack of time. The kubelet always retries a
+   * refused creation, whereas a refused start ends a pod with `restartPolicy: Never`.
+   */
   checkLateCreation(pod: NriPodSandbox, container: NriContainer): void {
     const setting = this.#rules.settingWhenLate(pod, container);
     if (setting === undefined || setting.isOpen) return;
@@ -149,7 +165,7 @@ class StartGate {
     throw this.#refuse(pod, container, { refusal: { kind: 'late', reason }, setting });
   }
 
-  /** Call when a container has ended. */
+  /** Call this when a container has ended, so that a pending attempt does not bind it afterwards. */
   forget(containerId: string): void {
     this.#startedUnbound.delete(containerId);
   }
@@ -205,7 +221,7 @@ class StartGate {
       await this.#denyExecs(pod, container, refusal.reason);
       throw this.#refuse(pod, container, { refusal, setting, cause });
     }
-    // The attempt that is still running would record the container as bound before its first exec.
+    // Cancel the attempt that is still running. It would wrongly record the container as bound before its first exec.
     started.abort(cause);
     if (setting === undefined) {
       log.info(
@@ -228,7 +244,10 @@ class StartGate {
       reportBinding(this.#parts, await binder.bindRunning([pod], [container]));
   }
 
-  /** If several policies have failed: one that refuses the container, or else one that fails open, or else the first. */
+  /**
+   * Chooses the failure that decides about a container if several of its policies have failed. It prefers one that
+   * refuses the container, then one that a fail-open setting overrides, and otherwise takes the first.
+   */
   #strictestObstacle(pod: NriPodSandbox, selection: PolicySelection<Selectable>, error: unknown): Obstacle {
     const causes: readonly unknown[] = error instanceof AggregateError ? error.errors : [];
     const obstacles = causes.map((cause) => this.#toObstacle(pod, selection, cause));
@@ -244,7 +263,7 @@ class StartGate {
     return { refusal, applied, isRefusable, setting: this.#rules.failOpenSetting(pod, applied), cause };
   }
 
-  /** The container starts, because none of its policies may refuse it. */
+  /** Reports a container that could not be bound, and that starts anyway because none of its policies may refuse it. */
   #reportUnbindable(
     pod: NriPodSandbox,
     container: NriContainer,
@@ -279,7 +298,10 @@ class StartGate {
     );
   }
 
-  /** Denies all execs of the container, because CRI-O ignores errors of StartContainer. */
+  /**
+   * Makes the kernel deny all execs of a refused container, because CRI-O starts a container despite an error at its
+   * start.
+   */
   async #denyExecs(pod: NriPodSandbox, container: NriContainer, reason: string): Promise<void> {
     const { binder, notices, counters, log } = this.#parts;
     const isDenied = await binder.refuse(pod, container);
@@ -296,7 +318,9 @@ class StartGate {
     );
   }
 
-  /** Reports a refusal once across retries, and returns the error for the runtime. */
+  /**
+   * Returns the error that refuses a container. It also reports the refusal, but not again for the kubelet's retries.
+   */
   #refuse(
     pod: NriPodSandbox,
     container: NriContainer,
@@ -324,8 +348,9 @@ async function remove({ binder, events }: RuntimeHandlerParts, containerId: stri
 }
 
 /**
- * Returns false if the container still runs after the last pause. The runtime may not remove an ended container until its
- * pod is removed, and meanwhile the kernel can reuse the number of its mount namespace.
+ * Unbinds a container as soon as its last process has ended, and returns false if it still runs after the last check.
+ * Waiting for RemoveContainer would be too late: the runtime may keep an ended container until its pod is removed, and
+ * meanwhile the kernel can give the number of its mount namespace to another container.
  */
 async function removeOnceEnded(parts: RuntimeHandlerParts, containerId: string): Promise<boolean> {
   const { binder, endedPausesMs = ENDED_PAUSES_MS } = parts;
@@ -340,7 +365,10 @@ async function removeOnceEnded(parts: RuntimeHandlerParts, containerId: string):
   return false;
 }
 
-/** A failure that names no policy concerns all of them, and is attributed to the last one that may refuse the container. */
+/**
+ * Returns the policy that a failure is about. A failure that names no policy concerns all of them, and is attributed to
+ * the last policy that may refuse the container.
+ */
 function findFailedPolicy(
   pod: NriPodSandbox,
   { applied }: PolicySelection<Selectable>,
@@ -362,7 +390,7 @@ function refusalOf(pod: NriPodSandbox, error: unknown, applied: Applied | undefi
   return { kind: error.problem, reason: policyReason(pod, error.problem, error.message, applied) };
 }
 
-/** Rejects with the reason when the signal aborts. */
+/** Returns a promise that rejects with the signal's reason when the signal aborts. */
 function rejectionOf(signal: AbortSignal): Promise<never> {
   const { promise, reject } = Promise.withResolvers<never>();
   signal.addEventListener('abort', () => reject(signal.reason as Error), { once: true });

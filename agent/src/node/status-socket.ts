@@ -14,12 +14,15 @@ const TIMEOUT_MS = 5_000;
 const MAX_ANSWER_BYTES = 64 * 1024 * 1024;
 
 export interface StatusSocket {
-  /** Rejects with a {@link CommandError}. */
+  /** Starts listening. Rejects with a {@link CommandError} if the socket cannot be created. */
   start(): Promise<void>;
   stop(): Promise<void>;
 }
 
-/** @param read creates the response; if it rejects, the client receives the error */
+/**
+ * Creates the socket from which `agent status` reads.
+ * @param read returns the status for each client. If it rejects, the client receives the error.
+ */
 export function createStatusSocket(stateDirectory: string, read: () => Promise<object>): StatusSocket {
   const path = join(stateDirectory, SOCKET_NAME);
   const sockets = new Set<Socket>();
@@ -56,7 +59,10 @@ export function createStatusSocket(stateDirectory: string, read: () => Promise<o
   };
 }
 
-/** Listens on a Unix socket with mode 0600. Replaces the socket of a killed agent, so the caller must own the node. */
+/**
+ * Listens on a Unix socket with the mode 0600. It replaces any existing socket, such as that of a killed agent, so the
+ * caller must hold the node's lock.
+ */
 export async function listenPrivately(
   path: string,
   remedy: string,
@@ -73,7 +79,10 @@ export async function listenPrivately(
   return server;
 }
 
-/** Resolves with undefined if no agent is listening. Rejects with a {@link CommandError} for an invalid response. */
+/**
+ * Asks the running agent for its status. Returns undefined if no agent is listening, and rejects with a
+ * {@link CommandError} if the answer is invalid.
+ */
 export async function requestStatus(stateDirectory: string): Promise<unknown> {
   const path = join(stateDirectory, SOCKET_NAME);
   const socket = createConnection({ path });

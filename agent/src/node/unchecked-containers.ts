@@ -4,7 +4,7 @@ import type { UncheckedContainer } from '../base/metrics.ts';
 import { type AgentPodIdentity, isOwnPod } from '../containers/own-pods.ts';
 import type { PolicySource } from './policy-source.ts';
 
-/** The containers that the kernel does not check against one of their policies. */
+/** Lists the containers that the kernel does not check against one of their policies, each with the cause. */
 export function* findUncheckedContainers(
   containers: Iterable<BoundContainer>,
   policies: Pick<PolicySource, 'unreadIn'>,
@@ -22,7 +22,7 @@ function findCause(
   { state, slot, namespace }: BoundContainer,
   policies: Pick<PolicySource, 'unreadIn'>,
 ): UncheckedCause | undefined {
-  // With a slot, all of its execs are denied.
+  // A refused container that has a map entry is not unchecked, because the kernel denies all of its execs.
   if (state === 'refused') return slot === 0 ? 'refused' : undefined;
   if (state === 'notEnforceable') return 'notEnforceable';
   if (policies.unreadIn(namespace).length > 0) return 'policyUnread';

@@ -73,7 +73,7 @@ export class KnownPod {
   lookup: Lookup | undefined;
 
   /**
-   * The current phase. Each change replaces the object, so that asynchronous work can tell whether the phase was set
+   * The current phase. Each change replaces the object, so that asynchronous work can see whether the phase was set
    * again while it waited.
    */
   #state: { readonly phase: Phase } = { phase: 'new' };
