@@ -34,7 +34,7 @@ const UNUSED_MS = 600_000;
  */
 interface ScopedPolicy {
   readonly namespace: string;
-  /** The workloads that its exceptions name, as JSON. */
+  /** The workloads that the policy's exceptions name, as JSON, so that a change can be detected. */
   readonly workloads: string;
 }
 

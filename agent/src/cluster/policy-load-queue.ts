@@ -26,7 +26,7 @@ interface PolicyLoadQueueParts {
    * Returns the policies that apply in a namespace without being named. The list is empty if the node has no pod there.
    */
   readonly neededIn: (namespace: string) => readonly ListedPolicy[];
-  /** Called when a policy has been loaded into the table, or has been marked as invalid there. */
+  /** Called when a policy has been loaded into the kernel, or marked as invalid. */
   readonly onApplied: (key: string) => void;
   readonly onIdle: () => void;
   readonly log: Logger;
@@ -37,9 +37,9 @@ export class PolicyLoadQueue {
   readonly queue: WorkQueue;
 
   readonly #parts: PolicyLoadQueueParts;
-  /** The latest valid version of each policy in the table. */
+  /** The latest valid version of each policy that was passed to the kernel. */
   readonly #accepted = new Map<string, WorkloadPolicy>();
-  /** The keys of the policies that have been loaded into the table, or marked as invalid there. */
+  /** The keys of the policies that have been loaded into the kernel, or marked as invalid. */
   readonly #applied = new Set<string>();
   /**
    * The policies whose change or removal waits until the policy that replaces them, for example as the default, is
@@ -71,7 +71,7 @@ export class PolicyLoadQueue {
     await Promise.all(policies.map((policy) => applier.apply(policy, { stored: true })));
   }
 
-  /** Returns the latest valid version of a policy in the table. */
+  /** Returns the latest valid version of a policy that was passed to the kernel. */
   accepted(key: string): WorkloadPolicy | undefined {
     return this.#accepted.get(key);
   }

@@ -417,8 +417,8 @@ export class PolicyWatch implements PolicySource {
   }
 
   /**
-   * Fetches or unloads one policy, according to what the watch shows. If the policy was deleted and created again, the
-   * previous version stays in force until the new one is fetched.
+   * Fetches a policy if the API server has a new version of it, or unloads it if it was deleted. If the policy was
+   * deleted and created again, the previous version stays in force until the new one is fetched.
    */
   #reconcilePolicy(key: string): void {
     const row = this.#rows.get(key);

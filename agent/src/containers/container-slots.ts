@@ -82,7 +82,7 @@ export class ContainerSlots {
     this.capacity = this.#mapSize - 1 - reserved;
   }
 
-  /** The part of `capacity` that is not taken. */
+  /** The number of map entries that are still free for containers that are not refused. */
   get free(): number {
     return Math.max(0, this.capacity - this.#taken.size);
   }

@@ -26,7 +26,7 @@ export interface RunContext {
   readonly onReady: () => void;
   /** Called when the policies that existed at the start are loaded. */
   readonly onPoliciesLoaded: () => void;
-  /** Aborted on SIGTERM or SIGINT. */
+  /** Aborts when the agent receives SIGTERM or SIGINT. */
   readonly termination: AbortSignal;
 }
 

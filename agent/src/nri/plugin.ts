@@ -50,7 +50,7 @@ export interface NriPlugin {
   resynchronize(): Promise<void>;
   /** Sends the pending replies and disconnects. If `start` has not resolved yet, it rejects. */
   stop(): Promise<void>;
-  /** True between a completed Synchronize and the end of its connection. */
+  /** Whether the plugin is connected, and has processed the list of containers from Synchronize. */
   readonly connected: boolean;
 }
 

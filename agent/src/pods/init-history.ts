@@ -197,8 +197,8 @@ export class InitHistory {
   }
 
   /**
-   * Stores `run` as the latest one, in place of the run whose starts are `replaced`. The first run is kept too, unless
-   * it has only one start, and so covers no period of time.
+   * Stores the start times of the latest pass through the init containers, in place of the earlier times `replaced`.
+   * The first pass is kept too, unless it has only one start and so covers no period of time.
    */
   #keep(run: KnownRun, replaced: InitRun | undefined): void {
     const first = this.#runs.find(({ starts }) => starts !== replaced && starts.length > 1);

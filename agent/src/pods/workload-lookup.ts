@@ -117,8 +117,7 @@ async function verify(
       return { kind: 'verified', owner, workload: toOwnedWorkload(kind, pod.namespace, name, uid) };
     return createRejection('forged', `${claimText}, which does not select its labels`);
   }
-  // The owner is gone. That is normal while a workload is deleted, because Kubernetes deletes the pods after their
-  // owner.
+  // A missing owner is normal while a workload is deleted, because Kubernetes deletes the pods after their owner.
   const current = pod.isTerminating ? pod : await lookup.readPod();
   if (current === undefined || current.isTerminating) return deleted(lookup.names);
   return createRejection('forged', `${claimText} with the uid ${uid}, which does not exist`);
