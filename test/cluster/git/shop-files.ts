@@ -49,7 +49,7 @@ export async function learn(shop: ClusterContents, name: string): Promise<void> 
 
 /** Types the commands of the guide for a Deployment, and returns the file that they write. */
 export async function exportAsTheGuideSays(shell: PluginRunner, name: string): Promise<string> {
-  const blocks = await readSection('guides/learn-a-policy.md', 'The same, with manifests in git');
+  const blocks = await readSection('guides/learn-a-policy.md', 'With manifests in git');
   for (const command of blocks.flatMap(typedCommands)) await succeed(shell, command.replaceAll('web', name));
   return await readFile(join(shell.directory, 'policy.yaml'), 'utf8');
 }

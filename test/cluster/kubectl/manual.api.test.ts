@@ -92,9 +92,9 @@ it('breaks glass at all three scopes', async () => {
 
 describe('the guide to learning', async () => {
   const byProtect = await blocksOf('learn-a-policy.md', 'Review, monitor, protect');
-  const byGit = await blocksOf('learn-a-policy.md', 'The same, with manifests in git');
+  const byGit = await blocksOf('learn-a-policy.md', 'With manifests in git');
 
-  it('gives the same rules with protect as with the exported file and the label', async () => {
+  it('gives the same rules with promote as with the exported file and the label', async () => {
     for (const name of ['first', 'second']) await node.learned(name, LEARNED);
     await type(byProtect, 'first');
     await type(byGit, 'second');

@@ -34,7 +34,7 @@ it.each(await pageSections('guides/restrict-shells.md'))('$title', async ({ titl
       command: command
         .replace('python:3.13-slim', 'test.local/python:1')
         .replace(' exec deployment/', ` exec --as=${USER} deployment/`),
-      expected,
+      expected: expected.map((line) => line.replace('/usr/local/bin/python3.13', PYTHON)),
     }));
   const lines: string[] = [];
   onTestFinished(() => note(lines.join('\n')));

@@ -26,6 +26,14 @@ async function startOver(): Promise<void> {
   await reader.type('kubectl delete namespace shop --ignore-not-found');
 }
 
+/**
+ * Adapts a row of `proposal review` to this cluster, where earlier pages have used the workload, and where the image has
+ * Python in another directory. test/features/first-policy.test.ts compares the whole rows.
+ */
+function toReviewRow(line: string): string {
+  return line.replace(/^app .* entrypoint .* (\S+)$/, 'app …entrypoint… $1').replace('/usr/local/bin/', '…/');
+}
+
 describe('README', async () => {
   it.each(await pageSections('../README.md'))('$title', (section) => reader.play(section));
 
@@ -80,7 +88,17 @@ describe('guides', () => {
       for (const context of ['staging', 'production'])
         await reader.type(`kubectl config set-context ${context} --cluster=test --user=admin`);
     });
-    it.each(await pageSections('guides/learn-a-policy.md'))('$title', (section) => reader.play(section));
+    it.each(await pageSections('guides/learn-a-policy.md'))('$title', ({ title, parts }) => {
+      const commands = parts.filter((part) => typeof part !== 'string');
+      return reader.play({
+        title,
+        parts: commands.map(({ command, expected }) => ({ command, expected: expected.map(toReviewRow) })),
+      });
+    });
+
+    it('has shown the application to the debug container', async () => {
+      await reader.type('kubectl -n shop logs deployment/web -c debug', ['…python3 /app/server.py']);
+    });
   });
 
   describe('resolve violations', async () => {

@@ -138,9 +138,14 @@ it('follows the guide for a canary', async () => {
   const sections = await pageSections('guides/update-an-image.md');
   const section = sections.find(({ title }) => title.startsWith('A canary'));
   assert(section);
+  // The violation of the previous test can add columns, such as CALLER, before the last column of `violations`.
+  const withColumns = (line: string): string => line.replace(/(CONTAINER|app) {3,}(?=\S+$)/, '$1 … ');
+  const parts = section.parts.map((part) =>
+    typeof part === 'string' ? part : { ...part, expected: part.expected.map(withColumns) },
+  );
   await playSection(
     started().cluster,
-    section,
+    { ...section, parts },
     narration(() => undefined),
   );
 });

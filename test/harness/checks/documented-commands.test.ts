@@ -41,6 +41,7 @@ const DOCUMENT_TESTS = [
   'test/e2e/walk-through/production.e2e.test.ts',
   'test/e2e/walk-through/team.e2e.test.ts',
   'test/e2e/walk-through/updates.e2e.test.ts',
+  'test/features/first-policy.test.ts',
   'test/harness/checks/reference-examples.test.ts',
 ].map(read);
 

@@ -27,7 +27,6 @@ const PAGES = [
   'reference/conditions.md',
   'reference/drafts.md',
   'reference/exec-decision.md',
-  'reference/learning.md',
   'reference/remedies.md',
   'reference/scopes.md',
   'reference/security.md',
