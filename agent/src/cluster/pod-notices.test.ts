@@ -133,7 +133,7 @@ it('names the caller of a denial, and never its arguments', async () => {
   notices.violation({ ...violation, reason: 'Command', caller: 'Runtime', arguments: ['id', 'secret'] });
   await notices.flush();
   expect(events[0]?.message).toMatch(
-    / denied .*\. The caller was the runtime\. Cause: .* only with a listed command\. If the workload is meant to do this, ask the policy's owner to allow the command\./,
+    / denied .*\. The caller was the runtime\. Cause: .* only with a command that the policy lists\. If the workload is meant to do this, ask the policy's owner to allow the command\./,
   );
   expect(JSON.stringify(events)).not.toContain('secret');
 });

@@ -90,7 +90,7 @@ function reportUnreachableNodes(names: readonly string[]): Finding[] {
   const message =
     `${isOne ? 'The node is' : 'These nodes are'} unreachable. Policies cannot be confirmed on an unreachable node, so commands that wait for its pods fail, ` +
     'and their workloads do not become ready for protect mode. Start the node again. If the node will stay switched off, ' +
-    'remove it with "kubectl delete node", which also removes its pods. To see when the node last reported:';
+    'delete its Node object, which also removes its pods. To see when the node last reported:';
   const subject = isOne ? `node ${first}` : `${names.length} nodes (${shortList(names)})`;
   return [
     {

@@ -73,8 +73,8 @@ describe('promote', () => {
     });
     const { code, stderr } = await cluster.run('promote deploy-web --mode protect');
     expect(stderr).toBe(
-      'error: WorkloadPolicy "deploy-web" in namespace "shop" is in "monitor" mode\n' +
-        'kubectl runtime-enforcer policy protect deploy-web -n shop\n',
+      'error: the proposal was already promoted, and WorkloadPolicy "deploy-web" in namespace "shop" is in "monitor" mode\n' +
+        'to change the mode: kubectl runtime-enforcer policy protect deploy-web -n shop\n',
     );
     expect(code).toBe(1);
     expect((await cluster.run('policy protect deploy-web -n shop')).code).toBe(0);
