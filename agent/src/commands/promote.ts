@@ -6,7 +6,7 @@ import {
   parseProposalDocuments,
   resourceDocuments,
 } from '@runtime-enforcer/api/resources/policy-document';
-import { describeClosed } from '@runtime-enforcer/api/learning/condition-texts';
+import { describeClosed } from '@runtime-enforcer/api/learning/restriction-messages';
 import { containersOf } from '@runtime-enforcer/api/learning/hook-command';
 import { promote, strengthenProposal } from '@runtime-enforcer/api/learning/promotion';
 import { toPolicyKey } from '@runtime-enforcer/api/resources/policy-key';

@@ -2,8 +2,8 @@
 // Violations of one executable that differ in caller or arguments are called variants. When there are too many
 // variants, further occurrences are counted without their arguments, and finally without their caller.
 
-import { CommandSample, SAMPLE_OF_SHAPE } from '@runtime-enforcer/api/policy/shell-offer/command-sample';
-import { toShellCommand } from '@runtime-enforcer/api/policy/shell-offer/text-structure';
+import { CommandSample, SAMPLE_OF_SHAPE } from '@runtime-enforcer/api/policy/suggestions/command-sample';
+import { toShellCommand } from '@runtime-enforcer/api/policy/suggestions/command-structure';
 import { fileUseOf, violationVariant } from '@runtime-enforcer/api/resources/violation';
 import { hasShellName } from '@runtime-enforcer/api/shell/known-programs';
 import { causeOf, type ViolationFacts } from '@runtime-enforcer/api/status/violations/violation-alerts';

@@ -9,11 +9,11 @@ import {
   type ProposalReview,
 } from '@runtime-enforcer/api/learning/proposal-review';
 import {
-  CONCERN_TEXTS,
+  CONCERN_MESSAGES,
   ruleWarnings,
   suggestionNotes,
   volumeGaps,
-} from '@runtime-enforcer/api/learning/proposal-texts';
+} from '@runtime-enforcer/api/learning/proposal-messages';
 import { strengthenProposal } from '@runtime-enforcer/api/learning/promotion';
 import {
   proposeConditions,
@@ -170,7 +170,7 @@ function pathColumns(
       cell: ({ concerns }) =>
         concerns
           .filter(isWorthShowing)
-          .map((concern) => CONCERN_TEXTS[concern])
+          .map((concern) => CONCERN_MESSAGES[concern])
           .join(', ') || '-',
       paint: (text, { concerns }) => (concerns.some((each) => WARNINGS.has(each)) ? yellow(text) : text),
     },

@@ -1,4 +1,4 @@
-import { describeGaps, volumeGaps } from '@runtime-enforcer/api/learning/proposal-texts';
+import { describeGaps, volumeGaps } from '@runtime-enforcer/api/learning/proposal-messages';
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { learningCoverage } from '@runtime-enforcer/api/learning/learning-coverage';
 import { PROMOTION_FAILED_CONDITION } from '@runtime-enforcer/api/learning/promotion';

@@ -1,5 +1,5 @@
 import { basename } from 'node:path/posix';
-import { describeFinding } from '@runtime-enforcer/api/learning/condition-texts';
+import { describeFinding } from '@runtime-enforcer/api/learning/restriction-messages';
 import { findLongCommands, toHandlerEntry } from '@runtime-enforcer/api/learning/proposed-conditions';
 import type { ExecutablePath } from '@runtime-enforcer/api/paths/executable-path';
 import { isMultiCall, isShell, isWrapper, namesShell } from '@runtime-enforcer/api/shell/known-programs';

@@ -1,7 +1,7 @@
 // Builds the warning that lists the recorded shell commands which a change will begin to deny. All commands that start
 // denying print this warning.
 import { findNewlyDeniedCommands } from '@runtime-enforcer/api/advice/denied-commands';
-import { textOf } from '@runtime-enforcer/api/advice/suspicion';
+import { shellCommandOf } from '@runtime-enforcer/api/advice/suspicion';
 import { isTrial } from '@runtime-enforcer/api/policy/applied-policies';
 import { toManagedPolicy } from '@runtime-enforcer/api/policy/cluster-policy';
 import type { ClusterWorkloadPolicy } from '@runtime-enforcer/api/resources/cluster-workload-policy';
@@ -11,7 +11,7 @@ import type { WorkloadPolicy, WorkloadPolicySpec } from '@runtime-enforcer/api/r
 import { clusterNowMs } from '../base/cluster-clock.ts';
 import { indentLine, type Line } from '../base/line.ts';
 import type { Warning } from '../base/terminal.ts';
-import { toShellCommandLine } from './shell-offer.ts';
+import { toShellCommandLine } from './shell-suggestions.ts';
 import { isOfWorkload, workloadOfViolation } from './workload-rows.ts';
 
 /** A stored policy with its violations, paired with the spec that it will have after a change. */
@@ -36,7 +36,7 @@ export function warnOfDeniedCommands(changes: readonly PolicyChange[], only?: Wo
   for (const [policy, next] of changes.filter(([each]) => isReadable(each))) {
     for (const record of findNewlyDeniedCommands(policy, next, clusterNowMs())) {
       if (only !== undefined && !isOfWorkload(record, only)) continue;
-      const command = (textOf(record) ?? '') + (record.argumentsTruncated === true ? '…' : '');
+      const command = (shellCommandOf(record) ?? '') + (record.argumentsTruncated === true ? '…' : '');
       const workload = workloadOfViolation(record).replace('/', ` ${policy.metadata.namespace}/`);
       const places = placesByCommand.get(command) ?? new Set();
       placesByCommand.set(command, places.add(`${workload} (container ${record.containerName})`));

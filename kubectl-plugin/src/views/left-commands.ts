@@ -2,7 +2,7 @@
 // command that allows it.
 import type { AdvisedExec } from '@runtime-enforcer/api/advice/adviser';
 import type { BulkGrant, LeftCause, LeftEntry } from '@runtime-enforcer/api/advice/bulk-grants';
-import { textOf } from '@runtime-enforcer/api/advice/suspicion';
+import { shellCommandOf } from '@runtime-enforcer/api/advice/suspicion';
 import { isTrial } from '@runtime-enforcer/api/policy/applied-policies';
 import { mayBeDropped } from '@runtime-enforcer/api/policy/recorded-exec';
 import type { Settings } from '@runtime-enforcer/api/resources/rule-settings';
@@ -10,7 +10,7 @@ import { indentLine, type Line, toCommandLine } from '../base/line.ts';
 import type { Note } from '../base/terminal.ts';
 import { formatParagraphs, type Paragraph } from '../output/paragraphs.ts';
 import { GRANT_REASON } from './bulk-grants.ts';
-import { describeCovered, NO_NARROW_RULE, toShellCommandLine } from './shell-offer.ts';
+import { describeCovered, NO_NARROW_RULE, toShellCommandLine } from './shell-suggestions.ts';
 import { grantCommand } from './violation-remedies.ts';
 import { workloadOfViolation } from './workload-rows.ts';
 
@@ -66,13 +66,13 @@ export function describePlace(grant: BulkGrant): string {
 
 function describeCause({ intrusion }: BulkGrant, { cause }: LeftEntry): string {
   if (cause !== 'intrusion' || intrusion === undefined) return REASONS[cause];
-  return `${describeIntrusion(intrusion)}. That may be an attack, and an attacker could have run these shell commands too`;
+  return `${describeAttack(intrusion)}. That may be an attack, and an attacker could have run these shell commands too`;
 }
 
-function describeIntrusion(exec: AdvisedExec): string {
+function describeAttack(exec: AdvisedExec): string {
   const workload = workloadOfViolation({ podName: '', ...exec }).replace('/', ' ');
   if (mayBeDropped(exec)) return `${workload} started ${exec.executablePath}, which is not from its image`;
-  return `${workload} ran \`${textOf(exec) ?? ''}\`, which adds to another of its shell commands`;
+  return `${workload} ran \`${shellCommandOf(exec) ?? ''}\`, which adds to another of its shell commands`;
 }
 
 function describeEntry(grant: BulkGrant, left: LeftEntry, reason: string): Line[] {

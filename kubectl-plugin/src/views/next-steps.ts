@@ -132,7 +132,7 @@ export function adviseOnRecording(steps: readonly Advice[], place: Place): Parag
 
 /**
  * Returns the advice below a list of violations: their known causes, and commands that allow the unsuspicious programs.
- * Shells that an application started are covered by shell-offer.ts instead.
+ * Shells that an application started are covered by shell-suggestions.ts instead.
  * @param offered those of `steps` whose exec no other rule denies. Only they get a command that allows them.
  */
 export function adviseOnViolations(

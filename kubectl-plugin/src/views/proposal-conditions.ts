@@ -3,7 +3,7 @@ import {
   describeInterpreters,
   conditionWarnings,
   TREE_TITLES,
-} from '@runtime-enforcer/api/learning/condition-texts';
+} from '@runtime-enforcer/api/learning/restriction-messages';
 import type { ProgramNode } from '@runtime-enforcer/api/learning/program-tree';
 import type { ContainerConditions } from '@runtime-enforcer/api/learning/proposed-conditions';
 import { formatCommand } from '@runtime-enforcer/api/resources/allowed-command';

@@ -4,7 +4,7 @@ import { dangerOf } from '@runtime-enforcer/api/policy/dangerous-executables';
 import { withDraftedCalls } from '@runtime-enforcer/api/learning/drafted-calls';
 import { learningCoverage, type ContainerCoverage } from '@runtime-enforcer/api/learning/learning-coverage';
 import { type ReviewedPattern, reviewPatterns } from '@runtime-enforcer/api/learning/pattern-review';
-import { describeGaps } from '@runtime-enforcer/api/learning/proposal-texts';
+import { describeGaps } from '@runtime-enforcer/api/learning/proposal-messages';
 import type { ExecutablePath } from '@runtime-enforcer/api/paths/executable-path';
 import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';

@@ -1,7 +1,7 @@
 import { learningCoverage } from '@runtime-enforcer/api/learning/learning-coverage';
 import { reviewPatterns } from '@runtime-enforcer/api/learning/pattern-review';
 import { type ReviewedPath, reviewProposal, WARNINGS } from '@runtime-enforcer/api/learning/proposal-review';
-import { CONCERN_TEXTS, ruleWarnings } from '@runtime-enforcer/api/learning/proposal-texts';
+import { CONCERN_MESSAGES, ruleWarnings } from '@runtime-enforcer/api/learning/proposal-messages';
 import { proposeConditions } from '@runtime-enforcer/api/learning/proposed-conditions';
 import { isLauncher } from '@runtime-enforcer/api/shell/known-programs';
 import type { WorkloadPolicyProposal } from '@runtime-enforcer/api/resources/workload-policy-proposal';
@@ -40,7 +40,7 @@ export function summarizeProposal(proposal: WorkloadPolicyProposal, podSpec: unk
   const patterns = reviewPatterns(proposal.spec.rulesByContainer, podSpec);
   const concerns: string[] = [...WARNINGS]
     .filter((each) => found.includes(each))
-    .map((each) => CONCERN_TEXTS[each]);
+    .map((each) => CONCERN_MESSAGES[each]);
   if (ruleWarnings(proposal, patterns).length > 0) concerns.push('broad rule');
   return {
     /** The signs that learning may have missed programs. */

@@ -6,7 +6,7 @@ import type { ClusterWorkloadPolicy } from '@runtime-enforcer/api/resources/clus
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { joinEqualParagraphs, type Paragraph } from '../output/paragraphs.ts';
 import { fetchClusterPolicies } from './listed-readiness.ts';
-import type { ShellOffer } from './shell-offer.ts';
+import type { ShellSuggestion } from './shell-suggestions.ts';
 import { grantCommand } from './violation-remedies.ts';
 
 export function adviseOnAllNamespaces(
@@ -28,7 +28,7 @@ export function adviseOnAllNamespaces(
  */
 export async function adviseOnGrantedElsewhere(
   client: ApiClient,
-  offers: readonly ShellOffer[],
+  offers: readonly ShellSuggestion[],
 ): Promise<Paragraph[]> {
   const denied = offers
     .filter(({ policy }) => managerOf(policy) !== undefined)

@@ -2,14 +2,14 @@
 // workloads means deriving a rule for each recorded shell command, which takes longer than all other columns together.
 import { recordsOf } from '@runtime-enforcer/api/policy/links';
 import { scopeFor } from '@runtime-enforcer/api/policy/exceptions/narrow-scope';
-import { offerCommands } from '@runtime-enforcer/api/policy/shell-offer/command-offer';
-import { toShellCommand } from '@runtime-enforcer/api/policy/shell-offer/text-structure';
+import { suggestCommands } from '@runtime-enforcer/api/policy/suggestions/command-suggestion';
+import { toShellCommand } from '@runtime-enforcer/api/policy/suggestions/command-structure';
 import { isReadable } from '@runtime-enforcer/api/resources/policy-outline';
 import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { groupsOf } from '../base/groups.ts';
 import type { WorkloadRow } from '../output/workload-row.ts';
-import { findUnlistable } from './shell-offer.ts';
+import { findUnlistable } from './shell-suggestions.ts';
 import { rulesFor } from './violation-remedies.ts';
 import type { WorkloadKey } from './workload-pods.ts';
 import { workloadOfViolation } from './workload-rows.ts';
@@ -48,7 +48,7 @@ function findUnlistableWorkloads(policy: WorkloadPolicy, asked: ReadonlySet<Work
     const seen = records
       .flatMap((record) => toShellCommand(record) ?? [])
       .map((each) => ({ ...each, count: 1 }));
-    const offers = offerCommands(seen, rulesFor(policy, records[0]).executables);
+    const offers = suggestCommands(seen, rulesFor(policy, records[0]).executables);
     if (offers.some(({ kind }) => kind !== 'listed')) doubtful.push(...wanted);
   }
   const byWorkload = Map.groupBy(doubtful, workloadOfViolation);

@@ -37,7 +37,12 @@ import {
 import { workloadOfViolation } from './workload-rows.ts';
 import type { ViolationRow } from './violation-table.ts';
 import { adviseOnViolations, findGravest, type StoredAdvice, withoutBlocked } from './next-steps.ts';
-import { adviseOnRecordingEnd, describeOffers, findShellOffers, type ShellOffer } from './shell-offer.ts';
+import {
+  adviseOnRecordingEnd,
+  describeSuggestions,
+  findShellSuggestions,
+  type ShellSuggestion,
+} from './shell-suggestions.ts';
 import { adviseNow, policyOperand } from './violation-remedies.ts';
 import { pluginPrefix } from '../base/programs.ts';
 import { adviseOnReleases, withoutRecording } from './release-steps.ts';
@@ -60,7 +65,7 @@ export interface Listing {
 /** The advice on allowing the listed violations of one policy, for the case that the workloads need the programs. */
 interface Needs {
   readonly advice: readonly Paragraph[];
-  readonly offers: readonly ShellOffer[];
+  readonly offers: readonly ShellSuggestion[];
   readonly releaseSteps?: readonly Paragraph[];
 }
 
@@ -279,14 +284,14 @@ function describeNeeds(needs: readonly Needs[]): Line[] {
   const offers = needs.flatMap((each) => each.offers);
   return [
     ...formatParagraphs(advice),
-    ...describeOffers(offers, 'violations', adviseOnRecordingEnd),
+    ...describeSuggestions(offers, 'violations', adviseOnRecordingEnd),
     ...formatParagraphs(adviseOnAllWorkloads(offers)),
     ...formatParagraphs(needs.flatMap(({ releaseSteps = [] }) => releaseSteps)),
   ];
 }
 
 /** Suggests `policy allow --from-violations -A` for each cluster policy in which it would replace several commands. */
-function adviseOnAllWorkloads(offers: readonly ShellOffer[]): Paragraph[] {
+function adviseOnAllWorkloads(offers: readonly ShellSuggestion[]): Paragraph[] {
   const served = offers.filter(({ steps }) =>
     steps.some(({ options }) => findApplied(options, '--from-violations -A')),
   );
@@ -343,7 +348,7 @@ async function findNeeds(client: ApiClient, group: Group, listing: Listing): Pro
   const advised = releaseSteps.length > 0 ? steps.map(withoutRecording) : steps;
   return {
     advice: adviseOnViolations(advised, unblocked, 'violations'),
-    offers: findShellOffers(offered),
+    offers: findShellSuggestions(offered),
     releaseSteps,
   };
 }

@@ -1,6 +1,6 @@
 // Checks which workloads of a namespace are ready for protect mode. This file collects the facts about each workload,
 // and `judgeReadiness` in lib/api makes the decision.
-import { isIntrusion } from '@runtime-enforcer/api/advice/intrusions';
+import { isSuspectedAttack } from '@runtime-enforcer/api/advice/suspected-attacks';
 import { finishSteps } from '@runtime-enforcer/api/base/steps';
 import { compareText } from '@runtime-enforcer/api/base/text-order';
 import { hookCommands } from '@runtime-enforcer/api/learning/hook-command';
@@ -141,8 +141,8 @@ class NamespaceEvidence {
       rulesSinceMs: witness === undefined ? Infinity : Math.max(rulesSinceMs, rulesSinceOf(witness.metadata)),
       gaps: new EvidenceGaps(witness?.status, policy.spec, witness?.spec),
       showsIntruder: ({ source, exec }) =>
-        (source === 'violation' && isIntrusion(exec, evidence)) ||
-        (source === 'learning' && isIntrusion({ ...exec, isLearned: true }, evidence)),
+        (source === 'violation' && isSuspectedAttack(exec, evidence)) ||
+        (source === 'learning' && isSuspectedAttack({ ...exec, isLearned: true }, evidence)),
       leastObservedMs,
       nowMs: clusterNowMs(),
     };

@@ -3,7 +3,7 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { findListedTokens } from '@runtime-enforcer/api/credentials/token-shape';
-import { offerCommands } from '@runtime-enforcer/api/policy/shell-offer/command-offer';
+import { suggestCommands } from '@runtime-enforcer/api/policy/suggestions/command-suggestion';
 import { expect, it, onTestFinished } from 'vitest';
 import { startCluster } from '../../harness/memory-cluster/cluster.ts';
 import { findCommands, shell } from '../rounds/scene.ts';
@@ -81,7 +81,7 @@ it.each([TRIAL_DAYS, 1])('holds back no harmless form that has run %i times', (r
       isCut: false,
       count: 1,
     }));
-    return offerCommands(seen).some(
+    return suggestCommands(seen).some(
       (offer) => offer.kind === 'listed' && findListedTokens(offer.settings).length > 0,
     );
   });

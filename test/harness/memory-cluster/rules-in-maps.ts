@@ -22,7 +22,7 @@ import { containerOf } from '@runtime-enforcer/agent/testing/kernel-answer-examp
 import { entriesNow } from '@runtime-enforcer/agent/testing/memory-maps';
 import { wordOf } from '@runtime-enforcer/agent/testing/policy-example';
 import { executablePathFromBytes } from '@runtime-enforcer/api/paths/executable-path';
-import { type ExecAttempt, findShellText } from '@runtime-enforcer/api/policy/matcher';
+import { type ExecAttempt, findShellCommand } from '@runtime-enforcer/api/policy/matcher';
 import type { AllowedCommand } from '@runtime-enforcer/api/resources/allowed-command';
 import type { ExecutableRules, PolicyMode } from '@runtime-enforcer/api/resources/container-rules';
 import { RUNTIME } from '@runtime-enforcer/api/resources/exec-origin';
@@ -95,7 +95,7 @@ export function readRules(maps: KernelMaps, word: PolicyWord, attempt: ExecAttem
     else if (pattern !== undefined) lists.get(list === 'allowed' ? 'allowedPatterns' : list)?.push(pattern);
   }
   const { command = [], caller, path } = attempt;
-  const text = caller === RUNTIME ? undefined : findShellText(Buffer.from(path).toString(), command);
+  const text = caller === RUNTIME ? undefined : findShellCommand(Buffer.from(path).toString(), command);
   if (text !== undefined && fitsTable(maps, word.list, text))
     allowedCommands.push({ command, startedBy: 'Anyone' });
 

@@ -4,8 +4,8 @@ import { redactArguments, redactCommand } from '@runtime-enforcer/api/credential
 import type * as Conditions from '@runtime-enforcer/api/learning/proposed-conditions';
 import { toProtectingRules } from '@runtime-enforcer/api/policy/effective-rules';
 import type * as RecordedExecs from '@runtime-enforcer/api/policy/recorded-exec';
-import type * as Offers from '@runtime-enforcer/api/policy/shell-offer/command-offer';
-import type * as Structures from '@runtime-enforcer/api/policy/shell-offer/text-structure';
+import type * as Suggestions from '@runtime-enforcer/api/policy/suggestions/command-suggestion';
+import type * as Structures from '@runtime-enforcer/api/policy/suggestions/command-structure';
 import type * as Violations from '@runtime-enforcer/api/resources/violation';
 import { learnChain, podSpecOf } from '@runtime-enforcer/api/testing/learned-chains';
 import { beforeAll, expect, it } from 'vitest';
@@ -26,7 +26,9 @@ const load = (module: string): Promise<unknown> => import(join(sources, `lib/api
 it.each(TEXTS)('0.6.0 accepts the record of %s, and neither allows nor offers it', async (text) => {
   const { hasValidFacts } = (await load('resources/violation')) as typeof Violations;
   const { decideRecorded } = (await load('policy/recorded-exec')) as typeof RecordedExecs;
-  const { offerCommands } = (await load('policy/shell-offer/command-offer')) as typeof Offers;
+  const { offerCommands } = (await load('policy/shell-offer/command-offer')) as {
+    offerCommands: typeof Suggestions.suggestCommands;
+  };
   const { toShellCommand } = (await load('policy/shell-offer/text-structure')) as typeof Structures;
   const redacted = redactArguments(Buffer.from(`sh\0-c\0${text}\0`), SHELL);
   const record = { ...SHELL, ...redacted, containerName: 'app', caller: '/app', reason: 'Caller' } as const;

@@ -24,7 +24,7 @@ import {
 } from '@runtime-enforcer/api/status/violations/violation-cursors';
 import { resolveRules } from '@runtime-enforcer/api/policy/effective-rules';
 import { isWaiting } from '@runtime-enforcer/api/policy/exceptions/waiting';
-import { toShellCommand } from '@runtime-enforcer/api/policy/shell-offer/text-structure';
+import { toShellCommand } from '@runtime-enforcer/api/policy/suggestions/command-structure';
 import { marksOf } from '@runtime-enforcer/api/shell/redaction-mark';
 import { decidePath } from '@runtime-enforcer/api/policy/matcher';
 import type { ExecutablePath } from '@runtime-enforcer/api/paths/executable-path';

@@ -1,7 +1,7 @@
 // The use of the images of own-shell-recipes.ts.
 import assert from 'node:assert/strict';
 import { readdir } from 'node:fs/promises';
-import { shellTextOf } from '@runtime-enforcer/api/shell/shell-entry';
+import { shellCommandIn } from '@runtime-enforcer/api/shell/shell-entry';
 import { type Application, toPostgresSession } from '../../harness/images/application-clients.ts';
 import { eventually } from '../../harness/runner/eventually.ts';
 import { WITH_OWN_SHELLS } from './applications.ts';
@@ -54,7 +54,8 @@ export const OWN_SHELL_SCENARIOS: readonly Scenario[] = [
     program: '/usr/bin/node',
     async rehearse({ violations }) {
       const hasBoth = async () =>
-        (await violations()).some((line) => shellTextOf(line.arguments) === 'getconf PAGESIZE') || undefined;
+        (await violations()).some((line) => shellCommandIn(line.arguments) === 'getconf PAGESIZE') ||
+        undefined;
       await eventually('pm2 has measured its process', hasBoth);
     },
     needs: { kind: 'texts', entries: ['getconf {}{}?'] },

@@ -2,7 +2,7 @@ import { ok, strictEqual } from 'node:assert/strict';
 import { copyFileSync } from 'node:fs';
 import { after, before, describe, it } from 'node:test';
 import { FIRST_PROGRAM } from '@runtime-enforcer/api/resources/exec-origin';
-import { offerCommands } from '@runtime-enforcer/api/policy/shell-offer/command-offer';
+import { suggestCommands } from '@runtime-enforcer/api/policy/suggestions/command-suggestion';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { policyWith } from '@runtime-enforcer/api/testing/rules-example';
 import { IMAGE_SETTINGS } from '@runtime-enforcer/kubectl-plugin/plans/protect/namespace-policy';
@@ -44,7 +44,9 @@ function toShellException({ shellCaller, shellTexts = [] }: Incident): object {
     count: 1,
   }));
   return {
-    allowedShellCommands: offerCommands(seen).flatMap((offer) => (offer.kind === 'listed' ? offer.text : [])),
+    allowedShellCommands: suggestCommands(seen).flatMap((offer) =>
+      offer.kind === 'listed' ? offer.text : [],
+    ),
   };
 }
 

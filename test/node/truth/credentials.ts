@@ -1,7 +1,7 @@
 // Draws shell commands with credentials, and entries for them. The controller sees only redacted records, and may remove
 // one only if the kernel then runs the real command.
 import assert from 'node:assert/strict';
-import { quoteWord } from '@runtime-enforcer/api/policy/shell-offer/text-structure';
+import { quoteWord } from '@runtime-enforcer/api/policy/suggestions/command-structure';
 import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
 import { eventually } from '../../harness/runner/eventually.ts';
 import { type Draw, pick } from '../kernel/draw.ts';

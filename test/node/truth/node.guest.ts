@@ -4,7 +4,7 @@ import { copyFile, mkdir, readFile, rm, symlink, writeFile } from 'node:fs/promi
 import { createServer as createHttpServer } from 'node:http';
 import { createConnection, createServer, type Socket } from 'node:net';
 import { json } from 'node:stream/consumers';
-import { quoteWord } from '@runtime-enforcer/api/policy/shell-offer/text-structure';
+import { quoteWord } from '@runtime-enforcer/api/policy/suggestions/command-structure';
 import { TOOLBOX_IMAGE } from '../../harness/images/names.ts';
 import { eventually } from '../../harness/runner/eventually.ts';
 import { type AgentProcess, runAgentCommand, spawnAgent } from '../../harness/runtime/agent-process.ts';

@@ -12,12 +12,12 @@ import {
 } from '@runtime-enforcer/api/learning/promotion';
 import { type ReviewedPath, reviewProposal } from '@runtime-enforcer/api/learning/proposal-review';
 import {
-  CONCERN_TEXTS,
+  CONCERN_MESSAGES,
   describeGaps,
   ruleWarnings,
   suggestionNotes,
   volumeGaps,
-} from '@runtime-enforcer/api/learning/proposal-texts';
+} from '@runtime-enforcer/api/learning/proposal-messages';
 import type { DangerClass } from '@runtime-enforcer/api/policy/dangerous-executables';
 import {
   POLICY_LABEL,
@@ -255,9 +255,9 @@ function describeUnusualPaths(
   { metadata }: WorkloadPolicy,
 ): readonly Line[] {
   const reasonOf = ({ concerns, danger }: ReviewedPath): string | undefined => {
-    if (concerns.includes('writable')) return CONCERN_TEXTS.writable;
-    if (concerns.includes('interactive')) return CONCERN_TEXTS.interactive;
-    return danger !== undefined && UNUSUAL_DANGERS.has(danger.class) ? CONCERN_TEXTS.dangerous : undefined;
+    if (concerns.includes('writable')) return CONCERN_MESSAGES.writable;
+    if (concerns.includes('interactive')) return CONCERN_MESSAGES.interactive;
+    return danger !== undefined && UNUSUAL_DANGERS.has(danger.class) ? CONCERN_MESSAGES.dangerous : undefined;
   };
   const lines: Line[] = [];
   const { paths } = reviewProposal(proposal);

@@ -5,7 +5,7 @@ import {
   isApplicationCall,
   readChosenCommands,
 } from '@runtime-enforcer/api/learning/chosen-commands';
-import { MAX_OBSERVED_TEXT_BYTES, MAX_OBSERVED_TEXTS } from '@runtime-enforcer/api/resources/limits';
+import { MAX_SAMPLED_COMMAND_BYTES, MAX_SAMPLED_COMMANDS } from '@runtime-enforcer/api/resources/limits';
 import type { Settings } from '@runtime-enforcer/api/resources/rule-settings';
 import { quote } from '@runtime-enforcer/api/schema/field-error';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
@@ -35,14 +35,14 @@ export function parseChosenCommands(
   );
   const commands = entries.map(({ command }) => command);
   const isTooLong = (command: readonly string[]) =>
-    command.length > MAX_ARGUMENTS || command.some((word) => word.length > MAX_OBSERVED_TEXT_BYTES);
+    command.length > MAX_ARGUMENTS || command.some((word) => word.length > MAX_SAMPLED_COMMAND_BYTES);
   if (
-    commands.length > MAX_OBSERVED_TEXTS ||
+    commands.length > MAX_SAMPLED_COMMANDS ||
     commands.some(isTooLong) ||
     entries.some((each) => each.moreArguments)
   ) {
     throw new UsageError(
-      `--command takes at most ${MAX_OBSERVED_TEXTS} whole commands, each with at most ${MAX_ARGUMENTS} arguments of ${MAX_OBSERVED_TEXT_BYTES} characters`,
+      `--command takes at most ${MAX_SAMPLED_COMMANDS} whole commands, each with at most ${MAX_ARGUMENTS} arguments of ${MAX_SAMPLED_COMMAND_BYTES} characters`,
     );
   }
   return { container, path, commands };

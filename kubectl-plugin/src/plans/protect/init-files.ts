@@ -98,7 +98,7 @@ export function describeObstacle(obstacle: string): Note {
 }
 
 /** Suggests `initFiles: Allow` for the policies that allow the files of the image and do not set `initFiles` yet. */
-export function offerInitFiles(policies: readonly WorkloadPolicy[]): Note[] {
+export function suggestInitFiles(policies: readonly WorkloadPolicy[]): Note[] {
   const lacking = policies.filter(
     ({ spec: { defaultRules } }) =>
       hasImageFiles(defaultRules) && defaultRules?.executables.initFiles === undefined,

@@ -27,7 +27,7 @@ import {
 } from './protection-writes.ts';
 import { describeCounts } from './readiness-preview.ts';
 import { createWithRules, planRefusalForHelm, writeRules } from '../rules/rule-additions.ts';
-import { offerShellExceptions } from './shell-exceptions.ts';
+import { suggestShellExceptions } from './shell-exceptions.ts';
 import { readRoundDraft } from './stale-statuses.ts';
 
 /**
@@ -62,7 +62,7 @@ export async function planDraft(
   const plan =
     draft.shellTargets === undefined
       ? await continueWith([])
-      : await offerShellExceptions(connection, { targets: draft.shellTargets, isAccepted }, continueWith);
+      : await suggestShellExceptions(connection, { targets: draft.shellTargets, isAccepted }, continueWith);
   return {
     ...plan,
     refusal: refusal ?? plan.refusal,

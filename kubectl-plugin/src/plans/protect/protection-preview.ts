@@ -14,7 +14,7 @@ import { labelsOf, type Pod } from '../../base/kube-types.ts';
 import { counted } from '../../output/named.ts';
 import { ignoreForbidden, listObjects, proposalOf, PROPOSALS, statusErrorOf } from '../../cluster/objects.ts';
 import { type VolumeMount, volumeMounts } from '../../views/pod-volumes.ts';
-import { findUnlistable } from '../../views/shell-offer.ts';
+import { findUnlistable } from '../../views/shell-suggestions.ts';
 import { errorsOf, isParsed, orError } from '../../views/protection-facts.ts';
 import { ownersIn, groupByWorkload, type NamespaceWorkloads } from '../../views/workload-pods.ts';
 import { findWorkloadOf } from '../../cluster/pod-owners.ts';

@@ -10,7 +10,7 @@ import { anyPolicyOf, PROPOSALS } from '../../cluster/objects.ts';
 import { type PolicyChange, warnOfDeniedCommands } from '../../views/denied-commands.ts';
 import { errorsOf, findAgents, findContainerEvents } from '../../views/protection-facts.ts';
 import { judgeWorkloads, withoutWaiting } from '../../views/workload-readiness.ts';
-import { describeObstacle, type InitFilesObstacle, offerInitFiles } from './init-files.ts';
+import { describeObstacle, type InitFilesObstacle, suggestInitFiles } from './init-files.ts';
 import { CONTINUE, type Plan, toWarnings } from '../plan.ts';
 import {
   describeUnknownDenials,
@@ -231,7 +231,7 @@ export async function previewSurvey(
 }
 
 function previewInitFiles(writes: readonly PolicyWrite[], obstacle: InitFilesObstacle): readonly Note[] {
-  if (obstacle === undefined) return offerInitFiles(targetsOf(writes).map(({ policy }) => policy));
+  if (obstacle === undefined) return suggestInitFiles(targetsOf(writes).map(({ policy }) => policy));
   return writes.some(({ verb }) => verb === 'create') ? [describeObstacle(obstacle)] : [];
 }
 

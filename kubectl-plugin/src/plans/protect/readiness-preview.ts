@@ -16,7 +16,7 @@ import { counted } from '../../output/named.ts';
 import type { ListedStep } from '../../output/readiness.ts';
 import { shellWord } from '../../output/shell-word.ts';
 import { workloadOperand } from '../../rules/policy-exceptions.ts';
-import { findUnlistable, findUnlistableCredential } from '../../views/shell-offer.ts';
+import { findUnlistable, findUnlistableCredential } from '../../views/shell-suggestions.ts';
 import { clusterRecordingCommand, rulesFor } from '../../views/violation-remedies.ts';
 import type { JudgedWorkload } from '../../views/workload-readiness.ts';
 import { groupsOf } from '../../base/groups.ts';

@@ -38,15 +38,15 @@ import { type Paragraph, formatParagraphs } from '../../output/paragraphs.ts';
 import { adviseOnRecording } from '../../views/next-steps.ts';
 import {
   describeCovered,
-  describeOffers,
-  findShellOffers,
-  type ShellOffer,
-} from '../../views/shell-offer.ts';
+  describeSuggestions,
+  findShellSuggestions,
+  type ShellSuggestion,
+} from '../../views/shell-suggestions.ts';
 import { rulesFor } from '../../views/violation-remedies.ts';
 
 const PLACE = 'preview of --restrict';
 
-export interface OfferRequest {
+export interface SuggestionRequest {
   /** Each namespace with the policy that will deny shells there, under the name that printed commands must use. */
   readonly targets: readonly PreviewTarget[];
   /** Whether the user has accepted the exceptions in advance, with `--allow-learned`. */
@@ -56,7 +56,7 @@ export interface OfferRequest {
 /** A start of a shell that learning or a violation has recorded. */
 type Evidence = ShellStart & AdvisedExec;
 
-interface PlacedOffer extends ShellOffer {
+interface PlacedOffer extends ShellSuggestion {
   /** The risks of `exception`, if it allows the application a shell for any command. */
   readonly costs: readonly string[];
   /** The exception that is written if the user accepts. Undefined if the user can only add it by a printed command. */
@@ -72,9 +72,9 @@ interface UnseenWorkload {
  * Returns a plan that lists the applications that were seen to start a shell, and asks whether to write exceptions for
  * them. The plan then continues with `makePlan`, which receives the accepted exceptions.
  */
-export async function offerShellExceptions(
+export async function suggestShellExceptions(
   { client }: Connection,
-  { targets, isAccepted }: OfferRequest,
+  { targets, isAccepted }: SuggestionRequest,
   makePlan: (exceptions: readonly PolicyException[]) => Promise<Plan>,
 ): Promise<Plan> {
   const [{ byNamespace: proposals }, { productNamespaces }, deniesWithEacces] = await Promise.all([
@@ -103,7 +103,7 @@ export async function offerShellExceptions(
   }
 
   const describe = (some: readonly PlacedOffer[]) =>
-    describeOffers(some, PLACE, (offer) => adviseOnOffer(offer, { isMonitoring })).map(indentLine);
+    describeSuggestions(some, PLACE, (offer) => adviseOnOffer(offer, { isMonitoring })).map(indentLine);
   const notes: Note[] = [];
   if (offers.length > 0) notes.push('These applications were seen to start a shell themselves:');
   notes.push(...describe(offers));
@@ -181,7 +181,7 @@ function findReported(target: PreviewTarget): Evidence[] {
 function toOffers({ policy, policies }: PreviewTarget, evidence: readonly Evidence[]): PlacedOffer[] {
   const future = { metadata: policy.metadata, spec: policy.spec };
   const steps = advise({ policy: future, policies, nowMs: AFTER_ALL_ENDS }, withoutDoubles(evidence));
-  const offers = findShellOffers(steps).filter(({ entries }) => !entries.every(mayFitListedTexts));
+  const offers = findShellSuggestions(steps).filter(({ entries }) => !entries.every(mayFitListedTexts));
   return offers.map((offer) => {
     const { container, scope } = offer;
     const applied = offer.steps.flatMap(({ options }) => findApplied(options, PLACE) ?? []);
@@ -210,7 +210,7 @@ function describeCallers(steps: readonly Advice[]): string {
   return `${subject} seen to start a shell`;
 }
 
-function mayFitListedTexts({ kind, lastResort }: ShellOffer['entries'][number]): boolean {
+function mayFitListedTexts({ kind, lastResort }: ShellSuggestion['entries'][number]): boolean {
   return kind === 'recordedSince' || (kind === 'unrecorded' && lastResort === undefined);
 }
 

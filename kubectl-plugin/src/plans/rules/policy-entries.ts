@@ -45,7 +45,7 @@ import {
 } from '../../views/next-steps.ts';
 import { listNeighbours } from '../../views/protection-facts.ts';
 import { isOfWorkload } from '../../views/workload-rows.ts';
-import { describeOffers, findShellOffers } from '../../views/shell-offer.ts';
+import { describeSuggestions, findShellSuggestions } from '../../views/shell-suggestions.ts';
 import {
   followsDefault,
   adviseNow,
@@ -229,7 +229,7 @@ function adviseOnRest(outcomes: readonly Outcome[], { ids, place }: ViolationCho
     unapplied.has(step) ? 'leftOut' : 'allowed',
   );
   const list = (heading: string, some: readonly StoredAdvice[]): Note[] => {
-    const lines = describeOffers(findShellOffers(some), place);
+    const lines = describeSuggestions(findShellSuggestions(some), place);
     return lines.length === 0 ? [] : [heading, ...lines];
   };
   return [

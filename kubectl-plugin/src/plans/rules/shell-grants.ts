@@ -3,8 +3,8 @@
 import { isDeepStrictEqual } from 'node:util';
 import { type BulkGrant, toException } from '@runtime-enforcer/api/advice/bulk-grants';
 import { isTrial, managerOf } from '@runtime-enforcer/api/policy/applied-policies';
-import type { Room } from '@runtime-enforcer/api/policy/shell-offer/command-offer';
-import { hasRoomForSignedEntries } from '@runtime-enforcer/api/policy/shell-offer/signed-entries';
+import type { Room } from '@runtime-enforcer/api/policy/suggestions/command-suggestion';
+import { hasRoomForSignedEntries } from '@runtime-enforcer/api/policy/suggestions/signed-entries';
 import { MAX_SHELL_ENTRY_BYTES } from '@runtime-enforcer/api/shell/shell-entry';
 import {
   MAY_BE_EMPTY,

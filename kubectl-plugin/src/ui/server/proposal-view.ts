@@ -3,19 +3,19 @@ import {
   conditionWarnings,
   describeClosed,
   TREE_TITLES,
-} from '@runtime-enforcer/api/learning/condition-texts';
+} from '@runtime-enforcer/api/learning/restriction-messages';
 import { proposeConditions } from '@runtime-enforcer/api/learning/proposed-conditions';
 import { learningCoverage } from '@runtime-enforcer/api/learning/learning-coverage';
 import { type ReviewedPattern, reviewPatterns } from '@runtime-enforcer/api/learning/pattern-review';
 import { PROMOTION_FAILED_CONDITION } from '@runtime-enforcer/api/learning/promotion';
 import { type ReviewedPath, reviewProposal, WARNINGS } from '@runtime-enforcer/api/learning/proposal-review';
 import {
-  CONCERN_TEXTS,
+  CONCERN_MESSAGES,
   describeGaps,
   risksOf,
   ruleWarnings,
   volumeGaps,
-} from '@runtime-enforcer/api/learning/proposal-texts';
+} from '@runtime-enforcer/api/learning/proposal-messages';
 import type {
   Observation,
   WorkloadPolicyProposal,
@@ -123,8 +123,8 @@ function toPathEntry({ executablePath, concerns, danger, observation }: Reviewed
     isPattern: false,
     warnings: concerns
       .filter((each) => WARNINGS.has(each))
-      .map((each) => (each === 'dangerous' && danger ? danger.why : CONCERN_TEXTS[each])),
-    remarks: concerns.filter((each) => !WARNINGS.has(each)).map((each) => CONCERN_TEXTS[each]),
+      .map((each) => (each === 'dangerous' && danger ? danger.why : CONCERN_MESSAGES[each])),
+    remarks: concerns.filter((each) => !WARNINGS.has(each)).map((each) => CONCERN_MESSAGES[each]),
     evidence: observation,
   };
 }

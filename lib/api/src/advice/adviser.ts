@@ -8,7 +8,7 @@ import { recordsOf } from '../policy/links.ts';
 import { isInScope, type NarrowScope } from '../policy/exceptions/narrow-scope.ts';
 import { mayBeDropped, toCallFacts } from '../policy/recorded-exec.ts';
 import { describeChange, describeCosts } from '../policy/setting-texts.ts';
-import { hasRoomForSignedEntries } from '../policy/shell-offer/signed-entries.ts';
+import { hasRoomForSignedEntries } from '../policy/suggestions/signed-entries.ts';
 import { isReadable } from '../resources/policy-outline.ts';
 import { isEnabled, joinSettings, type Settings } from '../resources/rule-settings.ts';
 import { isConditionReason, type ViolationRecord } from '../resources/violation.ts';
@@ -18,9 +18,9 @@ import { describeCondition, describeUnrestricted } from './condition-remedy.ts';
 import { findDoubtsOnCommand, findDoubtsOnFile, isDeniedToday } from './doubts.ts';
 import type { Option, OptionKind } from './places.ts';
 import { describeRemedy, describeWritable, findHint, findDirectoryRemedy, findRemedy } from './remedy.ts';
-import { findShellOffer, isAllowedBy, type OfferedEntry, passes } from './start-offer.ts';
+import { suggestShellRules, isAllowedBy, type SuggestedEntry, passes } from './shell-suggestion.ts';
 import {
-  findInjectedTexts,
+  findInjections,
   findInjection,
   findSuspicion,
   isStartedByApplicationShell,
@@ -59,7 +59,7 @@ export interface Advice<Exec extends AdvisedExec = AdvisedExec> extends Question
   /**
    * The suggested rule, if the application started a shell. Shell commands that differ only in values share one rule.
    */
-  readonly entry: OfferedEntry | undefined;
+  readonly entry: SuggestedEntry | undefined;
   readonly options: readonly Option[];
 }
 
@@ -116,8 +116,8 @@ export function findSuspicions<Exec extends AdvisedExec>(
  * Returns the suggested rule for each exec that started a shell. A rule is derived from all shell violations that its
  * exception would cover, so the suggestion does not depend on which of them the user asks about.
  */
-function findEntries(cases: readonly Case[]): ReadonlyMap<AdvisedExec, OfferedEntry> {
-  const entries = new Map<AdvisedExec, OfferedEntry>();
+function findEntries(cases: readonly Case[]): ReadonlyMap<AdvisedExec, SuggestedEntry> {
+  const entries = new Map<AdvisedExec, SuggestedEntry>();
   const isShellLike = ({ executablePath }: AdvisedExec) => hasShellName(executablePath, 'restricted');
   const groups = Map.groupBy(
     cases.filter(({ exec }) => isShellLike(exec)),
@@ -136,7 +136,9 @@ function findEntries(cases: readonly Case[]): ReadonlyMap<AdvisedExec, OfferedEn
     const omitsSignedEntries =
       first.omitsSignedEntries === true || !hasRoomForSignedEntries(first.policy.spec);
     const findAddition = (start: ShellStart) => findInjection(start, all, restricted.executables);
-    for (const entry of findShellOffer(restricted, [...execs.keys()], findAddition, { omitsSignedEntries })) {
+    for (const entry of suggestShellRules(restricted, [...execs.keys()], findAddition, {
+      omitsSignedEntries,
+    })) {
       for (const exec of entry.starts.flatMap((start) => execs.get(start) ?? []))
         if (asked.includes(exec)) entries.set(exec, entry);
     }
@@ -158,7 +160,7 @@ function toStart(exec: AdvisedExec, own: readonly ViolationRecord[]): ShellStart
 
 function findCauseAndOptions(
   each: Case,
-  entry: OfferedEntry | undefined,
+  entry: SuggestedEntry | undefined,
   suspicion: Suspicion | undefined,
 ): CauseAndOptions {
   const { policy, exec, rules, listing, all } = each;
@@ -191,11 +193,10 @@ function describeInjection({ id, argumentsTruncated }: AdvisedExec): string {
   return `this may be an attack, so it is not allowed automatically. If the application needs it, run "policy allow --from-violations --id ${id ?? 'ID'}"`;
 }
 
-function answerForText(each: Case, entry: OfferedEntry): CauseAndOptions {
+function answerForText(each: Case, entry: SuggestedEntry): CauseAndOptions {
   const { exec, rules, restriction = {}, restricted, all } = each;
   const condition = each.restriction ? LISTS_ANY_TEXT : describeCondition(exec, 'Caller', rules.executables);
-  const isBesideInjection =
-    entry.isBesideInjection || findInjectedTexts(exec, all, rules.executables).size > 0;
+  const isBesideInjection = entry.isBesideInjection || findInjections(exec, all, rules.executables).size > 0;
   const toAnswer = (
     kind: OptionKind,
     added: Settings,
@@ -284,7 +285,7 @@ function kindOfFile(
   if (settings.otherMountNamespaces !== undefined || settings.libraries === 'Allow') return 'unchecked';
   if (flagFor(settings) !== undefined) return 'flagged';
   if (mayBeDropped(exec)) return 'writtenFile';
-  if (isShell(exec.executablePath) && findInjectedTexts(exec, all, rules.executables).size > 0)
+  if (isShell(exec.executablePath) && findInjections(exec, all, rules.executables).size > 0)
     return 'textBesideInjection';
   return suspicion === undefined ? 'program' : 'suspectProgram';
 }

@@ -15,13 +15,13 @@ import type { ViolationRecord } from '../resources/violation.ts';
 import type { WorkloadPolicy } from '../resources/workload-policy.ts';
 import { type Advice, advise } from './adviser.ts';
 import type { AdvisedExec, Question, WorkloadEvidence } from './case.ts';
-import { findCoveredIntrusion } from './doubts.ts';
-import { addsToAny, hasOperator } from './hidden-additions.ts';
-import { listKnownExecs } from './intrusions.ts';
+import { findCoveredAttack } from './doubts.ts';
+import { addsToAny, hasOperator } from './possible-injections.ts';
+import { listKnownExecs } from './suspected-attacks.ts';
 import { hasLostCommands } from './lost-commands.ts';
 import { findApplied, listPrinted, type Option } from './places.ts';
-import { isAllowedBy, type OfferedEntry } from './start-offer.ts';
-import { offerWithoutTokens, type TokenOffer } from './token-offer.ts';
+import { isAllowedBy, type SuggestedEntry } from './shell-suggestion.ts';
+import { suggestWithoutTokens, type TokenSuggestion } from './token-suggestion.ts';
 
 export type { WorkloadEvidence };
 
@@ -65,15 +65,15 @@ export type LeftCause =
 /** A shell command that is not allowed automatically, or several such commands that differ only in values. */
 export interface LeftEntry {
   readonly cause: LeftCause;
-  readonly entry: OfferedEntry;
+  readonly entry: SuggestedEntry;
   /** The settings that would allow only this shell command, or undefined if no narrow rule exists. */
   readonly settings: Settings | undefined;
   /** Set if `settings` contain a value that looks like a token, even if the command is left out for another cause. */
-  readonly token?: { readonly alternative: TokenOffer | undefined } | undefined;
+  readonly token?: { readonly alternative: TokenSuggestion | undefined } | undefined;
 }
 
 interface PlainGrant {
-  readonly entry: OfferedEntry;
+  readonly entry: SuggestedEntry;
   readonly settings: Settings;
 }
 
@@ -85,7 +85,7 @@ export interface BulkGrant {
   /** The advice for every shell that the application started, including those without recorded arguments. */
   readonly steps: readonly Advice[];
   /** The shell commands that are allowed automatically. */
-  readonly entries: readonly OfferedEntry[];
+  readonly entries: readonly SuggestedEntry[];
   /** The settings of the exception, which allow `entries`. */
   readonly settings: Settings;
   readonly left: readonly LeftEntry[];
@@ -166,7 +166,7 @@ function findBulkGrant(
     else left.push({ cause: cause ?? 'notPlain', entry, settings, token });
   }
   const hasIntrusion = left.some(({ cause }) => cause === 'intrusion');
-  const intrusion = hasIntrusion ? findCoveredIntrusion({ ...first, all }) : undefined;
+  const intrusion = hasIntrusion ? findCoveredAttack({ ...first, all }) : undefined;
   const entries = written.map(({ entry }) => entry);
   const grant = { policy, container, scope, steps, entries, settings: joinAll(written), left, intrusion };
 
@@ -192,11 +192,11 @@ function findNarrowSettings(steps: readonly Advice[]): Settings | undefined {
   return options.length === steps.length && options.every(listsCommand) ? joinAll(options) : undefined;
 }
 
-function findToken(entry: OfferedEntry, settings: Settings, { policy, exec }: Advice): LeftEntry['token'] {
+function findToken(entry: SuggestedEntry, settings: Settings, { policy, exec }: Advice): LeftEntry['token'] {
   const tokens = findListedTokens(settings);
   if (tokens.length === 0) return undefined;
   return {
-    alternative: offerWithoutTokens(entry, tokens, rulesForRecord(policy.spec, exec, AFTER_ALL_ENDS)),
+    alternative: suggestWithoutTokens(entry, tokens, rulesForRecord(policy.spec, exec, AFTER_ALL_ENDS)),
   };
 }
 
@@ -205,7 +205,7 @@ function findToken(entry: OfferedEntry, settings: Settings, { policy, exec }: Ad
  * @param covered all known execs of the containers that the exception would cover
  */
 function findDoubt(
-  { starts }: OfferedEntry,
+  { starts }: SuggestedEntry,
   step: Advice,
   covered: readonly AdvisedExec[],
 ): LeftCause | undefined {
@@ -221,7 +221,7 @@ function findDoubt(
   return hasLostCommands(step, covered) ? 'afterLoss' : undefined;
 }
 
-function findLeftCause({ options }: Advice, entry: OfferedEntry): LeftCause {
+function findLeftCause({ options }: Advice, entry: SuggestedEntry): LeftCause {
   if (entry.kind === 'leftOut') return 'suspected';
   if (entry.text === undefined) return 'noText';
   if (entry.kind === 'unlistable') return 'notPlain';

@@ -5,8 +5,8 @@ import { isEnabled, type ListEntry, type Settings, toMarked } from '../resources
 import { isCovered, isDeniedShell, isRestrictedPath } from '../policy/matcher.ts';
 import { listablePath, toCallFacts, type RecordedExec } from '../policy/recorded-exec.ts';
 import { hasShellName, isLauncher, isShell } from '../shell/known-programs.ts';
-import { answerFor, type SeenCommand, toConstant } from '../policy/shell-offer/command-offer.ts';
-import { toShellCommand } from '../policy/shell-offer/text-structure.ts';
+import { answerFor, type SeenCommand, toConstant } from '../policy/suggestions/command-suggestion.ts';
+import { toShellCommand } from '../policy/suggestions/command-structure.ts';
 
 type CountedViolation = RecordedExec & { readonly occurrences?: number };
 

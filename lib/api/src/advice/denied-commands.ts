@@ -5,7 +5,7 @@ import { isHiddenByRedaction } from '../policy/recorded-exec.ts';
 import type { ViolationRecord } from '../resources/violation.ts';
 import type { WorkloadPolicy, WorkloadPolicySpec } from '../resources/workload-policy.ts';
 import { hasShellName } from '../shell/known-programs.ts';
-import { isAllowedBy } from './start-offer.ts';
+import { isAllowedBy } from './shell-suggestion.ts';
 
 /**
  * Returns the violations of a policy, also the acknowledged ones, whose recorded shell command is denied only after the

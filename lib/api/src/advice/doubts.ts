@@ -10,20 +10,20 @@ import type { ViolationRecord } from '../resources/violation.ts';
 import type { WorkloadPolicy } from '../resources/workload-policy.ts';
 import { outcomeOf } from '../status/violations/violation-alerts.ts';
 import { type AdvisedExec, type Case, isSameExec, type Question } from './case.ts';
-import { findIntrusions, isUsualFile } from './intrusions.ts';
+import { findSuspectedAttacks, isUsualFile } from './suspected-attacks.ts';
 import type { Doubt } from './places.ts';
-import { isAllowedBy, passes } from './start-offer.ts';
+import { isAllowedBy, passes } from './shell-suggestion.ts';
 import type { Suspicion } from './suspicion.ts';
 
 type CoveredPlace = Pick<Case, 'exec' | 'scope' | 'all'>;
 
 /** Caches the suspected attacks of a namespace. All execs of one call of `advise` share the list that is the key. */
-const knownIntrusions = new WeakMap<Case['all'], readonly AdvisedExec[]>();
+const knownAttacks = new WeakMap<Case['all'], readonly AdvisedExec[]>();
 
 /** Returns the reasons against allowing the shell command of an exec with the given settings. */
 export function findDoubtsOnCommand(each: Case, settings: Settings): Doubt[] {
   const doubts: Doubt[] = [];
-  if (findCoveredIntrusion(each) !== undefined) doubts.push('intrusion');
+  if (findCoveredAttack(each) !== undefined) doubts.push('intrusion');
   if (isDeniedToday(each) || allowsDenied(each, settings)) doubts.push('denied');
   return doubts;
 }
@@ -88,9 +88,9 @@ function allowsDenied(each: Case, settings: Settings): boolean {
  * Returns a suspected attack in one of the workloads that the exception for an exec would cover. An exception for an
  * image covers several workloads, and its entries come from the violations of all of them.
  */
-export function findCoveredIntrusion(each: Question & CoveredPlace): AdvisedExec | undefined {
-  const intrusions = knownIntrusions.get(each.all) ?? findIntrusions(each);
-  knownIntrusions.set(each.all, intrusions);
+export function findCoveredAttack(each: Question & CoveredPlace): AdvisedExec | undefined {
+  const intrusions = knownAttacks.get(each.all) ?? findSuspectedAttacks(each);
+  knownAttacks.set(each.all, intrusions);
   if (intrusions.length === 0) return undefined;
   const covered = each.all.filter((record) => isCovered(each, record));
   const workloads = new Set(covered.map(workloadOf));

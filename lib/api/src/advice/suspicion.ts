@@ -3,12 +3,12 @@
 import { setNewest } from '../base/bounded-map.ts';
 import { fileNameOf } from '../paths/executable-path.ts';
 import {
-  listedTexts,
-  offerCommands,
+  listedCommands,
+  suggestCommands,
   type SeenCommand,
   showCommand,
-} from '../policy/shell-offer/command-offer.ts';
-import { findAddition, structureOf, toShellCommand } from '../policy/shell-offer/text-structure.ts';
+} from '../policy/suggestions/command-suggestion.ts';
+import { findAddedPart, structureOf, toShellCommand } from '../policy/suggestions/command-structure.ts';
 import type { Settings } from '../resources/rule-settings.ts';
 import type { ViolationRecord } from '../resources/violation.ts';
 import { hasShellName } from '../shell/known-programs.ts';
@@ -55,7 +55,7 @@ export function findSuspicion(
     if (addition !== undefined)
       return {
         kind: 'injection',
-        why: `the shell command \`${textOf(exec) ?? ''}\` may be an attack, because ${addition}`,
+        why: `the shell command \`${shellCommandOf(exec) ?? ''}\` may be an attack, because ${addition}`,
       };
   }
   const ancestors = findAncestors(exec, all);
@@ -63,7 +63,7 @@ export function findSuspicion(
   if (injected !== undefined)
     return {
       kind: 'injection',
-      why: `the shell command \`${textOf(injected) ?? ''}\` has started this program, and may be an attack`,
+      why: `the shell command \`${shellCommandOf(injected) ?? ''}\` has started this program, and may be an attack`,
     };
   if (cause === 'droppedProgram') return { kind: cause, why: 'the container may have written this file' };
   if (cause === 'applicationShell') return { kind: cause, why: 'the application itself started a shell' };
@@ -81,7 +81,7 @@ export function findInjection(
   all: readonly ViolationRecord[],
   rules: Settings | undefined,
 ): string | undefined {
-  return findInjectedTexts(exec, all, rules).get(textOf(exec) ?? '');
+  return findInjections(exec, all, rules).get(shellCommandOf(exec) ?? '');
 }
 
 /** Whether the exec descends from a shell of the application that is a violation itself. */
@@ -90,16 +90,16 @@ export function isStartedByApplicationShell(exec: SuspectedExec, all: readonly V
 }
 
 /** Returns the shell commands of the exec's caller that look like injections, each with a clause on what it adds. */
-export function findInjectedTexts(
+export function findInjections(
   exec: WorkloadExec,
   all: readonly ViolationRecord[],
   rules: Settings | undefined,
 ): ReadonlyMap<string, string> {
-  return findAdditionsAmong(findShellStarts(exec, all), rules);
+  return findInjectionsAmong(findShellStarts(exec, all), rules);
 }
 
 /** Returns those of one caller's shell commands that look like injections, each with a clause on what it adds. */
-export function findAdditionsAmong(
+export function findInjectionsAmong(
   starts: readonly WorkloadExec[],
   rules: Settings | undefined,
 ): ReadonlyMap<string, string> {
@@ -109,7 +109,7 @@ export function findAdditionsAmong(
     if (command !== undefined) commands.set(JSON.stringify(command), { ...command, count: 1 });
   }
   // The result is cached, because comparing the commands takes quadratic time and each of their violations needs it.
-  const key = [...commands.keys()].sort().join() + JSON.stringify(listedTexts(rules));
+  const key = [...commands.keys()].sort().join() + JSON.stringify(listedCommands(rules));
   const injected = comparisons.get(key) ?? compareTexts([...commands.values()], rules);
   setNewest(comparisons, key, injected, CACHED_COMPARISONS);
   return injected;
@@ -120,13 +120,13 @@ function compareTexts(
   rules: Settings | undefined,
 ): ReadonlyMap<string, string> {
   const injected = new Map<string, string>();
-  // `offerCommands` also builds rules, which is slow. This quick test skips it when no injection is possible.
+  // `suggestCommands` also builds rules, which is slow. This quick test skips it when no injection is possible.
   const structures = seen.map(structureOf);
   const hasAddition = structures.some((one) =>
-    structures.some((base) => findAddition(one, base) !== undefined),
+    structures.some((base) => findAddedPart(one, base) !== undefined),
   );
-  if (!hasAddition && listedTexts(rules).length === 0) return injected;
-  for (const offer of offerCommands(seen, rules)) {
+  if (!hasAddition && listedCommands(rules).length === 0) return injected;
+  for (const offer of suggestCommands(seen, rules)) {
     if (offer.kind !== 'leftOut') continue;
     for (const command of offer.seen) injected.set(showCommand(command), offer.why);
   }
@@ -153,10 +153,13 @@ function isAddedBy(
 ): boolean {
   const name = fileNameOf(executablePath);
   const namesIt = (text: string): boolean => text.split(/[\s;|&()`'"<>/]+/).includes(name);
-  const text = textOf(shell);
+  const text = shellCommandOf(shell);
   if (text === undefined || !namesIt(text)) return false;
-  const injected = findInjectedTexts(shell, all, rules);
-  const texts = [...listedTexts(rules), ...findShellStarts(shell, all).flatMap((each) => textOf(each) ?? [])];
+  const injected = findInjections(shell, all, rules);
+  const texts = [
+    ...listedCommands(rules),
+    ...findShellStarts(shell, all).flatMap((each) => shellCommandOf(each) ?? []),
+  ];
   return injected.has(text) && !texts.some((each) => !injected.has(each) && namesIt(each));
 }
 
@@ -180,7 +183,7 @@ function findAncestors(exec: SuspectedExec, all: readonly ViolationRecord[]): Vi
   return running.filter(({ executablePath }) => callers.has(executablePath));
 }
 
-export function textOf(exec: WorkloadExec): string | undefined {
+export function shellCommandOf(exec: WorkloadExec): string | undefined {
   const command = toShellCommand(exec);
   return command && showCommand(command);
 }

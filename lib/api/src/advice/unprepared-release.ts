@@ -12,7 +12,7 @@ import type { WorkloadPolicy } from '../resources/workload-policy.ts';
 import { judgeSession } from '../status/violations/session-verdict.ts';
 import { causeOf, outcomeOf } from '../status/violations/violation-alerts.ts';
 import type { Advice } from './adviser.ts';
-import { findIntrusions } from './intrusions.ts';
+import { findSuspectedAttacks } from './suspected-attacks.ts';
 
 /**
  * How long after a new version of a workload its first denial is still attributed to that version. This allows for
@@ -48,7 +48,7 @@ export function findBlockedWorkload(advice: Advice<ViolationRecord>): BlockedWor
   if (managerOf(policy) === undefined || isTrial(policy) || scope?.workload === undefined) return undefined;
   if (rulesForRecord(policy.spec, exec, nowMs).mode !== 'protect') return undefined;
 
-  if (hasSignOfIntruder(advice, scope)) return undefined;
+  if (hasSignOfAttack(advice, scope)) return undefined;
   const isDenial = (record: ViolationRecord): boolean =>
     isInScope(record, scope) && isDeniedShellStart(record);
   const others = policies.filter(({ metadata }) => metadata.name !== policy.metadata.name);
@@ -101,15 +101,17 @@ export function findLeftStarts({ policy, container, scope }: GrantedPlace): Viol
       causeOf(record) === 'applicationShell',
   );
   if (!left.some(isDeniedShellStart)) return [];
-  return findIntrusions({ policy, policies: [policy] }).some((exec) => isInScope(exec, scope)) ? [] : left;
+  return findSuspectedAttacks({ policy, policies: [policy] }).some((exec) => isInScope(exec, scope))
+    ? []
+    : left;
 }
 
 /**
  * Whether a workload shows any sign of an attack that speaks against temporary monitor mode. Monitor mode lets every
- * file run, so this is stricter than `isIntrusion`. It also counts an active violation whose file is a library that the
+ * file run, so this is stricter than `isSuspectedAttack`. It also counts an active violation whose file is a library that the
  * container may have written, is listed in `denied`, or is from outside the container.
  */
-function hasSignOfIntruder(advice: Advice, scope: NarrowScope): boolean {
+function hasSignOfAttack(advice: Advice, scope: NarrowScope): boolean {
   const isSuspect = (record: ViolationRecord): boolean =>
     mayBeDropped(record) ||
     record.reason === 'ForeignMount' ||
@@ -118,7 +120,7 @@ function hasSignOfIntruder(advice: Advice, scope: NarrowScope): boolean {
   const suspects = advice.policies
     .flatMap(({ status }) => status?.violations ?? [])
     .filter((record) => isSuspect(record) && judgeSession(record) !== 'session');
-  return [...findIntrusions(advice), ...suspects].some((exec) => isInScope(exec, scope));
+  return [...findSuspectedAttacks(advice), ...suspects].some((exec) => isInScope(exec, scope));
 }
 
 function isDeniedShellStart(record: ViolationRecord): boolean {

@@ -11,10 +11,10 @@ import type {
   ObservedCaller,
   WorkloadPolicyProposal,
 } from '../resources/workload-policy-proposal.ts';
-import { runsText } from './callers.ts';
+import { runsCode } from './callers.ts';
 import { readChosenCommands, withChosenCommands } from './chosen-commands.ts';
 import { containersOf, hookCommands, isProgramOf, programsOfCommand } from './hook-command.ts';
-import { withLearnedTexts, withRedactedTexts } from './learned-texts.ts';
+import { withLearnedCommands, withRedactedCommands } from './learned-commands.ts';
 
 /** A program together with one of its callers. If a script makes the exec, the caller is the script's interpreter. */
 export interface Call extends ObservedCaller {
@@ -40,7 +40,7 @@ export function observationsOf(
 ): Observation[] {
   const chosen = readChosenCommands(metadata.annotations);
   const own = (status?.observations ?? []).filter(({ containerName }) => containerName === container);
-  return own.map((each) => withLearnedTexts(withChosenCommands(withRedactedTexts(each), chosen)));
+  return own.map((each) => withLearnedCommands(withChosenCommands(withRedactedCommands(each), chosen)));
 }
 
 export function calledBy(wanted: string, observations: readonly Observation[]): ExecutablePath[] {
@@ -157,7 +157,7 @@ export function withoutPersonalCalls(calls: readonly Call[], handlers: Handlers)
   // container's own programs are kept too, because in a shared PID namespace a daemon looks as if it came from outside.
   const mayBeNeeded = (caller: string): boolean =>
     personal.has(caller)
-      ? hasHandlers && (runsText(caller) || isLauncher(caller))
+      ? hasHandlers && (runsCode(caller) || isLauncher(caller))
       : hasHandlers || own.has(caller);
   const callers = outside.map(({ caller }) => caller).filter((each) => isProgram(each) && mayBeNeeded(each));
   const needed = reachFrom([...ofHandlers, ...callers], outside);

@@ -4,9 +4,9 @@ import { FIRST_PROGRAM, RUNTIME, type ExecCaller, type ExecOrigin } from '../res
 import {
   MAX_OBSERVED_CALLERS,
   MAX_OBSERVED_PROCESSES,
-  MAX_OBSERVED_TEXT_BYTES,
+  MAX_SAMPLED_COMMAND_BYTES,
   MAX_OBSERVED_SCRIPTS,
-  MAX_OBSERVED_TEXTS,
+  MAX_SAMPLED_COMMANDS,
 } from '../resources/limits.ts';
 import { isPattern, parseMarkedEntry } from '../resources/rule-settings.ts';
 import type { ObservedCaller, ObservedProcess } from '../resources/workload-policy-proposal.ts';
@@ -46,9 +46,9 @@ export function toObservedCaller({ path, caller, origin, command }: ReportedCall
   if (caller === RUNTIME) return { caller, outside: true };
   if (caller === undefined || !isRestrictable(caller)) return { caller: UNKNOWN_CALLER };
   if (origin === 'exec') return { caller, outside: true };
-  const isText = command === 'unreadable' || command?.[1] === '-c' ? runsText(path) : isShell(path);
+  const isText = command === 'unreadable' || command?.[1] === '-c' ? runsCode(path) : isShell(path);
   if (command === undefined || origin !== 'entrypoint' || isLauncher(caller) || !isText) return { caller };
-  return command === 'unreadable' || commandBytes(command) > MAX_OBSERVED_TEXT_BYTES
+  return command === 'unreadable' || commandBytes(command) > MAX_SAMPLED_COMMAND_BYTES
     ? { caller, textVaries: true }
     : { caller, commands: [command] };
 }
@@ -57,7 +57,7 @@ export function toObservedCaller({ path, caller, origin, command }: ReportedCall
  * Whether the program runs the argument after `-c` as code, as shells and interpreters do. For other programs, `-c`
  * names a setting or a file.
  */
-export function runsText(path: string): boolean {
+export function runsCode(path: string): boolean {
   return isShell(path) || dangerOf(path)?.class === 'interpreter';
 }
 
@@ -134,7 +134,7 @@ function isVarying(commands: readonly (readonly string[])[]): boolean {
   const programs = commands
     .filter((command) => !isOpenShell({ command }))
     .map((each) => programsOfCommand(each)[1]);
-  return commands.length > MAX_OBSERVED_TEXTS || new Set(programs).size < programs.length;
+  return commands.length > MAX_SAMPLED_COMMANDS || new Set(programs).size < programs.length;
 }
 
 /**

@@ -5,7 +5,7 @@ import { GROUP } from '../resources/api-names.ts';
 import type { Observation, ObservedCaller } from '../resources/workload-policy-proposal.ts';
 import { isLauncher } from '../shell/known-programs.ts';
 import { list, mapped, object, parseWith, text } from '../schema/validators.ts';
-import { MAX_OBSERVED_TEXTS } from '../resources/limits.ts';
+import { MAX_SAMPLED_COMMANDS } from '../resources/limits.ts';
 
 /** The annotation in which a proposal stores the user's choice, as a JSON list of {@link ChosenCommands}. */
 export const CHOSEN_COMMANDS_ANNOTATION = `${GROUP}/chosen-commands`;
@@ -29,7 +29,7 @@ const chosenCommands = list(
           (input, at, findings) => allowedCommand({ command: input }, at, findings),
           ({ command }) => command,
         ),
-        { max: MAX_OBSERVED_TEXTS },
+        { max: MAX_SAMPLED_COMMANDS },
       ),
     },
     {},

@@ -3,7 +3,7 @@ import { GROUP } from '../resources/api-names.ts';
 import type { WorkloadPolicyProposal } from '../resources/workload-policy-proposal.ts';
 import { isObject } from '../schema/validators.ts';
 import type { Call } from './call-graph.ts';
-import { isRestrictable, runsText } from './callers.ts';
+import { isRestrictable, runsCode } from './callers.ts';
 
 /**
  * The annotation in which `--add-draft` stores the programs that an image's scripts start, as JSON by container and
@@ -51,7 +51,7 @@ export function draftedCallsOf(
   return Object.entries(isObject(callers) ? callers : {}).flatMap(([text, paths]) => {
     const caller = parseExecutablePath(text);
     if (!caller.ok || !isRestrictable(text) || !Array.isArray(paths)) return [];
-    if (!listed.includes(caller.value) && !runsText(text)) return [];
+    if (!listed.includes(caller.value) && !runsCode(text)) return [];
     return listed.filter((path) => paths.includes(path)).map((path) => ({ caller: caller.value, path }));
   });
 }

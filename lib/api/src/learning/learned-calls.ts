@@ -11,7 +11,7 @@ import {
 } from '../resources/workload-policy-proposal.ts';
 import { parseWith, tolerant } from '../schema/validators.ts';
 import { readChosenCommands, withChosenCommands } from './chosen-commands.ts';
-import { withRedactedTexts } from './learned-texts.ts';
+import { withRedactedCommands } from './learned-commands.ts';
 
 /** The annotation of a policy that holds the observations of its proposal, as deflated JSON in Base64. */
 export const LEARNED_CALLS_ANNOTATION = `${EVIDENCE_ANNOTATION}-calls`;
@@ -28,7 +28,7 @@ export function packLearnedCalls({ metadata, spec, status }: WorkloadPolicyPropo
   if (spec.rulesByContainer.values().every(({ executables }) => hasConditions(executables))) return undefined;
   const chosen = readChosenCommands(metadata.annotations);
   const observations = status.observations
-    .map((each) => withChosenCommands(withRedactedTexts(each), chosen))
+    .map((each) => withChosenCommands(withRedactedCommands(each), chosen))
     .map(({ pods: _pods, nodes: _nodes, images: _images, ...kept }) => kept);
   const json = Buffer.from(JSON.stringify({ observations, hookCommands: status.hookCommands }));
   const text = deflateRawSync(json).toString('base64');

@@ -1,6 +1,6 @@
 // Keeps a bounded sample of the shell commands that an application runs during learning, each with its count and times.
 import { compareText } from '../base/text-order.ts';
-import { CommandSample, SAMPLE_OF_SHAPE } from '../policy/shell-offer/command-sample.ts';
+import { CommandSample, SAMPLE_OF_SHAPE } from '../policy/suggestions/command-sample.ts';
 import { MAX_OBSERVED_SHELL_STARTS } from '../resources/limits.ts';
 import type { ObservedCaller, ObservedShellStart } from '../resources/workload-policy-proposal.ts';
 import { earlier, later } from '../schema/timestamp.ts';

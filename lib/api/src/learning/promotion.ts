@@ -13,7 +13,7 @@ import {
 import { objectNameError } from '../schema/kubernetes-name.ts';
 import { MAX_MESSAGE_CHARACTERS } from '../resources/limits.ts';
 import { escapeUnprintable } from '../schema/printable-text.ts';
-import { conditionWarnings, describeConditions } from './condition-texts.ts';
+import { conditionWarnings, describeConditions } from './restriction-messages.ts';
 import { proposeConditions, type Obstacle } from './proposed-conditions.ts';
 import { observationsOf } from './call-graph.ts';
 import { LEARNED_CALLS_ANNOTATION, packLearnedCalls } from './learned-calls.ts';

@@ -37,15 +37,15 @@ import {
   reachFrom,
   withoutPersonalCalls,
 } from './call-graph.ts';
-import { isRestrictable, mayBeApplication, mergeProcesses, runsText, UNKNOWN_CALLER } from './callers.ts';
+import { isRestrictable, mayBeApplication, mergeProcesses, runsCode, UNKNOWN_CALLER } from './callers.ts';
 import { draftedCallsOf } from './drafted-calls.ts';
 import { containersOf, isProgramOf } from './hook-command.ts';
 import { listedPaths } from './learned-paths.ts';
-import { listLearnedTexts, type TextFinding } from './learned-texts.ts';
+import { listLearnedCommands, type CommandFinding } from './learned-commands.ts';
 import { loadsOf, withLearnedFiles } from './learned-files.ts';
 import { isChanged } from '../resources/file-state.ts';
 import { createProgramTree, type ProgramTree } from './program-tree.ts';
-import { programsOf as programsOfText, structureOf } from '../policy/shell-offer/text-structure.ts';
+import { programsOf as programsOfText, structureOf } from '../policy/suggestions/command-structure.ts';
 import { isWorldWritable } from '../paths/world-writable.ts';
 import type { Writable } from '../base/writable.ts';
 
@@ -62,7 +62,7 @@ export type Obstacle =
   | { readonly kind: 'noCallers'; readonly paths: readonly ExecutablePath[] }
   | { readonly kind: 'noStart' | 'noPodSpec' | 'injected' | 'hostFiles' | 'tooManyCommands' };
 
-/** A warning that a user should read before applying `--restrict`. condition-texts.ts has the message for each kind. */
+/** A warning that a user should read before applying `--restrict`. restriction-messages.ts has the message for each kind. */
 export type ConditionFinding =
   | {
       readonly kind: 'openShell';
@@ -72,7 +72,7 @@ export type ConditionFinding =
     }
   | { readonly kind: 'inputShell' | 'writableScript'; readonly command: readonly string[] }
   | { readonly kind: 'longCommand'; readonly handler: string; readonly command: readonly string[] }
-  | TextFinding
+  | CommandFinding
   | { readonly kind: 'undeclared'; readonly programs: readonly string[] }
   | {
       readonly kind:
@@ -172,7 +172,7 @@ function deriveConditions(facts: ContainerFacts) {
     hasTexts(call) ||
     (receivers.has(call.caller) && call.commands !== undefined && restricted.has(call.path));
   const withTexts = graph.calls.filter(isListed);
-  const listedTexts = listLearnedTexts(withTexts, observations);
+  const listedTexts = listLearnedCommands(withTexts, observations);
   const conditions = toConditionRules(facts, graph, division, listedTexts.settings);
   const shellRules = toShellRules(facts, graph, withTexts);
   const executables = withLearnedFiles({ ...conditions, ...shellRules }, observations);
@@ -465,7 +465,7 @@ export function findLongCommands(
 function readsWritableScript({ command }: AllowedCommand): boolean {
   return simpleCommandsOf(command.at(-1) ?? '').some(({ words }) => {
     const [program = '', ...args] = words;
-    return (program === '.' || program === 'source' || runsText(program)) && args.some(isWorldWritable);
+    return (program === '.' || program === 'source' || runsCode(program)) && args.some(isWorldWritable);
   });
 }
 

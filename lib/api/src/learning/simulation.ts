@@ -5,7 +5,7 @@ import { toRecordedArgument } from '../shell/redaction-mark.ts';
 import { RUNTIME } from '../resources/exec-origin.ts';
 import { commandsStarting, handlersOf, observationsOf } from './call-graph.ts';
 import { UNKNOWN_CALLER } from './callers.ts';
-import { withLearnedTexts } from './learned-texts.ts';
+import { withLearnedCommands } from './learned-commands.ts';
 import { listedPaths, observationsOfRules, observationKey } from './learned-paths.ts';
 import { type Decision, isCovered } from '../policy/matcher.ts';
 import { hasConditions } from '../resources/rule-settings.ts';
@@ -173,7 +173,7 @@ function callsOf(
   podSpec: unknown,
 ): Pick<CountedExec, 'calls'> {
   const { containerName, executablePath: path } = observation;
-  const { callers } = withLearnedTexts(observation);
+  const { callers } = withLearnedCommands(observation);
   const calls = callers?.flatMap(({ caller, commands = [] }): RecordedCall[] => {
     if (caller === UNKNOWN_CALLER) return [{}];
     const declared =

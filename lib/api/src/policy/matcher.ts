@@ -2,7 +2,7 @@
 // module, and a host test compares the two.
 import { hasPosixShell, hasShellName, isHarmlessApplet, namesPosixShell } from '../shell/known-programs.ts';
 import { hasMark, replaceMarks } from '../shell/redaction-mark.ts';
-import { fitsShellEntries, shellTextOf } from '../shell/shell-entry.ts';
+import { fitsShellEntries, shellCommandIn } from '../shell/shell-entry.ts';
 import { fitsShellTable } from '../shell/shell-table.ts';
 import { compileShellCommands } from '../shell/table-compiler.ts';
 import { MAX_COMMAND_BYTES } from '../resources/limits.ts';
@@ -253,18 +253,18 @@ function actsAsShell({ path, command = [], isStartedAsShell = false }: ExecAttem
  * Returns the shell command of an exec of the form `sh -c COMMAND`, as `system()` makes it. Returns undefined for any
  * other exec, and if the arguments are too long for the kernel to read.
  */
-export function findShellText(path: string, command: readonly string[] = []): string | undefined {
+export function findShellCommand(path: string, command: readonly string[] = []): string | undefined {
   const [name = ''] = command;
   // Check `argv[0]` as well as the path, because a multi-call binary such as busybox picks its tool by `argv[0]`.
   const isCalledAsShell = namesPosixShell(name) && !name.startsWith('-');
   // The marker that replaces a redacted value can be longer than the value was. Count each marker as one byte, so that
   // a command which the kernel read in full does not appear too long.
   const isWhole = commandBytes(command.map((argument) => replaceMarks(argument, 'x'))) <= MAX_COMMAND_BYTES;
-  return hasPosixShell(path) && isCalledAsShell && isWhole ? shellTextOf(command) : undefined;
+  return hasPosixShell(path) && isCalledAsShell && isWhole ? shellCommandIn(command) : undefined;
 }
 
 function fitsShellCommands(rules: Settings | undefined, { path, command }: ExecAttempt): boolean {
-  const text = findShellText(new TextDecoder().decode(path), command);
+  const text = findShellCommand(new TextDecoder().decode(path), command);
   if (text === undefined) return false;
   const entries = rules?.allowedShellCommands ?? [];
   const table = compileShellCommands(entries);

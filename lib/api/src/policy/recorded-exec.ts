@@ -17,7 +17,7 @@ import {
   type Decision,
   type MatcherStep,
   decideUnderAll,
-  findShellText,
+  findShellCommand,
   type ExecAttempt,
   type JointDecision,
 } from './matcher.ts';
@@ -115,7 +115,7 @@ export function isHiddenByRedaction(rules: Settings | undefined, exec: RecordedE
     return isForCaller && compared.some(hasMark) && mayStandFor(compared, entry.command);
   });
   if (mayBeListed === true) return true;
-  const text = findShellText(exec.executablePath, command) ?? '';
+  const text = findShellCommand(exec.executablePath, command) ?? '';
   const entries = rules?.allowedShellCommands ?? [];
   return !fitsShellEntries(entries, text) && entries.some((entry) => dependsOnRedacted(entry, text));
 }

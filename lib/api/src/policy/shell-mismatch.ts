@@ -4,7 +4,7 @@ import type { Settings } from '../resources/rule-settings.ts';
 import { formatShellCommand } from '../resources/shell-commands.ts';
 import { hasMark, showMarks } from '../shell/redaction-mark.ts';
 import { findMismatch } from '../shell/shell-entry.ts';
-import { findShellText } from './matcher.ts';
+import { findShellCommand } from './matcher.ts';
 import { isHiddenByRedaction, toCallFacts, UNKNOWN_ARGUMENT, type RecordedExec } from './recorded-exec.ts';
 
 /** The number of characters that are quoted on each side of the point where a command differs from the allowed one. */
@@ -20,7 +20,7 @@ export function describeShellMismatch(rules: Settings | undefined, exec: Recorde
   if (entries.length === 0 || command === undefined) return undefined;
   if (command.includes(UNKNOWN_ARGUMENT))
     return 'the arguments of the shell are too long or are not valid text, so they cannot be compared';
-  const text = findShellText(exec.executablePath, command);
+  const text = findShellCommand(exec.executablePath, command);
   if (text === undefined)
     return 'allowedShellCommands applies only to a POSIX shell that is started with -c COMMAND or -c -- COMMAND, with at most 1,018 bytes of arguments';
   const mismatch = findMismatch(entries, text);

@@ -2,7 +2,7 @@ import { expect, it } from 'vitest';
 import { shellCommandWarnings } from './changes/condition-warnings.ts';
 import { toProtectingRules } from './effective-rules.ts';
 import { shellAccessOf } from './shell-access.ts';
-import { offerCommands } from './shell-offer/command-offer.ts';
+import { suggestCommands } from './suggestions/command-suggestion.ts';
 
 function judge(allowedShellCommands: readonly string[]) {
   const rules = toProtectingRules({
@@ -26,7 +26,7 @@ function kindsOfOffers(texts: readonly string[], allowedShellCommands: readonly 
     isCut: false,
     count: 2,
   }));
-  return offerCommands(seen, { allowedShellCommands }).map(({ kind }) => kind);
+  return suggestCommands(seen, { allowedShellCommands }).map(({ kind }) => kind);
 }
 
 it.each([

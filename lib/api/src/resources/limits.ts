@@ -59,7 +59,7 @@ export const MAX_IMAGE_CHARACTERS = 512;
  * one caller, and for the programs that kept running in a container.
  */
 export const MAX_OBSERVED_CALLERS = 16;
-export const MAX_OBSERVED_TEXTS = 8;
+export const MAX_SAMPLED_COMMANDS = 8;
 export const MAX_OBSERVED_PROCESSES = 16;
 /** The most combinations of caller and shell command that a proposal records, with their counts, for one shell. */
 export const MAX_OBSERVED_SHELL_STARTS = 64;
@@ -71,7 +71,7 @@ export const MAX_OBSERVED_SCRIPTS = 4;
  */
 export const MAX_OBSERVED_LOADS = 32;
 /** The largest command that learning records, in bytes. Every supported kernel can compare a command of this size. */
-export const MAX_OBSERVED_TEXT_BYTES = 506;
+export const MAX_SAMPLED_COMMAND_BYTES = 506;
 /** The most files of the host that a proposal records for one container. */
 export const MAX_OBSERVED_HOST_FILES = 5;
 /** The most programs of probes and hooks that a proposal records for one container. */

@@ -19,8 +19,8 @@ import {
   MAX_OBSERVED_IMAGES,
   MAX_OBSERVED_CALLERS,
   MAX_OBSERVED_PROCESSES,
-  MAX_OBSERVED_TEXTS,
-  MAX_OBSERVED_TEXT_BYTES,
+  MAX_SAMPLED_COMMANDS,
+  MAX_SAMPLED_COMMAND_BYTES,
 } from './limits.ts';
 import { mergePositions } from './merge-position.ts';
 import { objectMeta, type ObjectMeta } from './object-meta.ts';
@@ -75,7 +75,7 @@ export type ObservedCaller = ValueOf<typeof observedCaller>;
 
 const programText = text({ max: MAX_MARKED_BYTES });
 /** Validates the arguments of a shell. There are at most four, as in `sh -c -- COMMAND`. */
-const textCommand = list(text({ max: MAX_OBSERVED_TEXT_BYTES }), { max: 4 });
+const textCommand = list(text({ max: MAX_SAMPLED_COMMAND_BYTES }), { max: 4 });
 
 const observedCaller = object(
   {
@@ -86,7 +86,7 @@ const observedCaller = object(
     /** True if the exec was made by a descendant of a probe, a hook or `kubectl exec`. */
     outside: flag,
     /** The arguments of every exec that this caller made of the program. */
-    commands: list<readonly string[]>(textCommand, { max: MAX_OBSERVED_TEXTS }),
+    commands: list<readonly string[]>(textCommand, { max: MAX_SAMPLED_COMMANDS }),
     /** True if the caller's shell commands were not kept, because they vary or no rule can list them. */
     textVaries: flag,
     /**

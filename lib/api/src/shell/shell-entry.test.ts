@@ -6,7 +6,7 @@ import {
   fitsShellEntry,
   MAX_SHELL_ENTRY_BYTES,
   reviewEntry,
-  shellTextOf,
+  shellCommandIn,
 } from './shell-entry.ts';
 
 describe('an entry', () => {
@@ -360,10 +360,10 @@ describe('a text', () => {
   });
 
   it('is the last argument of the two forms of system()', () => {
-    expect(shellTextOf(['sh', '-c', 'a'])).toBe('a');
-    expect(shellTextOf(['sh', '-c', '--', 'a'])).toBe('a');
-    expect(shellTextOf(['sh', '-c', 'a', 'b'])).toBeUndefined();
-    expect(shellTextOf(['sh', '-ic', 'a'])).toBeUndefined();
+    expect(shellCommandIn(['sh', '-c', 'a'])).toBe('a');
+    expect(shellCommandIn(['sh', '-c', '--', 'a'])).toBe('a');
+    expect(shellCommandIn(['sh', '-c', 'a', 'b'])).toBeUndefined();
+    expect(shellCommandIn(['sh', '-ic', 'a'])).toBeUndefined();
   });
 });
 

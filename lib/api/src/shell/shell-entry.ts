@@ -1,5 +1,5 @@
 // Validates an entry of `allowedShellCommands`, and matches shell commands against it. An entry is a shell command in
-// which placeholders stand for values, such as `gzip /data/{}`. Identifiers call the command that is matched a "text".
+// which placeholders stand for values, such as `gzip /data/{}`. A parameter named `text` holds the command to match.
 import { setNewest } from '../base/bounded-map.ts';
 import { quote } from '../schema/field-error.ts';
 import { findEntryMistake } from './entry-mistakes.ts';
@@ -234,7 +234,7 @@ export function findMismatch(entries: readonly string[], text: string): Mismatch
 /**
  * Returns `COMMAND` from the arguments `SHELL -c COMMAND` or `SHELL -c -- COMMAND`, and undefined for any other form.
  */
-export function shellTextOf(command: readonly string[] | undefined): string | undefined {
+export function shellCommandIn(command: readonly string[] | undefined): string | undefined {
   if (command?.[1] !== '-c') return undefined;
   if (command.length === 3) return command[2];
   return command.length === 4 && command[2] === '--' ? command[3] : undefined;

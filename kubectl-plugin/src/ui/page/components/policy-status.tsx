@@ -150,7 +150,7 @@ export function CommonPolicy(policy: PolicyRow) {
 }
 
 /** Suggests a policy that allows only the files of each image: for `namespace`, or else for the whole cluster. */
-export function Offer({ namespace }: { namespace?: string }) {
+export function SuggestedPolicy({ namespace }: { namespace?: string }) {
   const scope = namespace === undefined ? 'cluster' : 'namespace';
   const actionOf = (mode: 'monitor' | 'protect') =>
     namespace === undefined

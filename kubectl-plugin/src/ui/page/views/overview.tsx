@@ -2,7 +2,7 @@ import { pluginPrefix } from '../../../base/programs.ts';
 import { counted } from '../../../output/named.ts';
 import { VERDICT_NAMES, VERDICTS } from '../../../output/readiness.ts';
 import { ALLOW_LIST_STAGES } from '../../../output/words.ts';
-import { CommonPolicy, NodeProblems, Offer } from '../components/policy-status.tsx';
+import { CommonPolicy, NodeProblems, SuggestedPolicy } from '../components/policy-status.tsx';
 import { capitalize, Card, Heading, NamespaceLink, Path } from '../components/elements.tsx';
 import { Filters, More } from '../components/lists.tsx';
 import { describeCounts, StateBar, StateTiles, totalOf } from '../components/states.tsx';
@@ -39,7 +39,7 @@ export function Overview({ view, namespace }: { view: ViewOf<'overview'>; namesp
         lead={describeProgress(view)}
       />
       <StateBar counts={counts} />
-      {namespace !== '' && common.length === 0 && <Offer namespace={namespace} />}
+      {namespace !== '' && common.length === 0 && <SuggestedPolicy namespace={namespace} />}
       {common.map((policy) => (
         <CommonPolicy key={policy.name} {...policy} />
       ))}

@@ -6,7 +6,7 @@ import { ActionButton } from '../components/action-button.tsx';
 import {
   ModeSwitch,
   NodeProblems,
-  Offer,
+  SuggestedPolicy,
   POLICY_COLUMNS,
   PolicyFacts,
 } from '../components/policy-status.tsx';
@@ -37,7 +37,7 @@ export function Policies({ view }: { view: ViewOf<'policies'> }) {
       <Heading title="Policies">
         <Search label="Find a policy" />
       </Heading>
-      {view.offersCluster && <Offer />}
+      {view.offersCluster && <SuggestedPolicy />}
       <div class="card">
         <Table
           paged={view.policies}

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { findShellOffer } from '../../advice/start-offer.ts';
+import { suggestShellRules } from '../../advice/shell-suggestion.ts';
 import { findLearnedStarts } from '../../learning/shell-starts.ts';
 import { GRANTED_BY_ANNOTATION } from '../../resources/api-names.ts';
 import { MAX_EXCEPTIONS, policyExceptions } from '../../resources/policy-exception.ts';
@@ -131,7 +131,7 @@ describe('whether an application can start a shell', () => {
 
 describe('the shells that learning has seen', () => {
   const startsOf = (chain: Chain, ...exceptions: object[]) =>
-    findShellOffer(
+    suggestShellRules(
       rulesIn(specWith(...exceptions)),
       findLearnedStarts(learnChain(chain), 'app', podSpecOf(chain)),
       () => undefined,

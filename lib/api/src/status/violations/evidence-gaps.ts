@@ -5,7 +5,7 @@ import { finishSteps } from '../../base/steps.ts';
 import { findHidingGrants } from '../../policy/changes/narrowing.ts';
 import { AFTER_ALL_ENDS, rulesForRecord, type WrittenRules } from '../../policy/effective-rules.ts';
 import { isHiddenByRedaction, mayBeDropped } from '../../policy/recorded-exec.ts';
-import { listedTexts } from '../../policy/shell-offer/command-offer.ts';
+import { listedCommands } from '../../policy/suggestions/command-suggestion.ts';
 import { isPerRunKind } from '../../resources/pod-workload.ts';
 import type { ViolationRecord } from '../../resources/violation.ts';
 import { isSameWorkload, type PodWorkload } from '../../resources/workload.ts';
@@ -126,7 +126,7 @@ export class EvidenceGaps {
     const { executables } = rulesForRecord(this.#spec, record, AFTER_ALL_ENDS);
     const mayFitEntry =
       record.arguments === undefined
-        ? listedTexts(executables).length > 0
+        ? listedCommands(executables).length > 0
         : isHiddenByRedaction(executables, record);
     return mayFitEntry && !isAllowedNow(record, this.#spec, AFTER_ALL_ENDS);
   }

@@ -7,7 +7,7 @@ import { dangerOf } from '../../policy/dangerous-executables.ts';
 import { rulesForRecord, type WrittenRules } from '../../policy/effective-rules.ts';
 import { isOnWritableVolume, listablePath, mayBeDropped } from '../../policy/recorded-exec.ts';
 import { kindOfCommand } from '../../policy/shell-command.ts';
-import { structureOf, toShellCommand } from '../../policy/shell-offer/text-structure.ts';
+import { structureOf, toShellCommand } from '../../policy/suggestions/command-structure.ts';
 import type { PolicyMode } from '../../resources/container-rules.ts';
 import { FIRST_PROGRAM, RUNTIME } from '../../resources/exec-origin.ts';
 import { isPerRunKind, repositoryOfRecord, workloadOfRecord } from '../../resources/pod-workload.ts';

@@ -4,7 +4,7 @@
  * A tenant can cause any number of violations, and must not push out those of others. The room is therefore shared
  * round-robin on each level: among namespaces, workloads, kinds of violations, programs, and shell commands.
  */
-import { structureOf, toShellCommand } from '../../policy/shell-offer/text-structure.ts';
+import { structureOf, toShellCommand } from '../../policy/suggestions/command-structure.ts';
 import { executableKey, violationVariant } from '../../resources/violation.ts';
 import {
   ALERT_CAUSES,

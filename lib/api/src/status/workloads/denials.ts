@@ -9,7 +9,7 @@ import {
   isHiddenByRedaction,
   type RecordedExec,
 } from '../../policy/recorded-exec.ts';
-import { listedTexts } from '../../policy/shell-offer/command-offer.ts';
+import { listedCommands } from '../../policy/suggestions/command-suggestion.ts';
 import type { ViolationRecord } from '../../resources/violation.ts';
 import { hasShellName, isMultiCall } from '../../shell/known-programs.ts';
 import { judgeSession } from '../violations/session-verdict.ts';
@@ -22,7 +22,7 @@ export interface RuleChange extends Monitoring {
   /** The rules that are in force now. An exec that they already deny does not keep a workload from being ready. */
   readonly before: WrittenRules | undefined;
   readonly after: WrittenRules;
-  /** Whether an exec looks like an attack. See `isIntrusion` in advice/intrusions.ts. */
+  /** Whether an exec looks like an attack. See `isSuspectedAttack` in advice/suspected-attacks.ts. */
   readonly showsIntruder: (known: KnownExec) => boolean;
 }
 
@@ -120,7 +120,7 @@ function isObstacle(change: RuleChange, known: KnownExec): boolean {
   // the policy's own violations show whether it would be denied.
   if (isMultiCall(exec.executablePath) && Date.parse(exec.lastSeen ?? '') > change.rulesSinceMs) return false;
   const hasCommands = executables?.allowedCommands?.some(({ startedBy }) => startedBy === 'Anyone') === true;
-  return !hasCommands && listedTexts(executables).length === 0;
+  return !hasCommands && listedCommands(executables).length === 0;
 }
 
 function isSession({ exec }: KnownExec, enteredContainers: ReadonlySet<string>): boolean {

@@ -1,6 +1,6 @@
 // The verdict and the step, as tables. Times are days: the rules begin on day 10, and a round with 7d runs on day 30.
 import { describe, expect, it } from 'vitest';
-import { isIntrusion } from '../../advice/intrusions.ts';
+import { isSuspectedAttack } from '../../advice/suspected-attacks.ts';
 import type { ViolationRecord } from '../../resources/violation.ts';
 import { NO_STATUS, type WorkloadPolicyStatus } from '../../resources/workload-policy-status.ts';
 import { policyWith } from '../../testing/rules-example.ts';
@@ -112,7 +112,7 @@ function judge(scene: Scene) {
       after: policy.spec,
       rulesSinceMs: day(10),
       gaps: new EvidenceGaps(status, policy.spec),
-      showsIntruder: ({ exec }) => isIntrusion(exec, { policy, policies: [policy] }),
+      showsIntruder: ({ exec }) => isSuspectedAttack(exec, { policy, policies: [policy] }),
       ...times,
     },
     workload,

@@ -13,7 +13,7 @@ import {
 import { kindOfCommand } from '../shell-command.ts';
 import { describeCredential } from './redacted-values.ts';
 import { listSignedEntries, ONE_SIGN_FITS, SIGN_FITS, SIGN_IS_DENIED } from './signed-entries.ts';
-import { type CommandStructure, type Piece, PLAIN_WORD, quoteWord } from './text-structure.ts';
+import { type CommandStructure, type Piece, PLAIN_WORD, quoteWord } from './command-structure.ts';
 import { holdsGeneratedName, type ValuePattern } from './value-patterns.ts';
 
 /**

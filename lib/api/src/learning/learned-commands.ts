@@ -2,13 +2,13 @@
 import type { Writable } from '../base/writable.ts';
 import { redactCommand } from '../credentials/redaction.ts';
 import {
-  offerCommands,
-  type CommandOffer,
+  suggestCommands,
+  type CommandSuggestion,
   type SeenCommand,
   showCommand,
   toConstant,
   type WiderEntry,
-} from '../policy/shell-offer/command-offer.ts';
+} from '../policy/suggestions/command-suggestion.ts';
 import { joinSettings, type Settings } from '../resources/rule-settings.ts';
 import type {
   Observation,
@@ -18,7 +18,7 @@ import type {
 import { hasMark } from '../shell/redaction-mark.ts';
 
 /** A warning about a learned shell command, which is in `text`. `why` and `caveat` are clauses for the message. */
-export type TextFinding =
+export type CommandFinding =
   | { readonly kind: 'leftOutText' | 'unlistableText'; readonly text: string; readonly why: string }
   | {
       readonly kind: 'credentialText';
@@ -37,7 +37,7 @@ interface CommandsOfCaller {
   readonly commands?: readonly (readonly string[])[] | undefined;
 }
 
-type Offers = readonly CommandOffer<SeenCommand>[];
+type Offers = readonly CommandSuggestion<SeenCommand>[];
 
 /** Caches the suggested rules for each caller, because every step of a review needs them for the same observations. */
 const known = new WeakMap<readonly ObservedShellStart[], ReadonlyMap<string, Offers>>();
@@ -47,7 +47,7 @@ const redactedObservations = new WeakMap<Observation, Observation>();
  * Returns the observation with the credentials in its shell commands redacted. Agents of earlier releases stored them
  * unredacted. Only credentials in a recognizable position, such as after `--password`, can be found here.
  */
-export function withRedactedTexts(observation: Observation): Observation {
+export function withRedactedCommands(observation: Observation): Observation {
   const previous = redactedObservations.get(observation);
   if (previous !== undefined) return previous;
   const { executablePath, callers, shellStarts } = observation;
@@ -78,7 +78,7 @@ function offersOf({ shellStarts, executablePath }: Observation, caller: string):
     new Map(
       Array.from(
         Map.groupBy(shellStarts, (start) => start.caller),
-        ([each, own]) => [each, offerCommands(own.flatMap(toSeen))],
+        ([each, own]) => [each, suggestCommands(own.flatMap(toSeen))],
       ),
     );
   known.set(shellStarts, byCaller);
@@ -90,7 +90,7 @@ function offersOf({ shellStarts, executablePath }: Observation, caller: string):
  * that look like an injection into another one are left out.
  * The list of commands is set even if it is empty. Without a list, `--restrict` would let the caller run any command.
  */
-export function withLearnedTexts(shell: Observation): Observation {
+export function withLearnedCommands(shell: Observation): Observation {
   if (shell.shellStarts === undefined || shell.callers === undefined) return shell;
   const withTexts = (call: ObservedCaller): ObservedCaller => {
     const offers = offersOf(shell, call.caller);
@@ -111,12 +111,12 @@ export function withLearnedTexts(shell: Observation): Observation {
 /**
  * Returns the settings that allow the shell commands of these calls, and warnings about what they leave out or risk.
  */
-export function listLearnedTexts(
+export function listLearnedCommands(
   calls: readonly CommandsOfCaller[],
   observations: readonly Observation[],
-): { readonly settings: Settings; readonly findings: readonly TextFinding[] } {
+): { readonly settings: Settings; readonly findings: readonly CommandFinding[] } {
   const settings: Settings[] = [];
-  const findings: TextFinding[] = [];
+  const findings: CommandFinding[] = [];
   for (const { path, caller, commands = [] } of calls) {
     const shell = observations.find(({ executablePath }) => executablePath === path);
     const toSeen = (command: readonly string[]) => ({
@@ -127,7 +127,7 @@ export function listLearnedTexts(
     });
     const offers =
       (shell && offersOf(shell, caller)) ??
-      offerCommands(commands.filter((each) => each.some(hasMark)).map(toSeen));
+      suggestCommands(commands.filter((each) => each.some(hasMark)).map(toSeen));
     const offered = new Set<string>();
     for (const offer of offers.map(withChosenCodeListed)) {
       // A shell that reads commands from its input is allowed unchanged by the next loop, and has its own warning.
@@ -155,13 +155,13 @@ export function listLearnedTexts(
  * Accepts the suggested entry for a command in which the application chooses the code that runs, and turns its risks
  * into warnings. A promotion must allow what was learned, as it also does for a shell that reads its input.
  */
-function withChosenCodeListed(offer: CommandOffer<SeenCommand>): CommandOffer<SeenCommand> {
+function withChosenCodeListed(offer: CommandSuggestion<SeenCommand>): CommandSuggestion<SeenCommand> {
   if (offer.kind !== 'unlistable' || offer.cause !== 'chosenCode' || offer.wider === undefined) return offer;
   const { entry, settings, costs } = offer.wider;
   return { kind: 'listed', settings, text: entry, caveats: costs, seen: offer.seen };
 }
 
-function toFindings(offer: CommandOffer<SeenCommand>): TextFinding[] {
+function toFindings(offer: CommandSuggestion<SeenCommand>): CommandFinding[] {
   if (offer.kind === 'listed')
     return offer.caveats.map((caveat) => ({ kind: 'textCaveat', text: offer.text, caveat }));
   const texts = offer.seen.slice(0, 1).map(showCommand);

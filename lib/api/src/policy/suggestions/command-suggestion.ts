@@ -1,5 +1,5 @@
-// Suggests rules for the shell commands that one program was seen to run. Identifiers call a suggestion an "offer".
-// Trials, promotion, `explain` and the browser page all get their suggestions from this file.
+// Suggests rules for the shell commands that one program was seen to run. Trials, promotion, `explain` and the browser
+// page all get their suggestions from this file.
 import { redactShellEntry } from '../../credentials/redaction.ts';
 import { findListedTokens, TOKEN_CAVEAT } from '../../credentials/token-shape.ts';
 import { findCommandProblem, uniqueCommands, type AllowedCommand } from '../../resources/allowed-command.ts';
@@ -13,9 +13,9 @@ import {
   fitsShellEntries,
   MAX_SHELL_ENTRY_BYTES,
   reviewEntry,
-  shellTextOf,
+  shellCommandIn,
 } from '../../shell/shell-entry.ts';
-import { findShellText } from '../matcher.ts';
+import { findShellCommand } from '../matcher.ts';
 import { kindOfCommand } from '../shell-command.ts';
 import { findChosenCode, listApplicationCommands } from '../shell-scripts.ts';
 import { SAMPLE_OF_SHAPE } from './command-sample.ts';
@@ -23,11 +23,11 @@ import { adviseOnCredential, findHiddenCost, MAY_BE_PRINTED, PASS_OTHERWISE } fr
 import { leavesRoom, SIGN_FITS, SIGN_IS_DENIED } from './signed-entries.ts';
 import {
   type CommandStructure,
-  findAddition,
+  findAddedPart,
   programsOf,
   type ShellCommand,
   structureOf,
-} from './text-structure.ts';
+} from './command-structure.ts';
 import { findPatterns, type ValuePattern } from './value-patterns.ts';
 import { toPrefixEntry, toShellEntry, type WideEntry } from './varying-entry.ts';
 
@@ -69,7 +69,7 @@ export type Answer =
       readonly wider?: WiderEntry;
     };
 
-export type CommandOffer<Seen extends SeenCommand> = Answer & { readonly seen: readonly Seen[] };
+export type CommandSuggestion<Seen extends SeenCommand> = Answer & { readonly seen: readonly Seen[] };
 
 export interface Room {
   /** True if the policy is too full for the extra rules that let a credential begin with `-`, `+`, `@` or `=`. */
@@ -103,28 +103,28 @@ interface Evidence {
  * @param seen the commands that one caller ran. A command may occur several times.
  * @param rules the rules that the container already has
  */
-export function offerCommands<Seen extends SeenCommand>(
+export function suggestCommands<Seen extends SeenCommand>(
   seen: readonly Seen[],
   rules?: Settings,
   room: Room = {},
-): CommandOffer<Seen>[] {
+): CommandSuggestion<Seen>[] {
   const byShape = Map.groupBy(seen, (each) => structureOf(each).shape);
   const evidence = collectEvidence(seen, rules);
-  const offers = [...byShape.values()].flatMap((similar) => offerShape(similar, evidence));
+  const offers = [...byShape.values()].flatMap((similar) => suggestForShape(similar, evidence));
   return withCosts(withinRoom(offers, rules, room), rules).toSorted(
     (one, other) => Number(one.kind === 'leftOut') - Number(other.kind === 'leftOut'),
   );
 }
 
 /**
- * Returns the suggestion that {@link offerCommands} makes for one command. If the command looks like an injection into
+ * Returns the suggestion that {@link suggestCommands} makes for one command. If the command looks like an injection into
  * another one, the suggestion is computed again from only the commands that differ from it in nothing but values.
  */
 export function answerFor(command: SeenCommand, others: readonly SeenCommand[], rules?: Settings): Answer {
   const { shape } = structureOf(command);
   const similar = [command, ...others.filter((each) => structureOf(each).shape === shape)];
   const pick = (evidence: Evidence) =>
-    withCosts(withinRoom(offerShape(similar, evidence), rules), rules).find(({ seen }) =>
+    withCosts(withinRoom(suggestForShape(similar, evidence), rules), rules).find(({ seen }) =>
       seen.includes(command),
     );
   const answer = pick(collectEvidence([command, ...others], rules));
@@ -133,21 +133,21 @@ export function answerFor(command: SeenCommand, others: readonly SeenCommand[], 
 }
 
 /** Returns the shell commands that the application may run, from `allowedCommands` and `allowedShellCommands`. */
-export function listedTexts({ allowedCommands = [], allowedShellCommands = [] }: Settings = {}): string[] {
+export function listedCommands({ allowedCommands = [], allowedShellCommands = [] }: Settings = {}): string[] {
   const constants = allowedCommands
     .filter(({ startedBy }) => startedBy === 'Anyone')
-    .flatMap(({ command }) => shellTextOf(command) ?? []);
+    .flatMap(({ command }) => shellCommandIn(command) ?? []);
   return [...constants, ...allowedShellCommands];
 }
 
 /** Formats a command for display: the string after `sh -c`, or all arguments if the command has another form. */
 export function showCommand({ command }: ShellCommand): string {
-  return showMarks(shellTextOf(command) ?? command.join(' '));
+  return showMarks(shellCommandIn(command) ?? command.join(' '));
 }
 
 /** Returns an example for each shell command that the rules allow, with `x` in place of each placeholder. */
 export function listEntryExamples(rules: Settings | undefined): Evidence['listed'] {
-  return listedTexts(rules)
+  return listedCommands(rules)
     .map(redactShellEntry)
     .map((entry) => {
       const command = ['sh', '-c', replaceMarks(entry, 'x').replaceAll(ANY_PLACEHOLDER, 'x')];
@@ -166,10 +166,10 @@ function collectEvidence(seen: readonly SeenCommand[], rules: Settings | undefin
   };
 }
 
-function offerShape<Seen extends SeenCommand>(
+function suggestForShape<Seen extends SeenCommand>(
   similar: readonly Seen[],
   { listed, all }: Evidence,
-): CommandOffer<Seen>[] {
+): CommandSuggestion<Seen>[] {
   const [first] = similar;
   if (first === undefined) return [];
   const structure = structureOf(first);
@@ -178,10 +178,10 @@ function offerShape<Seen extends SeenCommand>(
     byCommand.map((seen) => ({ ...answer(seen), seen }));
   const forAll = (answer: Answer) => [{ ...answer, seen: similar }];
 
-  const bases = all.filter((base) => findAddition(structure, base.structure) !== undefined);
+  const bases = all.filter((base) => findAddedPart(structure, base.structure) !== undefined);
   const base = bases.find(({ shown }) => showCommand(first).startsWith(shown)) ?? bases[0];
   if (base !== undefined) {
-    const addition = `${findAddition(structure, base.structure)} to \`${base.shown}\``;
+    const addition = `${findAddedPart(structure, base.structure)} to \`${base.shown}\``;
     // A command that was truncated inside quotes can look like an injection although it is harmless. Suggest no rule
     // for it anyway, because an attacker could otherwise pad an injection until it is truncated.
     const why = first.isCut
@@ -190,7 +190,7 @@ function offerShape<Seen extends SeenCommand>(
     return forEach(() => ({ kind: 'leftOut', why }));
   }
   if (first.isCut) return forAll(toTooLong());
-  const text = findShellText(first.executablePath, first.command);
+  const text = findShellCommand(first.executablePath, first.command);
   if (text !== undefined && isLongestList(structure, all))
     return forAll(toVarying('the number of arguments varies'));
 
@@ -204,8 +204,8 @@ function offerShape<Seen extends SeenCommand>(
   if (placeholders.length === 0 || (isFew && deletesAnywhere(structure, placeholders)))
     return forEach(toConstant);
   return text === undefined
-    ? offerPrefix(similar, structure)
-    : offerPlaceholders(similar, structures, patterns);
+    ? suggestPrefix(similar, structure)
+    : suggestPlaceholders(similar, structures, patterns);
 }
 
 /**
@@ -213,9 +213,9 @@ function offerShape<Seen extends SeenCommand>(
  * other suggestions and the existing rules count too, because one command may write a script that another runs.
  */
 function withCosts<Seen extends SeenCommand>(
-  offers: readonly CommandOffer<Seen>[],
+  offers: readonly CommandSuggestion<Seen>[],
   rules: Settings | undefined,
-): CommandOffer<Seen>[] {
+): CommandSuggestion<Seen>[] {
   const commandsOf = (offer: Answer) =>
     offer.kind === 'listed' ? listApplicationCommands(offer.settings) : [];
   const listed = listApplicationCommands(rules);
@@ -241,10 +241,10 @@ function withCosts<Seen extends SeenCommand>(
  * recorded command needs them.
  */
 function withinRoom<Seen extends SeenCommand>(
-  offers: readonly CommandOffer<Seen>[],
+  offers: readonly CommandSuggestion<Seen>[],
   rules: Settings | undefined,
   { omitsSignedEntries = false }: Room = {},
-): CommandOffer<Seen>[] {
+): CommandSuggestion<Seen>[] {
   const texts = offers.flatMap((offer) =>
     offer.kind === 'listed' ? (offer.settings.allowedShellCommands?.[0] ?? []) : [],
   );
@@ -273,7 +273,9 @@ function withinRoom<Seen extends SeenCommand>(
  * Adds the risks of a placeholder that replaces a redacted value. The user cannot see that value, so the rule needs
  * explicit approval unless the value's position in the command shows that it is only data.
  */
-function withCostOfRedaction<Seen extends SeenCommand>(offer: CommandOffer<Seen>): CommandOffer<Seen> {
+function withCostOfRedaction<Seen extends SeenCommand>(
+  offer: CommandSuggestion<Seen>,
+): CommandSuggestion<Seen> {
   const { seen } = offer;
   if (offer.kind !== 'listed' || !seen.some(isRedacted)) return offer;
   const caveats = [...offer.caveats, MAY_BE_PRINTED];
@@ -283,7 +285,7 @@ function withCostOfRedaction<Seen extends SeenCommand>(offer: CommandOffer<Seen>
   return { kind: 'unlistable', cause: 'credential', why: `${hidden.why}; ${PASS_OTHERWISE}`, wider, seen };
 }
 
-function withTokenCaveat<Seen extends SeenCommand>(offer: CommandOffer<Seen>): CommandOffer<Seen> {
+function withTokenCaveat<Seen extends SeenCommand>(offer: CommandSuggestion<Seen>): CommandSuggestion<Seen> {
   if (offer.kind === 'listed' && findListedTokens(offer.settings).length > 0)
     return { ...offer, caveats: [...offer.caveats, TOKEN_CAVEAT] };
   if (offer.kind === 'unlistable' && offer.wider && findListedTokens(offer.wider.settings).length > 0)
@@ -291,15 +293,15 @@ function withTokenCaveat<Seen extends SeenCommand>(offer: CommandOffer<Seen>): C
   return offer;
 }
 
-function offerPlaceholders<Seen extends SeenCommand>(
+function suggestPlaceholders<Seen extends SeenCommand>(
   similar: readonly Seen[],
   structures: readonly CommandStructure[],
   patterns: readonly (ValuePattern | undefined)[],
-): CommandOffer<Seen>[] {
+): CommandSuggestion<Seen>[] {
   const result = toShellEntry(structures, patterns);
   if (!result.ok) {
     const widerEntry = similar.some(isRedacted) ? result.widerEntry : undefined;
-    return [offerWider(similar, result.why, widerEntry)];
+    return [suggestWider(similar, result.why, widerEntry)];
   }
   const { entry, caveats, widerEntry, signedVariables = [], signedWords = [] } = result;
   const allowedShellCommands = [entry, ...signedVariables];
@@ -307,12 +309,12 @@ function offerPlaceholders<Seen extends SeenCommand>(
     if (fitAll(allowedShellCommands, [each])) return 'fitting';
     return fitAll(signedWords, [each]) ? 'signed' : 'others';
   });
-  const offers: CommandOffer<Seen>[] = [];
+  const offers: CommandSuggestion<Seen>[] = [];
   if (fitting !== undefined)
     offers.push({ kind: 'listed', settings: { allowedShellCommands }, text: entry, caveats, seen: fitting });
   if (signed !== undefined) offers.push({ ...toSignedArgument(entry, signedWords), seen: signed });
   if (others !== undefined)
-    offers.push(offerWider(others, `a recorded value does not match \`${entry}\``, widerEntry));
+    offers.push(suggestWider(others, `a recorded value does not match \`${entry}\``, widerEntry));
   return offers;
 }
 
@@ -334,11 +336,11 @@ function toSignedArgument(entry: string, signed: readonly string[]): Answer {
  * Builds the result for commands that no safe rule matches. If `wide` matches them, it is included as a risky choice.
  * @param wide a rule that uses `{}{}` even where the program may run the value as a command
  */
-function offerWider<Seen extends SeenCommand>(
+function suggestWider<Seen extends SeenCommand>(
   seen: readonly Seen[],
   why: string,
   wide: WideEntry | undefined,
-): CommandOffer<Seen> {
+): CommandSuggestion<Seen> {
   if (wide === undefined) return toUnlistable(seen, why);
   const { entry, signed } = wide;
   const allowedShellCommands = [[entry], [entry, ...signed]].find((entries) => fitAll(entries, seen));
@@ -354,14 +356,14 @@ function offerWider<Seen extends SeenCommand>(
 
 function fitAll(entries: readonly string[], commands: readonly ShellCommand[]): boolean {
   return commands.every(({ executablePath, command }) =>
-    fitsShellEntries(entries, findShellText(executablePath, command) ?? ''),
+    fitsShellEntries(entries, findShellCommand(executablePath, command) ?? ''),
   );
 }
 
-function offerPrefix<Seen extends SeenCommand>(
+function suggestPrefix<Seen extends SeenCommand>(
   seen: readonly Seen[],
   { textIndex }: CommandStructure,
-): CommandOffer<Seen>[] {
+): CommandSuggestion<Seen>[] {
   const result = toPrefixEntry(
     seen.map(({ command }) => command),
     textIndex,
@@ -413,7 +415,7 @@ export function toConstant(equal: readonly SeenCommand[]): Answer {
 function toConstantSettings(equal: readonly SeenCommand[]): Settings {
   const commands: AllowedCommand[] = [];
   for (const { executablePath, command } of equal) {
-    const text = findShellText(executablePath, command);
+    const text = findShellCommand(executablePath, command);
     const isEntry = text !== undefined && !text.includes(PLACEHOLDER) && escapeUnprintable(text) === text;
     if (isEntry && findEntryProblem(text) === undefined) return { allowedShellCommands: [text] };
     const [name = ''] = command;
@@ -457,7 +459,7 @@ function isRedacted({ command }: ShellCommand): boolean {
   return command.some(hasMark);
 }
 
-function toUnlistable<Seen extends SeenCommand>(seen: readonly Seen[], why: string): CommandOffer<Seen> {
+function toUnlistable<Seen extends SeenCommand>(seen: readonly Seen[], why: string): CommandSuggestion<Seen> {
   const redacted = seen.find(isRedacted);
   return { ...(redacted === undefined ? toVarying(why) : toCredential(redacted, why)), seen };
 }

@@ -7,8 +7,8 @@ import { rulesForRecord } from '@runtime-enforcer/api/policy/effective-rules';
 import type { RecordedExec } from '@runtime-enforcer/api/policy/recorded-exec';
 import { describeScope } from '@runtime-enforcer/api/policy/exceptions/exceptions';
 import type { NarrowScope } from '@runtime-enforcer/api/policy/exceptions/narrow-scope';
-import { offerCommands } from '@runtime-enforcer/api/policy/shell-offer/command-offer';
-import { toShellCommand } from '@runtime-enforcer/api/policy/shell-offer/text-structure';
+import { suggestCommands } from '@runtime-enforcer/api/policy/suggestions/command-suggestion';
+import { toShellCommand } from '@runtime-enforcer/api/policy/suggestions/command-structure';
 import { isEnabled, joinSettings } from '@runtime-enforcer/api/resources/rule-settings';
 import { toOperand } from '@runtime-enforcer/api/resources/shell-commands';
 import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
@@ -21,7 +21,7 @@ import { type Paragraph, formatParagraphs, joinEqualParagraphs } from '../output
 import { counted, shortList } from '../output/named.ts';
 import { grantCommand, adviseNow, remedyCommand } from './violation-remedies.ts';
 
-type OfferedEntry = NonNullable<Advice['entry']>;
+type SuggestedEntry = NonNullable<Advice['entry']>;
 
 const STATUS_IS_FULL =
   'The status of the policy has no room for further violations, so some shell commands may be missing here. Allow the expected ones to make room, and then let the workload run each of its tasks again.';
@@ -39,14 +39,14 @@ export const NO_NARROW_RULE = 'No narrow rule can allow this shell command.';
 const ALL_THE_SAME = 'To allow the shell command anyway, at the cost that COST:';
 
 /** The shell commands that the plugin suggests allowing, for the containers that one exception would cover. */
-export interface ShellOffer {
+export interface ShellSuggestion {
   readonly policy: WorkloadPolicy;
   readonly container: string;
   /** The workload or image that the exception names. Undefined if the change goes into the policy's own rules. */
   readonly scope: NarrowScope | undefined;
   readonly steps: readonly Advice[];
   /** The recorded shell commands, followed by the shells whose command was not recorded. */
-  readonly entries: readonly OfferedEntry[];
+  readonly entries: readonly SuggestedEntry[];
   /** The value of `--reason` in the printed commands. */
   readonly reason?: string;
 }
@@ -56,9 +56,9 @@ export interface ShellOffer {
  * ignored.
  * @param steps the advice for the execs under one policy
  */
-export function findShellOffers(steps: readonly Advice[]): ShellOffer[] {
+export function findShellSuggestions(steps: readonly Advice[]): ShellSuggestion[] {
   const shells = steps.filter(({ entry }) => entry !== undefined);
-  const rankOf = ({ kind, text }: OfferedEntry) => (text === undefined ? 2 : Number(kind === 'leftOut'));
+  const rankOf = ({ kind, text }: SuggestedEntry) => (text === undefined ? 2 : Number(kind === 'leftOut'));
   return groupsOf(shells, ({ exec, scope }) => JSON.stringify([exec.containerName, scope])).map((own) => {
     const [{ policy, exec, scope }] = own;
     const entries = [...new Set(own.flatMap(({ entry }) => entry ?? []))];
@@ -87,7 +87,7 @@ export function findUnlistableCredential(execs: readonly RecordedExec[]): string
     .filter(({ reason }) => reason === 'Caller')
     .flatMap((exec) => toShellCommand(exec) ?? []);
   const redacted = commands.filter(({ command }) => command.some(hasMark));
-  for (const offer of offerCommands(redacted.map((each) => ({ ...each, count: 1 })))) {
+  for (const offer of suggestCommands(redacted.map((each) => ({ ...each, count: 1 })))) {
     if (offer.kind !== 'unlistable' || offer.cause !== 'credential') continue;
     return offer.wider === undefined ? offer.why : `${offer.why}; "violations" shows how to allow it anyway`;
   }
@@ -99,12 +99,12 @@ export function findUnlistableCredential(execs: readonly RecordedExec[]): string
  * commands that allow them. Suggestions that differ only in their containers, times and counts are printed once. The
  * caller must escape the lines.
  */
-export function describeOffers<Offer extends ShellOffer>(
+export function describeSuggestions<Offer extends ShellSuggestion>(
   offers: readonly Offer[],
   place: Place,
   adviseOn: (offer: Offer) => Paragraph[] = () => [],
 ): Line[] {
-  const keyOfEntry = (offer: Offer, entry: OfferedEntry) => [
+  const keyOfEntry = (offer: Offer, entry: SuggestedEntry) => [
     entry.kind,
     entry.text,
     entry.programs,
@@ -145,7 +145,7 @@ export function describeCovered({
   policy,
   container,
   scope,
-}: Pick<ShellOffer, 'policy' | 'container' | 'scope'>): string {
+}: Pick<ShellSuggestion, 'policy' | 'container' | 'scope'>): string {
   const { namespace, name } = policy.metadata;
   return scope === undefined
     ? `container ${container} under policy ${managerOf(policy) ?? name} in namespace ${namespace}`
@@ -159,7 +159,7 @@ export function toShellCommandLine(text: string): Verbatim {
   return { verbatim: `shell command: ${toOperand(text)}` };
 }
 
-function describeEntry(entry: OfferedEntry): Line[] {
+function describeEntry(entry: SuggestedEntry): Line[] {
   const { text, count, firstSeen, lastSeen, programs } = entry;
   const verb = entry.starts.every(({ action }) => action === 'protect') ? 'would start' : 'started';
   const [first, last] = [firstSeen, lastSeen].map((time) => time.replace(/\.\d+/, ''));
@@ -176,7 +176,7 @@ function describeEntry(entry: OfferedEntry): Line[] {
   ];
 }
 
-function remarksOn(entry: OfferedEntry): readonly string[] {
+function remarksOn(entry: SuggestedEntry): readonly string[] {
   switch (entry.kind) {
     case 'listed':
       return entry.caveats;
@@ -201,7 +201,7 @@ function remarksOn(entry: OfferedEntry): readonly string[] {
   }
 }
 
-function adviseOnEntry(offer: ShellOffer, entry: OfferedEntry | undefined, place: Place): Paragraph[] {
+function adviseOnEntry(offer: ShellSuggestion, entry: SuggestedEntry | undefined, place: Place): Paragraph[] {
   const steps = offer.steps.filter((step) => step.entry === entry);
   if (
     place === '--from-violations' &&
@@ -220,7 +220,7 @@ function adviseOnEntry(offer: ShellOffer, entry: OfferedEntry | undefined, place
   );
 }
 
-function adviseOnTexts(offer: ShellOffer, place: Place): Paragraph[] {
+function adviseOnTexts(offer: ShellSuggestion, place: Place): Paragraph[] {
   const isPart = offer.entries.some(({ kind }) => kind === 'leftOut' || kind === 'unlistable');
   return adviseOnKind(
     offer,
@@ -232,7 +232,7 @@ function adviseOnTexts(offer: ShellOffer, place: Place): Paragraph[] {
 
 /** Returns one command that makes all suggested changes of the given kind, introduced by `text`. */
 function adviseOnKind(
-  { policy, container, scope, steps, reason }: ShellOffer,
+  { policy, container, scope, steps, reason }: ShellSuggestion,
   place: Place,
   kind: OptionKind,
   text: string,
@@ -256,7 +256,7 @@ function adviseOnKind(
  * Suggests ending a permanent recording of arguments, once a shell has been denied. A trial denies nothing and so gets
  * no such advice: it records until it is adopted, and the adoption prints its own advice.
  */
-export function adviseOnRecordingEnd({ policy, container, scope, steps }: ShellOffer): Paragraph[] {
+export function adviseOnRecordingEnd({ policy, container, scope, steps }: ShellSuggestion): Paragraph[] {
   const denied = steps.find(({ entry }) => entry?.starts.some(({ action }) => action === 'protect'));
   const lasting = denied && rulesForRecord(policy.spec, denied.exec, Number.MAX_SAFE_INTEGER);
   if (!isEnabled(lasting?.executables, 'violationArguments')) return [];

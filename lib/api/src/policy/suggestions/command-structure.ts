@@ -249,7 +249,7 @@ export function programsOf({ pieces }: CommandStructure): string[] {
  * has this form. Returns undefined unless the command contains all programs, options and operators of `base`, or adds a
  * comment, which can hide the rest of them.
  */
-export function findAddition(structure: CommandStructure, base: CommandStructure): string | undefined {
+export function findAddedPart(structure: CommandStructure, base: CommandStructure): string | undefined {
   if (base.isCut || !beginsAlike(structure, base) || structure.shape === base.shape) return undefined;
   const wanted = base.named;
   const added: Piece[] = [];
@@ -264,7 +264,7 @@ export function findAddition(structure: CommandStructure, base: CommandStructure
     if (isExtended || (!isSame && piece.kind !== 'operand')) added.push(piece);
   }
   if (found < wanted.length && !added.some(({ kind }) => kind === 'comment')) return undefined;
-  if (added.length === 0) return structure.inner && base.inner && findAddition(structure.inner, base.inner);
+  if (added.length === 0) return structure.inner && base.inner && findAddedPart(structure.inner, base.inner);
   // If the values of `base` contain every added word, then `base` is the injected one of the two commands.
   const swallowed = base.pieces.flatMap(wordsIn);
   if (added.every(({ raw }) => swallowed.includes(raw))) return undefined;

@@ -7,7 +7,7 @@ import type { ContainerCoverage } from './learning-coverage.ts';
 import type { ReviewedPattern } from './pattern-review.ts';
 import type { Concern } from './proposal-review.ts';
 
-export const CONCERN_TEXTS = {
+export const CONCERN_MESSAGES = {
   dangerous: 'dangerous',
   interactive: 'only from kubectl exec',
   writable: 'in a world-writable directory',

@@ -5,7 +5,7 @@ import { withExecutables } from '../../resources/container-rules.ts';
 import { joinSettings, type Settings } from '../../resources/rule-settings.ts';
 import { toProtectingRules } from '../effective-rules.ts';
 import { decidePath } from '../matcher.ts';
-import { offerCommands, showCommand } from './command-offer.ts';
+import { suggestCommands, showCommand } from './command-suggestion.ts';
 import { CommandSample } from './command-sample.ts';
 
 const SHELL = '/bin/dash' as ExecutablePath;
@@ -23,7 +23,7 @@ function toSeen(given: Given, count = 1) {
 }
 
 function offer(given: readonly Given[], { count = 1, listed = [] as readonly string[] } = {}) {
-  const offers = offerCommands(
+  const offers = suggestCommands(
     given.map((each) => toSeen(each, count)),
     { allowedShellCommands: listed },
   );
@@ -191,7 +191,7 @@ it('names the entry that a user can add for quoted values of a program that runs
   const texts = ['shop', 'blog'].map((name) => `'git' '--git-dir=/srv/${name}.git' 'archive' 'HEAD'`);
   const { settings, unlistable } = offer(texts);
   expect([settings, unlistable]).toEqual([{}, texts]);
-  const [first] = offerCommands(texts.map((each) => toSeen(each)));
+  const [first] = suggestCommands(texts.map((each) => toSeen(each)));
   const entry = first?.kind === 'unlistable' ? (first.wider?.entry ?? '') : '';
   const [text = ''] = texts;
   const passing = [text, `${text}; id`].filter((each) =>
@@ -323,7 +323,7 @@ describe('for any texts', () => {
   it('each is in one offer, and runs if that lists it', () => {
     fc.assert(
       fc.property(fc.uniqueArray(text, { maxLength: 12 }), (texts) => {
-        const offers = offerCommands(texts.map((each) => toSeen(each)));
+        const offers = suggestCommands(texts.map((each) => toSeen(each)));
         expect(offers.flatMap(({ seen }) => seen.map(showCommand)).toSorted()).toEqual(texts.toSorted());
         for (const each of offers.filter((one) => one.kind === 'listed'))
           expect(each.seen.filter(({ command }) => !runs(each.settings, command))).toEqual([]);
@@ -379,7 +379,7 @@ it.each([
   ['an honest value', `curl -d 'text=Hello; ${'a'.repeat(990)}`],
   ['a padded injection', `curl -d 'text=Hello'; id ${'a'.repeat(990)}`],
 ])('says that %s is too long, and still leaves it out as a possible attack', (_, text) => {
-  const offers = offerCommands([{ ...toSeen(text), isCut: true }], {
+  const offers = suggestCommands([{ ...toSeen(text), isCut: true }], {
     allowedShellCommands: ["curl -d 'text={}{}?'"],
   });
   expect(offers).toMatchObject([{ kind: 'leftOut' }]);

@@ -1,13 +1,13 @@
 // Suggests an alternative rule for a shell command that seems to contain a token. The rule has a placeholder in place
 // of the token, so that the token is not written into the policy.
 import type { EffectiveRules } from '../policy/effective-rules.ts';
-import { offerCommands, type SeenCommand } from '../policy/shell-offer/command-offer.ts';
-import { toShellCommand } from '../policy/shell-offer/text-structure.ts';
+import { suggestCommands, type SeenCommand } from '../policy/suggestions/command-suggestion.ts';
+import { toShellCommand } from '../policy/suggestions/command-structure.ts';
 import type { Settings } from '../resources/rule-settings.ts';
 import { toMark } from '../shell/redaction-mark.ts';
-import { type OfferedEntry, passes } from './start-offer.ts';
+import { type SuggestedEntry, passes } from './shell-suggestion.ts';
 
-export interface TokenOffer {
+export interface TokenSuggestion {
   readonly settings: Settings;
   /** The warnings about the suggested settings, as clauses. */
   readonly caveats: readonly string[];
@@ -17,11 +17,11 @@ export interface TokenOffer {
  * Returns settings that allow the same shell commands with placeholders in place of the tokens. Returns undefined if a
  * placeholder cannot safely stand there, for example in the name of a program or in a script.
  */
-export function offerWithoutTokens(
-  { starts }: OfferedEntry,
+export function suggestWithoutTokens(
+  { starts }: SuggestedEntry,
   tokens: readonly string[],
   rules: EffectiveRules,
-): TokenOffer | undefined {
+): TokenSuggestion | undefined {
   // `+` is the only character of a token that is special in a regular expression.
   const anyToken = `(?:${tokens
     .toSorted((one, other) => other.length - one.length)
@@ -38,7 +38,7 @@ export function offerWithoutTokens(
     const shell = toShellCommand(start);
     if (shell !== undefined) seen.push({ ...shell, command: shell.command.map(redact), count: start.count });
   }
-  const [offer] = offerCommands(seen, rules.executables);
+  const [offer] = suggestCommands(seen, rules.executables);
   if (offer?.kind !== 'listed' || !starts.every((start) => passes(rules, offer.settings, start)))
     return undefined;
   return offer;

@@ -2,15 +2,15 @@
 // `ping a; id` is normally recognized by comparing it with the original command, `ping a`. The checks here are for
 // callers whose violations lack that command, or have only a similar one.
 import type { RecordedExec } from '../policy/recorded-exec.ts';
-import { listEntryExamples } from '../policy/shell-offer/command-offer.ts';
+import { listEntryExamples } from '../policy/suggestions/command-suggestion.ts';
 import {
   type CommandStructure,
-  findAddition,
+  findAddedPart,
   type Piece,
   programsOf,
   structureOf,
   toShellCommand,
-} from '../policy/shell-offer/text-structure.ts';
+} from '../policy/suggestions/command-structure.ts';
 import type { Settings } from '../resources/rule-settings.ts';
 import { hasShellName } from '../shell/known-programs.ts';
 import { operandUseOf } from '../shell/operand-use.ts';
@@ -62,7 +62,7 @@ export function addsToAny(
   const structure = findStructure(exec);
   if (structure === undefined) return false;
   const bases = others.flatMap((other) => findStructure(other) ?? []);
-  if (bases.some((base) => findAddition(structure, base) !== undefined)) return true;
+  if (bases.some((base) => findAddedPart(structure, base) !== undefined)) return true;
   const listed = listEntryExamples(rules).map((each) => each.structure);
   return [...bases, ...listed].some((base) => resemblesAddition(structure, base));
 }

@@ -1,7 +1,7 @@
 // Chooses which shell commands of one caller are kept, so that a rule can later be suggested from them. Both the list
 // of violations and learning use this sample. A command's "shape" is what remains of it without its values.
 import { isDeepStrictEqual } from 'node:util';
-import { type CommandStructure, findAddition, type ShellCommand, structureOf } from './text-structure.ts';
+import { type CommandStructure, findAddedPart, type ShellCommand, structureOf } from './command-structure.ts';
 import { findPatterns } from './value-patterns.ts';
 
 /** The number of commands that differ only in their values which a sample keeps before it skips similar ones. */
@@ -41,7 +41,7 @@ export class CommandSample {
     if (isCovered) return 'covered';
 
     const isAddition = this.isAddition(command);
-    const extending = this.#kept.filter((each) => findAddition(each.structure, structure) !== undefined);
+    const extending = this.#kept.filter((each) => findAddedPart(each.structure, structure) !== undefined);
     const alike = this.#kept.filter((each) => each.isAddition === isAddition).length;
     const isWithinLimits =
       alike < (isAddition ? limits.additions : limits.regular) &&
@@ -55,6 +55,6 @@ export class CommandSample {
 
   isAddition(command: ShellCommand): boolean {
     const structure = structureOf(command);
-    return this.#kept.some((base) => findAddition(structure, base.structure) !== undefined);
+    return this.#kept.some((base) => findAddedPart(structure, base.structure) !== undefined);
   }
 }

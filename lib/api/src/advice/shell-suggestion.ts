@@ -1,4 +1,4 @@
-// Suggests rules for the shells that a container's application has started. command-offer.ts derives a rule for the
+// Suggests rules for the shells that a container's application has started. command-suggestion.ts derives a rule for the
 // recorded commands. This file checks each rule against the policy, adds counts and times, and reports the shells whose
 // command was not recorded.
 import type { ShellStart } from '../learning/shell-starts.ts';
@@ -6,12 +6,12 @@ import { type EffectiveRules, withSettings } from '../policy/effective-rules.ts'
 import { asViolation, decideRecorded, type RecordedExec } from '../policy/recorded-exec.ts';
 import {
   type Answer,
-  listedTexts,
-  offerCommands,
+  listedCommands,
+  suggestCommands,
   type Room,
   showCommand,
-} from '../policy/shell-offer/command-offer.ts';
-import { programsOf, structureOf, toShellCommand } from '../policy/shell-offer/text-structure.ts';
+} from '../policy/suggestions/command-suggestion.ts';
+import { programsOf, structureOf, toShellCommand } from '../policy/suggestions/command-structure.ts';
 import { isEnabled, type Settings, toMarked } from '../resources/rule-settings.ts';
 import { earlier, later } from '../schema/timestamp.ts';
 import { PLACEHOLDER } from '../shell/placeholders.ts';
@@ -27,7 +27,7 @@ interface Textless {
   readonly kind: 'unrecorded' | 'recordedSince' | 'notKept';
 }
 
-export type OfferedEntry = (Answer | Textless) & {
+export type SuggestedEntry = (Answer | Textless) & {
   readonly starts: readonly ShellStart[];
   /** The suggested entry, or one of the shell commands if there is no entry. Undefined if none was recorded. */
   readonly text: string | undefined;
@@ -54,16 +54,16 @@ const TOO_MANY: Answer = {
 /**
  * Returns the suggested rules for the shells that were started in one container of one workload. A shell is considered
  * only if the rules deny it because of its caller, and an exception could allow it.
- * @param findAddition describes what a shell command injects into a command that is not among `starts`, if anything
+ * @param findAddedPart describes what a shell command injects into a command that is not among `starts`, if anything
  */
-export function findShellOffer(
+export function suggestShellRules(
   rules: EffectiveRules,
   starts: readonly ShellStart[],
   findAddition: (start: ShellStart) => string | undefined,
   room: Room = {},
-): OfferedEntry[] {
+): SuggestedEntry[] {
   const denied = starts.filter((start) => findLastResort(rules, start) !== undefined);
-  const entries: OfferedEntry[] = [];
+  const entries: SuggestedEntry[] = [];
   for (const own of Map.groupBy(denied, ({ caller }) => caller).values()) {
     const seen = own.flatMap((start) => {
       const command = toShellCommand(start);
@@ -72,7 +72,7 @@ export function findShellOffer(
     const { regular = [], added = [] } = Object.groupBy(seen, ({ why }) =>
       why === undefined ? 'regular' : 'added',
     );
-    const offers = offerCommands(regular, rules.executables, room);
+    const offers = suggestCommands(regular, rules.executables, room);
     for (const equal of Map.groupBy(added, showCommand).values())
       offers.push({ kind: 'leftOut', why: equal[0]?.why ?? '', seen: equal });
     const isBesideInjection = offers.some(({ kind }) => kind === 'leftOut');
@@ -87,7 +87,7 @@ export function findShellOffer(
 
     // Allowing a shell command removes its violations. After that, only the rules show that commands were recorded.
     const hasListed =
-      isEnabled(rules.executables, 'violationArguments') && listedTexts(rules.executables).length > 0;
+      isEnabled(rules.executables, 'violationArguments') && listedCommands(rules.executables).length > 0;
     const hasTexts = seen.length > 0 || hasListed;
     const textless = own.filter((start) => start.arguments === undefined);
     for (const [kind, some] of Map.groupBy(textless, (start) => kindOfTextless(start, { hasTexts })))
@@ -138,14 +138,14 @@ function toEntry(
   rules: EffectiveRules,
   answer: Answer | Textless,
   starts: readonly ShellStart[],
-  { isBesideInjection }: Pick<OfferedEntry, 'isBesideInjection'>,
-): OfferedEntry {
+  { isBesideInjection }: Pick<SuggestedEntry, 'isBesideInjection'>,
+): SuggestedEntry {
   const [first] = starts;
   const command = first && toShellCommand(first);
   const named = command === undefined ? [] : programsOf(structureOf(command));
   const isNamed = (path: string) => named.some((word) => path === word || path.endsWith(`/${word}`));
   const children = starts.flatMap((start) => start.children).filter((path) => !isNamed(path));
-  const mayBeListed = listedTexts(rules.executables).length > 0;
+  const mayBeListed = listedCommands(rules.executables).length > 0;
   const needsShell =
     (answer.kind === 'unlistable' && answer.cause !== 'credential') ||
     (answer.kind === 'unrecorded' && !mayBeListed);

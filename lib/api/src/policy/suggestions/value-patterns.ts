@@ -4,7 +4,7 @@
 import { withoutGeneratedNames } from '../../paths/generated-name.ts';
 import { toSet, toUsualName } from '../../shell/operand-use.ts';
 import { hasMark, marksOf, mayStandFor, replaceMarks } from '../../shell/redaction-mark.ts';
-import { type CommandStructure, NUMBER, type Piece, PLAIN_WORD, programsOf } from './text-structure.ts';
+import { type CommandStructure, NUMBER, type Piece, PLAIN_WORD, programsOf } from './command-structure.ts';
 
 /** Describes the values of one word of a shell command that needs a placeholder. */
 export interface ValuePattern {

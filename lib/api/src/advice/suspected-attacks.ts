@@ -1,5 +1,5 @@
-// Decides which execs count as a suspected attack, called an "intrusion" here. The check whether a workload is ready
-// for protect mode and `policy allow --from-violations -A` both use this definition.
+// Decides which execs count as a suspected attack. The check whether a workload is ready for protect mode and `policy
+// allow --from-violations -A` both use this definition.
 import { isWorldWritable } from '../paths/world-writable.ts';
 import { AFTER_ALL_ENDS, rulesForRecord } from '../policy/effective-rules.ts';
 import { recordsOf } from '../policy/links.ts';
@@ -10,8 +10,8 @@ import { hasShellName } from '../shell/known-programs.ts';
 import { judgeSession } from '../status/violations/session-verdict.ts';
 import { causeOf, workloadKey } from '../status/violations/violation-alerts.ts';
 import type { AdvisedExec, Question } from './case.ts';
-import { isAllowedBy } from './start-offer.ts';
-import { findAdditionsAmong, textOf } from './suspicion.ts';
+import { isAllowedBy } from './shell-suggestion.ts';
+import { findInjectionsAmong, shellCommandOf } from './suspicion.ts';
 
 type Evidence = Omit<Question, 'nowMs'>;
 
@@ -26,7 +26,7 @@ const knownAdditions = new WeakMap<WorkloadPolicy, ReadonlySet<AdvisedExec>>();
  * of the original command.
  * @param exec if this is a violation, it must be the very object that the status of one of the policies holds
  */
-export function isIntrusion(exec: AdvisedExec, { policy, policies, workloads }: Evidence): boolean {
+export function isSuspectedAttack(exec: AdvisedExec, { policy, policies, workloads }: Evidence): boolean {
   const isDropped = mayBeDropped(exec) && !isUsualFile(exec);
   if (!isDropped && !policies.some((each) => findAdditions(each).has(exec))) return false;
   const isEnteredOnlyBySessions = workloads?.isEnteredOnlyBySessions(exec) ?? false;
@@ -34,9 +34,9 @@ export function isIntrusion(exec: AdvisedExec, { policy, policies, workloads }: 
   return !isAllowedBy(rulesForRecord(policy.spec, exec, AFTER_ALL_ENDS), exec);
 }
 
-/** Returns the violations and learned execs of a namespace that are suspected attacks (see {@link isIntrusion}). */
-export function findIntrusions(evidence: Evidence): AdvisedExec[] {
-  return listKnownExecs(evidence).filter((exec) => isIntrusion(exec, evidence));
+/** Returns the violations and learned execs of a namespace that are suspected attacks (see {@link isSuspectedAttack}). */
+export function findSuspectedAttacks(evidence: Evidence): AdvisedExec[] {
+  return listKnownExecs(evidence).filter((exec) => isSuspectedAttack(exec, evidence));
 }
 
 /** Returns all violations of a namespace, including the acknowledged ones, and the execs that learning saw there. */
@@ -70,8 +70,8 @@ function findAdditions(policy: WorkloadPolicy): ReadonlySet<AdvisedExec> {
   const additions = new Set<AdvisedExec>();
   for (const starts of byCaller.values()) {
     const rules = starts[0] && rulesForRecord(policy.spec, starts[0], AFTER_ALL_ENDS);
-    const texts = findAdditionsAmong(starts, rules?.executables);
-    for (const record of starts) if (texts.has(textOf(record) ?? '')) additions.add(record);
+    const texts = findInjectionsAmong(starts, rules?.executables);
+    for (const record of starts) if (texts.has(shellCommandOf(record) ?? '')) additions.add(record);
   }
   knownAdditions.set(policy, additions);
   return additions;

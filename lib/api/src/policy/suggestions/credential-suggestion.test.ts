@@ -12,8 +12,8 @@ import { toProtectingRules } from '../effective-rules.ts';
 import { decideRecorded, isHiddenByRedaction, type RecordedExec } from '../recorded-exec.ts';
 import { shellAccessOf } from '../shell-access.ts';
 import { describeShellMismatch } from '../shell-mismatch.ts';
-import { offerCommands } from './command-offer.ts';
-import { quoteWord, toShellCommand } from './text-structure.ts';
+import { suggestCommands } from './command-suggestion.ts';
+import { quoteWord, toShellCommand } from './command-structure.ts';
 
 const SEED = Number(process.env['SEED'] ?? 1);
 const START = {
@@ -49,7 +49,7 @@ function isAllowed(entries: string | readonly string[], record: RecordedExec): b
 
 function offersFor(records: readonly RecordedExec[], rules?: Settings) {
   const commands = records.flatMap((record) => toShellCommand(record) ?? []);
-  return offerCommands(
+  return suggestCommands(
     commands.map((command) => ({ ...command, count: 1 })),
     rules,
   );

@@ -2,7 +2,7 @@
 // strings here are clauses that are inserted into messages.
 import { toUsualName } from '../../shell/operand-use.ts';
 import { hasMark, marksOf } from '../../shell/redaction-mark.ts';
-import type { CommandStructure, Piece } from './text-structure.ts';
+import type { CommandStructure, Piece } from './command-structure.ts';
 
 export const PASS_OTHERWISE = 'pass the credential in an environment variable or a file';
 export const MAY_BE_PRINTED =
