@@ -12,7 +12,7 @@ import { containerOf } from '../testing/kernel-answer-example.ts';
 import { EXAMPLE_FACTS, exampleLog } from '../testing/kernel-maps-example.ts';
 import { createMemoryMaps, NO_READERS } from '../testing/memory-maps.ts';
 import { entryCount, examplePolicy, isListed, wordOf } from '../testing/policy-example.ts';
-import { findOpeningEnd } from './exception-rules.ts';
+import { findMonitorEnd } from './exception-rules.ts';
 import { createPolicyTable, type PolicyTable } from './policy-table.ts';
 import { readModeInForce } from './policy-words.ts';
 
@@ -191,7 +191,7 @@ describe('an opening', () => {
         const rulesAt = (nowMs: number) => resolveRules(spec, { container: 'app' }, nowMs);
         const times = [0, 1, 2, 3, 4, 5].map((hours) => Date.parse(at(hours)));
         const protectsAt = times.find((nowMs) => rulesAt(nowMs).mode === 'protect');
-        const endMs = findOpeningEnd(rulesAt(START_MS), rulesAt(AFTER_ALL_ENDS));
+        const endMs = findMonitorEnd(rulesAt(START_MS), rulesAt(AFTER_ALL_ENDS));
         expect(endMs).toBe(protectsAt === START_MS ? undefined : protectsAt);
       },
     );

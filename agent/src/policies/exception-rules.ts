@@ -29,7 +29,7 @@ export function* takeExceptionRule(
   if (!rules.isRestricted) return undefined;
   const rule = yield* toNodeRule(rules, monitorWindowOf(spec));
   let settings: KernelSettings = { ...rule.settings, hasExceptions: true };
-  const openUntilMs = findOpeningEnd(rules, yield* resolveInSteps(spec, subject, AFTER_ALL_ENDS));
+  const openUntilMs = findMonitorEnd(rules, yield* resolveInSteps(spec, subject, AFTER_ALL_ENDS));
   if (openUntilMs !== undefined) settings = { ...settings, ownMode: 'protect', openUntilMs };
   return {
     list: yield* lists.takeInSteps(rule),
@@ -45,7 +45,7 @@ export function* takeExceptionRule(
  * end times would block the event loop.
  * @param lasting the same rules after all temporary exceptions have ended
  */
-export function findOpeningEnd(rules: EffectiveRules, lasting: EffectiveRules): number | undefined {
+export function findMonitorEnd(rules: EffectiveRules, lasting: EffectiveRules): number | undefined {
   if (rules.mode === 'protect') return undefined;
   let openUntilMs = -Infinity;
   for (const { mode, until } of rules.exceptions.toReversed()) {

@@ -12,7 +12,7 @@ import {
   acknowledgementRequests,
   authorAnnotation,
 } from '@runtime-enforcer/api/status/violations/acknowledgement';
-import { recordGrants } from '@runtime-enforcer/api/policy/exceptions/exception-list';
+import { recordExceptionAuthors } from '@runtime-enforcer/api/policy/exceptions/exception-list';
 import { listExceptionKeys } from '@runtime-enforcer/api/policy/exceptions/exceptions';
 import type { PolicyException } from '@runtime-enforcer/api/resources/policy-exception';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
@@ -49,11 +49,11 @@ export function* recordAuthors(
   );
   const granted = yield* grantedIn(object);
   const before = { exceptions: yield* grantedIn(oldObject), annotation: previous[GRANTED_BY_ANNOTATION] };
-  annotations.set(GRANTED_BY_ANNOTATION, recordGrants(before, granted, name));
+  annotations.set(GRANTED_BY_ANNOTATION, recordExceptionAuthors(before, granted, name));
   // A time is recorded only for an exception that ends and has no `since`, because `since` already says when it began.
   const ending = granted.filter(({ since, until }) => until !== undefined && since === undefined);
   const times = { ...before, annotation: previous[GRANTED_AT_ANNOTATION] };
-  annotations.set(GRANTED_AT_ANNOTATION, recordGrants(times, ending, change.time));
+  annotations.set(GRANTED_AT_ANNOTATION, recordExceptionAuthors(times, ending, change.time));
   return {
     allowed: true,
     patch: [{ op: 'add', path: '/metadata/annotations', value: Object.fromEntries(annotations) }],

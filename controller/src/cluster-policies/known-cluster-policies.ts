@@ -10,7 +10,7 @@ import {
   toTrialPolicy,
   WITHOUT_EXCEPTIONS,
 } from '@runtime-enforcer/api/policy/cluster-policy';
-import { pickGrantAnnotations } from '@runtime-enforcer/api/policy/exceptions/grants';
+import { pickAuthorAnnotations } from '@runtime-enforcer/api/policy/exceptions/authorship';
 import { CLUSTER_POLICY_LABEL, TEMPORARY_EXCEPTIONS_KEY } from '@runtime-enforcer/api/resources/api-names';
 import type { ClusterWorkloadPolicy } from '@runtime-enforcer/api/resources/cluster-workload-policy';
 import { workloadPolicyObject } from '@runtime-enforcer/api/resources/plain-object';
@@ -64,7 +64,7 @@ export function toKnownClusterPolicy(given: KubeObject, previous?: KnownClusterP
 }
 
 function* read({ apiVersion, kind, metadata, spec }: KubeObject): Steps<Reading> {
-  const annotations = pickGrantAnnotations(metadata.annotations);
+  const annotations = pickAuthorAnnotations(metadata.annotations);
   const kept = withStoredExceptions({ annotations }, storedExceptionsOf(metadata));
   const parsed = yield* readClusterInSteps({
     apiVersion,

@@ -1,8 +1,8 @@
 // Removes temporary exceptions from their policies when they have ended. It also records an Event and a log line
 // whenever a temporary exception is added, extended or removed. The nodes stop applying an exception at its end time by
 // themselves, so enforcement does not depend on this file.
-import { readGrantors } from '@runtime-enforcer/api/policy/exceptions/exception-list';
-import { isSameScope, grantsOf } from '@runtime-enforcer/api/policy/exceptions/exception-edits';
+import { readExceptionAuthors } from '@runtime-enforcer/api/policy/exceptions/exception-list';
+import { isSameScope, settingsIn } from '@runtime-enforcer/api/policy/exceptions/exception-edits';
 import {
   describeScope,
   exceptionKey,
@@ -112,7 +112,7 @@ export function createExceptionExpiry({ client, events, log }: ExpiryOptions): L
    */
   function recordGranted(holder: Holder, previous: readonly PolicyException[]): void {
     const { subject } = holder;
-    const grantors = readGrantors(holder.grantedBy);
+    const grantors = readExceptionAuthors(holder.grantedBy);
     for (const { kind, exception } of findTemporaryChanges(previous, holder.exceptions, Date.now())) {
       if (kind !== 'adds' && kind !== 'extends') continue;
       const user = grantors.get(exceptionKey(exception));
@@ -131,7 +131,7 @@ export function createExceptionExpiry({ client, events, log }: ExpiryOptions): L
 
   function recordRemoved(holder: Holder, remaining: readonly PolicyException[]): void {
     const { subject } = holder;
-    const grantors = readGrantors(holder.grantedBy);
+    const grantors = readExceptionAuthors(holder.grantedBy);
     for (const exception of holder.exceptions) {
       if (remaining.some((each) => continues(each, exception))) continue;
       const user = grantors.get(exceptionKey(exception));
@@ -198,7 +198,7 @@ function toHolder({ metadata }: KubeObject): Holder {
 function continues(next: PolicyException, previous: PolicyException): boolean {
   if (next.until !== previous.until || next.mode !== previous.mode || !isSameScope(next, previous))
     return false;
-  return hasSettings(next.executables, grantsOf(previous));
+  return hasSettings(next.executables, settingsIn(previous));
 }
 
 /**

@@ -8,7 +8,7 @@ import {
 } from '@runtime-enforcer/api/status/violations/acknowledgement';
 import { finishSteps, type Steps } from '@runtime-enforcer/api/base/steps';
 import { formatFieldError } from '@runtime-enforcer/api/schema/field-error';
-import { pickGrantAnnotations } from '@runtime-enforcer/api/policy/exceptions/grants';
+import { pickAuthorAnnotations } from '@runtime-enforcer/api/policy/exceptions/authorship';
 import { digestInSteps } from '@runtime-enforcer/api/policy/policy-digest';
 import type { SpecReading } from '@runtime-enforcer/api/status/merge-status';
 import { differsOnlyInExceptions } from '@runtime-enforcer/api/status/nodes/observed-rules';
@@ -187,7 +187,7 @@ function specOf({ apiVersion, kind, metadata, spec }: KubeObject): object {
     creationTimestamp,
     generation,
     labels: manager === undefined ? {} : { [CLUSTER_POLICY_LABEL]: manager },
-    annotations: pickGrantAnnotations(metadata.annotations),
+    annotations: pickAuthorAnnotations(metadata.annotations),
   };
   return { apiVersion, kind, metadata: withStoredExceptions(read, storedExceptionsOf(metadata)), spec };
 }

@@ -14,7 +14,7 @@ import { requestAddition, requestChanges, requestRemedies } from '../plans/rules
 import { parseEntries, planProposalEdit, planPruning } from '../plans/proposals/proposal-entries.ts';
 import { planClusterRecording } from '../plans/protect/recording.ts';
 import { planRuleUpdate, type RuleUpdate } from '../plans/rules/rule-update.ts';
-import { planShellGrants } from '../plans/rules/shell-grants.ts';
+import { planBulkAllow } from '../plans/rules/bulk-allow.ts';
 import type { RuleChange } from '../rules/rule-edits.ts';
 import { parseChange, parseSetting } from '../rules/setting-text.ts';
 import { parseEnd, toTimestamp } from '../base/duration.ts';
@@ -61,7 +61,7 @@ const allowForAllWorkloads = createWriteCommand(
         'without --image or --workload, --from-violations -A allows only the recorded shell commands, permanently and for all workloads',
       );
     const name = policyName(operand);
-    return await planShellGrants(await connect(), { name, namespace, reason: options.text('reason') });
+    return await planBulkAllow(await connect(), { name, namespace, reason: options.text('reason') });
   },
 );
 

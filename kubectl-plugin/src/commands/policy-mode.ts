@@ -8,8 +8,8 @@ import { planDeletedNamespace } from '../plans/rules/deleted-namespace.ts';
 import { planCanary, planMode, planScopeMode } from '../plans/rules/policy-mode.ts';
 import { findPolicyName } from '../cluster/policy-lookup.ts';
 import { readScope } from './entries.ts';
-import { readOpening } from '../plans/unprotect/opening.ts';
-import { planWorkloadOpening } from '../plans/unprotect/workload-opening.ts';
+import { readMonitorRequest } from '../plans/unprotect/temporary-monitor.ts';
+import { planWorkloadMonitor } from '../plans/unprotect/workload-monitor.ts';
 
 const MAX_WINDOW_MS = 365 * 86_400_000;
 
@@ -18,7 +18,7 @@ export function createModeCommand(mode: PolicyMode): RunCommand {
   return createWriteCommand(EDITING, async ({ connect }, [operand = ''], options) => {
     policyName(operand);
     const container = options.text('container');
-    const opening = mode === 'monitor' ? readOpening(options) : undefined;
+    const opening = mode === 'monitor' ? readMonitorRequest(options) : undefined;
     if (opening !== undefined) {
       const { workload, image } = (await readScope({ connect }, options)) ?? {};
       if (workload === undefined) throw new UsageError('--for requires --workload');
@@ -26,7 +26,7 @@ export function createModeCommand(mode: PolicyMode): RunCommand {
         throw new UsageError(
           '--for switches a whole workload to monitor mode, so it cannot be combined with --image or --container',
         );
-      return await planWorkloadOpening(await connect(), operand, workload, opening);
+      return await planWorkloadMonitor(await connect(), operand, workload, opening);
     }
     const connection = await connect();
     const narrow = await readScope({ connect }, options);

@@ -43,7 +43,7 @@ import {
   type WorkloadStep,
 } from '../plans/protect/workload-steps.ts';
 import type { WorkloadDetails } from '../views/workload-rows.ts';
-import { planOpening, readOpening } from '../plans/unprotect/opening.ts';
+import { planTemporaryMonitor, readMonitorRequest } from '../plans/unprotect/temporary-monitor.ts';
 import { findNamedPods, resolveWorkload, workloadNotFound } from '../views/workload-names.ts';
 import { listWorkloads } from '../views/workload-pods.ts';
 import type { Note } from '../base/terminal.ts';
@@ -153,7 +153,7 @@ async function previewStarts({ client }: Connection, { planned }: WorkloadPlan):
  */
 export const unprotectWorkloads = createWriteCommand(ROLLING, async (context, operands, options) => {
   const mode = relaxedModeOf(options);
-  const opening = readOpening(options);
+  const opening = readMonitorRequest(options);
   if (opening && operands.length === 0)
     throw new UsageError(
       '--for needs the names of workloads',
@@ -172,7 +172,10 @@ export const unprotectWorkloads = createWriteCommand(ROLLING, async (context, op
       workload: toExceptedWorkload(named),
       policies: own === undefined || policies.includes(own) ? policies : [...policies, own],
     }));
-    return await withoutFutileWaits(connection.client, planOpening(connection, places, opening, scope));
+    return await withoutFutileWaits(
+      connection.client,
+      planTemporaryMonitor(connection, places, opening, scope),
+    );
   }
   const result = mode ? 'in monitor mode' : 'unbound';
   const decide = (workload: WorkloadDetails) => findStepBack(workload, mode);

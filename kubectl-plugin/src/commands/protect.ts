@@ -21,7 +21,7 @@ import { planNamespaceProtection } from '../plans/protect/namespace-protection.t
 import { planClusterProtection } from '../plans/protect/protection.ts';
 import type { Protection } from '../plans/protect/protection-writes.ts';
 import { planNamespaceMonitoring, planNamespaceRelease } from '../plans/unprotect/unprotection.ts';
-import { planOpening, readOpening } from '../plans/unprotect/opening.ts';
+import { planTemporaryMonitor, readMonitorRequest } from '../plans/unprotect/temporary-monitor.ts';
 import { parseSetting } from '../rules/setting-text.ts';
 import { planClusterEasing, planClusterRelease } from '../plans/unprotect/cluster-unprotection.ts';
 import { listPolicies } from '../views/protection-facts.ts';
@@ -63,7 +63,7 @@ export const unprotectCluster = createWriteCommand(PROTECTING, async ({ connect 
  */
 export const unprotectNamespaces: RunCommand = async (context, operands, options) => {
   const names = [...new Set(operands.map(namespaceName))];
-  const opening = readOpening(options);
+  const opening = readMonitorRequest(options);
   if (opening !== undefined) {
     return await createWriteCommand(PROTECTING, async ({ connect }) => {
       const connection = await connect();
@@ -73,7 +73,7 @@ export const unprotectNamespaces: RunCommand = async (context, operands, options
           policies: await listPolicies(connection.client, namespace),
         })),
       );
-      const plan = planOpening(connection, places, opening, `namespace ${names.join(' ')}`);
+      const plan = planTemporaryMonitor(connection, places, opening, `namespace ${names.join(' ')}`);
       return await withoutFutileWaits(connection.client, plan);
     })(context, operands, options);
   }

@@ -9,7 +9,7 @@ import { inNamespace, shortList } from '../output/named.ts';
 import { parseOutputFormat, printRows } from '../output/print.ts';
 import {
   ADVICE_COLUMN,
-  createOpeningColumn,
+  createMonitorEndColumn,
   CSV_COLUMNS,
   type ListedWorkload,
   READINESS_COLUMNS,
@@ -19,8 +19,8 @@ import {
 } from '../output/workload-row.ts';
 import { fitWorkloadTable } from '../output/workload-table.ts';
 import { listWorkloadSteps } from '../plans/next-commands.ts';
-import { withSteps } from '../plans/protect/waiting-steps.ts';
-import { describeAbsentWaiting, fetchClusterPolicies, listReadiness } from '../views/listed-readiness.ts';
+import { withSteps } from '../plans/protect/readiness-steps.ts';
+import { describeAbsentWorkloads, fetchClusterPolicies, listReadiness } from '../views/listed-readiness.ts';
 import { fetchWorkloadFacts } from '../views/protection-facts.ts';
 import { UNCHECKED_NOTE } from '../views/workload-rows.ts';
 import { UNLISTABLE_NOTE, withUnlistableNotes } from '../views/unlistable-workloads.ts';
@@ -65,7 +65,7 @@ export const workloads: RunCommand = async ({ terminal, connect, now }, _operand
       const verdicts = withSteps(facts, listReadiness(facts, { clusterPolicies, forbidden }));
       const listed = listWorkloadSteps(facts, verdicts, selector);
       if (showsAllMonitored)
-        for (const line of describeAbsentWaiting(verdicts, listed))
+        for (const line of describeAbsentWorkloads(verdicts, listed))
           terminal.note(escapeUnprintable(`note: ${line}`));
       return withUnlistableNotes(listed, facts.policies, showsNote).filter(
         (row) => policy === undefined || row.policies.some(({ name }) => names.includes(name)),
@@ -92,7 +92,7 @@ export const workloads: RunCommand = async ({ terminal, connect, now }, _operand
       ({ title }) => hasSharedPolicy || title !== 'OWN ALLOW-LIST',
     );
     if (rows.some(({ openUntil }) => openUntil !== undefined))
-      columns.push(createOpeningColumn(now().getTime()));
+      columns.push(createMonitorEndColumn(now().getTime()));
     if (rows.some(({ readiness }) => readiness !== undefined)) columns.push(...READINESS_COLUMNS);
     if (rows.some(({ readiness }) => readiness?.step !== undefined)) columns.push(ADVICE_COLUMN);
     const width = terminal.screen?.widths.stdout;

@@ -1,12 +1,12 @@
 import { describeListedCredentials } from '@runtime-enforcer/api/credentials/listed-credentials';
 import { managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import { findTemporaryProblem } from '@runtime-enforcer/api/policy/cluster-policy';
-import { isOpening } from '@runtime-enforcer/api/policy/exceptions/exception-edits';
+import { isTemporaryMonitor } from '@runtime-enforcer/api/policy/exceptions/exception-edits';
 import { END_NOTICE_MS, isEndAnnounced } from '@runtime-enforcer/api/policy/exceptions/exception-ends';
 import { listExceptions, type ListedException } from '@runtime-enforcer/api/policy/exceptions/exception-list';
 import { describeScope, hasEnded } from '@runtime-enforcer/api/policy/exceptions/exceptions';
-import { Grants } from '@runtime-enforcer/api/policy/exceptions/grants';
-import { isWaiting } from '@runtime-enforcer/api/policy/exceptions/waiting';
+import { Authorships } from '@runtime-enforcer/api/policy/exceptions/authorship';
+import { isUntilReady } from '@runtime-enforcer/api/policy/exceptions/until-ready';
 import { TEMPORARY_EXCEPTIONS_KEY } from '@runtime-enforcer/api/resources/api-names';
 import type { ClusterWorkloadPolicy } from '@runtime-enforcer/api/resources/cluster-workload-policy';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
@@ -44,19 +44,19 @@ export function checkExceptions(facts: ClusterFacts): readonly Finding[] {
   const findings: Finding[] = [];
   for (const policy of holders) {
     const current = listExceptions(policy, nowMs).filter((each) => !each.hasEnded && each.trial !== true);
-    const grants = new Grants(policy);
+    const grants = new Authorships(policy);
     findings.push(
       ...checkStored(policy),
       ...checkCredentials(policy),
       ...current
-        .filter(isOpening)
+        .filter(isTemporaryMonitor)
         .map((each) => describeOpening(policy, each, containers ?? new Map(), nowMs)),
       ...current.flatMap((each) => checkEnd(policy, each, grants, nowMs)),
     );
     const unused = current.filter(
       (each) =>
         containers &&
-        !isWaiting(each) &&
+        !isUntilReady(each) &&
         !INTERMITTENT_KINDS.includes(each.workload?.kind) &&
         findCovered(containers, each, each).length === 0,
     );
@@ -103,7 +103,7 @@ function describeOpening(
  * Warns about an exception that ends soon. An exception that was added for only a short time is expected to end, and
  * gets no warning.
  */
-function checkEnd(policy: Policy, exception: ListedException, grants: Grants, nowMs: number): Finding[] {
+function checkEnd(policy: Policy, exception: ListedException, grants: Authorships, nowMs: number): Finding[] {
   const { until, reason, namespace } = exception;
   if (until === undefined || !hasEnded(exception, nowMs + END_NOTICE_MS)) return [];
   // `listExceptions` added the namespace. It is removed again to match the exception in a WorkloadPolicy's spec.

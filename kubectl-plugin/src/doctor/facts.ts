@@ -8,7 +8,7 @@ import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-po
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import type { Event, Node, Pod, Stored, Workload } from '../base/kube-types.ts';
 import type { WorkloadResource } from '../cluster/workloads.ts';
-import type { LeftoverWaiting } from '../views/deleted-namespaces.ts';
+import type { LeftoverExceptions } from '../views/deleted-namespaces.ts';
 import type { NamedReadiness } from '../views/listed-readiness.ts';
 import type { JudgedPod } from '../views/pod-protection.ts';
 import type { PodOwners } from '../cluster/pod-owners.ts';
@@ -66,7 +66,7 @@ export interface ClusterFacts {
   readonly labelledRevisions?: readonly KubeObject[];
   /** The workloads that `protect --ready-after` has left in monitor mode. */
   readonly waiting?: Known<readonly NamedReadiness[]>;
-  readonly leftoverWaiting?: Known<readonly LeftoverWaiting[]>;
+  readonly leftoverWaiting?: Known<readonly LeftoverExceptions[]>;
 }
 
 /** The objects of the Prometheus operator. All lists are empty in a cluster without it. */

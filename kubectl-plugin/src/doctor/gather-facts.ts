@@ -52,7 +52,7 @@ import {
 } from './facts.ts';
 import { listLabelledRevisions } from './lost-protection.ts';
 import { portOf, PRIVILEGED_LABEL } from './platform-checks.ts';
-import { fetchLeftoverWaiting, fetchWaiting } from './waiting-check.ts';
+import { fetchLeftoverExceptions, fetchStillMonitored } from './readiness-check.ts';
 import { readStream } from '../base/input-file.ts';
 import { readPodOwners } from '../cluster/pod-owners.ts';
 import { isReadable } from '@runtime-enforcer/api/resources/policy-outline';
@@ -158,8 +158,8 @@ export async function gatherFacts({ client }: Connection): Promise<ClusterFacts>
     labelledRevisions: itemsOf(
       await known(listLabelledRevisions(client, [...policies.values()], itemsOf(workloads))),
     ),
-    leftoverWaiting: await known(fetchLeftoverWaiting(client, itemsOf(clusterPolicies))),
-    waiting: await known(fetchWaiting(client, [...policies.values()])),
+    leftoverWaiting: await known(fetchLeftoverExceptions(client, itemsOf(clusterPolicies))),
+    waiting: await known(fetchStillMonitored(client, [...policies.values()])),
   });
 }
 

@@ -29,7 +29,7 @@ import { aboutPolicy, checkClusterPolicies } from './rollout-checks.ts';
 import { checkPods, checkRequiredPlugins } from './pod-checks.ts';
 import { checkAutoBinding, checkTemplatePolicies, isActiveAndUnowned } from './template-checks.ts';
 import { checkExceptions } from './exception-checks.ts';
-import { checkWaiting } from './waiting-check.ts';
+import { checkStillMonitored } from './readiness-check.ts';
 import { kubectlPrefix, pluginPrefix } from '../base/programs.ts';
 
 /** Checks the policies and proposals, and the pods and workloads that use them. */
@@ -47,7 +47,7 @@ export function checkResources(facts: ClusterFacts): readonly Finding[] {
     checkPolicies,
     checkSecondOwners,
     checkExceptions,
-    checkWaiting,
+    checkStillMonitored,
     checkProposals,
     checkLearning,
   ];

@@ -122,7 +122,7 @@ function findInitFiles(checked: CheckedContainer): Finding | undefined {
     message:
       `Version ${RELEASE} denies the programs and libraries that this workload's init containers leave in ${names}. ` +
       'If the workload uses such files, keep it in monitor mode until you have allowed its violations.',
-    repair: exemptionCommand(checked),
+    repair: keepMonitorCommand(checked),
   };
 }
 
@@ -167,7 +167,7 @@ function titleOf({ pod, workload = { kind: 'Pod', name: pod.metadata.name } }: C
 }
 
 /** Returns the `policy monitor` command that keeps a container's workload, or else its image, in monitor mode. */
-export function exemptionCommand(checked: CheckedContainer): string | undefined {
+export function keepMonitorCommand(checked: CheckedContainer): string | undefined {
   const scope = scopeOfContainer(checked);
   return scope && policyCommand('monitor', checked, [], scope);
 }

@@ -1,12 +1,12 @@
 // This file has the wording with which `workloads`, `doctor` and the browser page say whether a workload is ready for
 // protect mode.
 import type { Readiness, ReadinessCause } from '@runtime-enforcer/api/status/workloads/readiness';
-import type { WaitingStep } from '@runtime-enforcer/api/status/workloads/waiting-step';
+import type { ReadinessStep } from '@runtime-enforcer/api/status/workloads/readiness-step';
 import { formatAge } from '../base/duration.ts';
 import type { Paragraph } from './paragraphs.ts';
 
 export interface ListedStep {
-  readonly kind: WaitingStep['kind'];
+  readonly kind: ReadinessStep['kind'];
   readonly advice: readonly Paragraph[];
 }
 
@@ -25,17 +25,17 @@ export interface ListedReadiness {
   readonly observedSeconds: number;
   /** Whether `protect --ready-after` has left the workload in monitor mode. */
   readonly isWaiting: boolean;
-  /** What the user should do next for the workload. It is set only if `isWaiting` is true. */
+  /** What the user should do next for the workload. It is set only if `isUntilReady` is true. */
   readonly step?: ListedStep;
 }
 
-export const VERDICT_NAMES: Readonly<Record<ListedReadiness['verdict'], string>> = {
+export const READINESS_NAMES: Readonly<Record<ListedReadiness['verdict'], string>> = {
   ready: 'ready',
   needsChange: 'needs a change',
   cannotBeJudged: 'cannot be judged',
 };
 
-export const VERDICTS = Object.keys(VERDICT_NAMES) as readonly ListedReadiness['verdict'][];
+export const READINESS_VALUES = Object.keys(READINESS_NAMES) as readonly ListedReadiness['verdict'][];
 
 /** The short text for each reason why a workload is not ready for protect mode, the most serious reason first. */
 export const CAUSE_NAMES: Readonly<Record<NonNullable<ListedReadiness['cause']>, string>> = {
@@ -59,6 +59,6 @@ export function formatStep(step: ListedStep | undefined): string {
 
 /** Returns the cell of the READINESS column, such as `ready, observed for 8d` or `waits: no start seen`. */
 export function describeReadiness({ verdict, cause, observedSeconds, isWaiting }: ListedReadiness): string {
-  if (cause !== undefined) return `${isWaiting ? 'waits' : VERDICT_NAMES[verdict]}: ${CAUSE_NAMES[cause]}`;
+  if (cause !== undefined) return `${isWaiting ? 'waits' : READINESS_NAMES[verdict]}: ${CAUSE_NAMES[cause]}`;
   return `${isWaiting ? 'waits: ' : ''}ready, observed for ${formatAge(observedSeconds * 1_000)}`;
 }

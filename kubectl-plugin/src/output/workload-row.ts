@@ -85,7 +85,7 @@ export const WORKLOAD_COLUMNS: readonly Column<ListedWorkload>[] = [
   { title: 'SHELL', overflow: 'verbatim', cell: ({ shell }) => describeShell(shell) },
 ];
 
-export function createOpeningColumn(nowMs: number): Column<ListedWorkload> {
+export function createMonitorEndColumn(nowMs: number): Column<ListedWorkload> {
   return {
     title: 'OPENING',
     overflow: 'verbatim',

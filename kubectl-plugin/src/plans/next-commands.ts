@@ -17,7 +17,7 @@ import {
   type WorkloadFacts,
   workloadOfViolation,
 } from '../views/workload-rows.ts';
-import { toRoundWords } from './protect/waiting-steps.ts';
+import { toReadyAfterWords } from './protect/readiness-steps.ts';
 import {
   commandFor,
   findBinding,
@@ -104,7 +104,7 @@ function findStepCommand(verdict: NamedReadiness | undefined): string | undefine
 }
 
 function toPreviewWords({ policy }: NamedReadiness): string[] {
-  return [...toRoundWords(policy), '--dry-run'];
+  return [...toReadyAfterWords(policy), '--dry-run'];
 }
 
 /**

@@ -1,11 +1,11 @@
 // Finds the exceptions that `protect --ready-after` added for a namespace that has since been deleted. The cluster
 // policy keeps them, and no later run ends them, because it no longer checks the workloads there.
-import { isWaiting } from '@runtime-enforcer/api/policy/exceptions/waiting';
+import { isUntilReady } from '@runtime-enforcer/api/policy/exceptions/until-ready';
 import type { ClusterWorkloadPolicy } from '@runtime-enforcer/api/resources/cluster-workload-policy';
 import { describeWorkload } from '@runtime-enforcer/api/resources/workload';
 import { pluginPrefix } from '../base/programs.ts';
 
-export interface LeftoverWaiting {
+export interface LeftoverExceptions {
   readonly policy: string;
   /** Describes the problem, without a final full stop. The caller must escape it. */
   readonly message: string;
@@ -17,12 +17,15 @@ export interface LeftoverWaiting {
  * Returns an item for each deleted namespace in which the cluster policy still keeps workloads in monitor mode.
  * @param namespaces the names of all existing namespaces
  */
-export function findLeftoverWaiting(
+export function findLeftoverExceptions(
   { metadata, spec }: ClusterWorkloadPolicy,
   namespaces: ReadonlySet<string>,
-): LeftoverWaiting[] {
-  const leftovers: LeftoverWaiting[] = [];
-  for (const [namespace, own] of Map.groupBy(spec.exceptions.filter(isWaiting), (each) => each.namespace)) {
+): LeftoverExceptions[] {
+  const leftovers: LeftoverExceptions[] = [];
+  for (const [namespace, own] of Map.groupBy(
+    spec.exceptions.filter(isUntilReady),
+    (each) => each.namespace,
+  )) {
     if (namespace === undefined || namespaces.has(namespace)) continue;
     const names = new Set(
       own.map(({ workload, image }) => (workload ? describeWorkload(workload) : `the image ${image}`)),

@@ -1,7 +1,7 @@
 // Lists the shell commands that `policy allow --from-violations -A` has left out, each with its reason and with the
 // command that allows it.
 import type { AdvisedExec } from '@runtime-enforcer/api/advice/adviser';
-import type { BulkGrant, LeftCause, LeftEntry } from '@runtime-enforcer/api/advice/bulk-grants';
+import type { BulkException, LeftCause, LeftEntry } from '@runtime-enforcer/api/advice/bulk-exceptions';
 import { shellCommandOf } from '@runtime-enforcer/api/advice/suspicion';
 import { isTrial } from '@runtime-enforcer/api/policy/applied-policies';
 import { mayBeDropped } from '@runtime-enforcer/api/policy/recorded-exec';
@@ -9,9 +9,9 @@ import type { Settings } from '@runtime-enforcer/api/resources/rule-settings';
 import { indentLine, type Line, toCommandLine } from '../base/line.ts';
 import type { Note } from '../base/terminal.ts';
 import { formatParagraphs, type Paragraph } from '../output/paragraphs.ts';
-import { GRANT_REASON } from './bulk-grants.ts';
+import { BULK_REASON } from './bulk-exceptions.ts';
 import { describeCovered, NO_NARROW_RULE, toShellCommandLine } from './shell-suggestions.ts';
-import { grantCommand } from './violation-remedies.ts';
+import { settingsCommand } from './violation-remedies.ts';
 import { workloadOfViolation } from './workload-rows.ts';
 
 /**
@@ -44,7 +44,7 @@ const AS_CONSTANT = 'If the value is not a secret, allow the shell command with 
  * Returns a warning that lists the shell commands that were not allowed, if there are any. It is not escaped.
  * @param reason the value of `--reason` in the suggested commands
  */
-export function warnOfLeftCommands(grants: readonly BulkGrant[], reason: string): Note[] {
+export function warnOfLeftCommands(grants: readonly BulkException[], reason: string): Note[] {
   const all = grants.flatMap((grant) => grant.left.map((left) => ({ grant, left })));
   const order = Object.keys(REASONS);
   all.sort((one, other) => order.indexOf(one.left.cause) - order.indexOf(other.left.cause));
@@ -60,11 +60,11 @@ export function warnOfLeftCommands(grants: readonly BulkGrant[], reason: string)
 }
 
 /** Names the containers that the exception covers. */
-export function describePlace(grant: BulkGrant): string {
+export function describePlace(grant: BulkException): string {
   return describeCovered(grant) + (isTrial(grant.policy) ? ' (trial)' : '');
 }
 
-function describeCause({ intrusion }: BulkGrant, { cause }: LeftEntry): string {
+function describeCause({ intrusion }: BulkException, { cause }: LeftEntry): string {
   if (cause !== 'intrusion' || intrusion === undefined) return REASONS[cause];
   return `${describeAttack(intrusion)}. That may be an attack, and an attacker could have run these shell commands too`;
 }
@@ -75,7 +75,7 @@ function describeAttack(exec: AdvisedExec): string {
   return `${workload} ran \`${shellCommandOf(exec) ?? ''}\`, which adds to another of its shell commands`;
 }
 
-function describeEntry(grant: BulkGrant, left: LeftEntry, reason: string): Line[] {
+function describeEntry(grant: BulkException, left: LeftEntry, reason: string): Line[] {
   const { entry, settings, token } = left;
   if (entry.text === undefined) return [];
   const lines: Line[] = [toShellCommandLine(entry.text)];
@@ -93,9 +93,9 @@ function describeEntry(grant: BulkGrant, left: LeftEntry, reason: string): Line[
  * Returns undefined if no placeholder can be used there.
  */
 export function adviseOnToken(
-  grant: BulkGrant,
+  grant: BulkException,
   { token }: LeftEntry,
-  reason = GRANT_REASON,
+  reason = BULK_REASON,
 ): Paragraph | undefined {
   if (token?.alternative === undefined) return undefined;
   const costs = ['any value is then accepted in its place', ...token.alternative.caveats].join('; ');
@@ -105,6 +105,6 @@ export function adviseOnToken(
   };
 }
 
-function toCommand({ policy, container, scope }: BulkGrant, settings: Settings, reason: string): string {
-  return grantCommand(policy, container, settings, scope, reason);
+function toCommand({ policy, container, scope }: BulkException, settings: Settings, reason: string): string {
+  return settingsCommand(policy, container, settings, scope, reason);
 }

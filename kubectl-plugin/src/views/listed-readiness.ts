@@ -2,7 +2,7 @@
 // the same as in the preview of `--ready-after`: what if the policy for all pods protected every workload now?
 import { managerOf, summarizePolicies } from '@runtime-enforcer/api/policy/applied-policies';
 import { toManagedPolicy } from '@runtime-enforcer/api/policy/cluster-policy';
-import { isWaiting } from '@runtime-enforcer/api/policy/exceptions/waiting';
+import { isUntilReady } from '@runtime-enforcer/api/policy/exceptions/until-ready';
 import type { ClusterWorkloadPolicy } from '@runtime-enforcer/api/resources/cluster-workload-policy';
 import { isReadable } from '@runtime-enforcer/api/resources/policy-outline';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
@@ -14,7 +14,12 @@ import { describeReadiness, formatStep, type ListedReadiness } from '../output/r
 import type { WorkloadRow } from '../output/workload-row.ts';
 import { isParsed, orError } from './protection-facts.ts';
 import type { WorkloadKey } from './workload-pods.ts';
-import { type JudgedWorkload, judgeWorkloads, rulesSinceOf, withoutWaiting } from './workload-readiness.ts';
+import {
+  type JudgedWorkload,
+  checkWorkloads,
+  rulesSinceOf,
+  withoutUntilReady,
+} from './workload-readiness.ts';
 import type { WorkloadFacts } from './workload-rows.ts';
 
 /** The facts from outside a namespace that are needed to check the readiness of its workloads. */
@@ -39,8 +44,8 @@ export async function fetchClusterPolicies(client: ApiClient): Promise<ClusterWo
   return (objects ?? []).map(orError(clusterPolicyOf)).filter(isParsed);
 }
 
-export function hasWaiting({ spec }: WorkloadPolicy): boolean {
-  return spec.exceptions?.some(isWaiting) === true;
+export function hasUntilReady({ spec }: WorkloadPolicy): boolean {
+  return spec.exceptions?.some(isUntilReady) === true;
 }
 
 /**
@@ -53,7 +58,7 @@ export function listReadiness(facts: WorkloadFacts, context: ReadinessContext): 
   const byTitle = new Map<string, NamedReadiness>();
   for (const policy of [clusterWide, namespaceWide]) {
     if (policy === undefined || !isReadable(policy)) continue;
-    if (policy.spec.mode === 'protect' && !hasWaiting(policy)) continue;
+    if (policy.spec.mode === 'protect' && !hasUntilReady(policy)) continue;
     for (const named of judgeUnder(policy, facts, context)) {
       const known = byTitle.get(named.title)?.readiness;
       if (known === undefined || (named.readiness.isWaiting && !known.isWaiting))
@@ -67,7 +72,7 @@ export function listReadiness(facts: WorkloadFacts, context: ReadinessContext): 
  * Returns a line for each workload that `--ready-after` keeps in monitor mode but that the table does not list, such as
  * a finished Job. The caller must escape the lines.
  */
-export function describeAbsentWaiting(
+export function describeAbsentWorkloads(
   verdicts: readonly NamedReadiness[],
   rows: readonly WorkloadRow[],
 ): string[] {
@@ -101,11 +106,11 @@ function judgeUnder(
   if (manager !== undefined && source === undefined) unread.push(`ClusterWorkloadPolicy ${manager}`);
   if (statusErrorOf(policy) !== undefined) unread.push(`the status of ${policy.metadata.name}`);
   const question = {
-    policy: withoutWaiting({ ...policy, spec }),
+    policy: withoutUntilReady({ ...policy, spec }),
     witness: policy,
     rulesSinceMs: source && rulesSinceOf(source.metadata),
   };
-  return judgeWorkloads(facts, question).map((judged) => ({
+  return checkWorkloads(facts, question).map((judged) => ({
     key: judged.key,
     title: judged.title,
     policy,

@@ -23,7 +23,7 @@ import {
 import { mayHaveApplied } from '@runtime-enforcer/api/status/nodes/confirmation';
 import { judgePod, type PodVerdict } from '@runtime-enforcer/api/status/workloads/workload-state';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
-import { findOpeningEnd } from '@runtime-enforcer/api/policy/exceptions/opening-end';
+import { findMonitorEnd } from '@runtime-enforcer/api/policy/exceptions/temporary-monitor';
 import { statusErrorOf } from '../cluster/objects.ts';
 import { isFinished, labelsOf, type Pod, textsOf } from '../base/kube-types.ts';
 import { findWorkloadOf, type PodOwners } from '../cluster/pod-owners.ts';
@@ -149,7 +149,7 @@ export function judgePods(facts: ProtectionFacts): readonly JudgedPod[] {
       mode: verdict.mode ?? named?.spec.mode,
       isBound: verdict.state !== 'exempt' && (verdict.state !== 'withoutPolicy' || policy !== undefined),
       enforcement: enforcementOf(pod, verdict),
-      openUntil: findOpeningEnd(applied, subjects, nowMs),
+      openUntil: findMonitorEnd(applied, subjects, nowMs),
     };
   });
 }

@@ -5,7 +5,7 @@ import {
   beganWithRelease,
   findBlockedWorkload,
   findLeftStarts,
-  type GrantedPlace,
+  type AllowedScope,
   type WorkloadHistory,
 } from '@runtime-enforcer/api/advice/unprepared-release';
 import { managerOf } from '@runtime-enforcer/api/policy/applied-policies';
@@ -30,7 +30,7 @@ import type { Paragraph } from '../output/paragraphs.ts';
 import { shellWord } from '../output/shell-word.ts';
 import { workloadOperand } from '../rules/policy-exceptions.ts';
 import { hasRollouts } from './rollout-progress.ts';
-import { grantCommand, policyOperand } from './violation-remedies.ts';
+import { settingsCommand, policyOperand } from './violation-remedies.ts';
 
 /** The suggested time in monitor mode. It is long enough to review the shell commands and to sync them from git. */
 const OPENING_TIME = '2h';
@@ -52,7 +52,7 @@ export function monitorCommand(
 
 /** Returns the command that records the arguments of violations in all containers of a workload, for `time`. */
 export function recordingCommand(policy: WorkloadPolicy, workload: WorkloadReference, time: string): string {
-  const command = grantCommand(policy, OTHER_CONTAINERS, { violationArguments: 'Record' }, { workload });
+  const command = settingsCommand(policy, OTHER_CONTAINERS, { violationArguments: 'Record' }, { workload });
   return `${command} --for ${shellWord(time)} --wait`;
 }
 
@@ -179,7 +179,7 @@ function describeWay(policy: WorkloadPolicy, workload: WorkloadReference): Parag
  * Suggests acknowledging the shells that were denied before arguments were recorded. Allowing the recorded shell
  * commands does not resolve those violations, so their alerts would keep firing.
  */
-export function adviseOnLeftAlerts(granted: readonly GrantedPlace[]): Paragraph[] {
+export function adviseOnLeftAlerts(granted: readonly AllowedScope[]): Paragraph[] {
   const commands: string[] = [];
   for (const [policy, places] of Map.groupBy(granted, (place) => place.policy)) {
     const ids = [...new Set(places.flatMap(findLeftStarts).map(({ id }) => id))];

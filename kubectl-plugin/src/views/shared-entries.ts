@@ -7,7 +7,7 @@ import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { joinEqualParagraphs, type Paragraph } from '../output/paragraphs.ts';
 import { fetchClusterPolicies } from './listed-readiness.ts';
 import type { ShellSuggestion } from './shell-suggestions.ts';
-import { grantCommand } from './violation-remedies.ts';
+import { settingsCommand } from './violation-remedies.ts';
 
 export function adviseOnAllNamespaces(
   steps: readonly Advice[],
@@ -16,7 +16,7 @@ export function adviseOnAllNamespaces(
   const own = steps.filter(({ policy }) => managerOf(policy) === metadata.name && !isTrial(policy));
   const commands = findSharedEntries(own, spec.exceptions).map(({ policy, container, settings, image }) => {
     const scope = { image, isEverywhere: true };
-    return grantCommand(policy, container, settings, scope);
+    return settingsCommand(policy, container, settings, scope);
   });
   const text = `Several namespaces need the same shell commands. To allow them in all namespaces, including future ones, at the cost that ${ALL_NAMESPACES_COST}:`;
   return commands.length === 0 ? [] : [{ text, commands }];
@@ -26,7 +26,7 @@ export function adviseOnAllNamespaces(
  * Suggests allowing a denied shell command in all namespaces, if another namespace already has an exception for it.
  * Equal denials in several namespaces are not enough for that, because they can be one attack on all of them.
  */
-export async function adviseOnGrantedElsewhere(
+export async function adviseOnAllowedElsewhere(
   client: ApiClient,
   offers: readonly ShellSuggestion[],
 ): Promise<Paragraph[]> {

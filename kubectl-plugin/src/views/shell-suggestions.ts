@@ -19,7 +19,7 @@ import { groupsOf } from '../base/groups.ts';
 import { indentLine, type Line, type Verbatim } from '../base/line.ts';
 import { type Paragraph, formatParagraphs, joinEqualParagraphs } from '../output/paragraphs.ts';
 import { counted, shortList } from '../output/named.ts';
-import { grantCommand, adviseNow, remedyCommand } from './violation-remedies.ts';
+import { settingsCommand, adviseNow, remedyCommand } from './violation-remedies.ts';
 
 type SuggestedEntry = NonNullable<Advice['entry']>;
 
@@ -242,7 +242,7 @@ function adviseOnKind(
     .filter((option) => option.kind === kind);
   if (options[0] === undefined) return [];
   const cost = kind === 'wideText' ? (options[0].costs[0] ?? '') : options[0].costs.join(' and ');
-  const command = grantCommand(
+  const command = settingsCommand(
     policy,
     container,
     joinSettings({}, ...options.map(({ settings }) => settings)),

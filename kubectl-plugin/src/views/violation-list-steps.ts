@@ -24,7 +24,7 @@ import { counted } from '../output/named.ts';
 import { shellWord } from '../output/shell-word.ts';
 import { adviseOnAttack } from './attack-response.ts';
 import { withImageReasons } from './lasting-scope.ts';
-import { adviseOnGrantedElsewhere } from './shared-entries.ts';
+import { adviseOnAllowedElsewhere } from './shared-entries.ts';
 import { listPodsByName } from './protection-facts.ts';
 import {
   adviseOnRecordedShells,
@@ -149,7 +149,7 @@ async function describeInFull(
   const advised = groups.slice(0, MAX_ADVISED_POLICIES);
   const ofPolicies: Needs[] = [];
   for (const group of advised) ofPolicies.push(await findNeeds(client, group, listing));
-  const shared = await adviseOnGrantedElsewhere(
+  const shared = await adviseOnAllowedElsewhere(
     client,
     ofPolicies.flatMap(({ offers }) => offers),
   );

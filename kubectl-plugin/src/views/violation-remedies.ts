@@ -158,7 +158,7 @@ export function policyOperand(policy: WorkloadPolicy): string {
 /**
  * Returns the command that adds settings to a container's rules, with `--reason` if the command writes an exception.
  */
-export function grantCommand(
+export function settingsCommand(
   policy: WorkloadPolicy,
   container: string,
   settings: Settings,
@@ -221,7 +221,7 @@ export function clusterRecordingCommand(name: string, value: 'Record' | 'Omit'):
 export function optionCommand(advice: Advice, option: Option, twin?: ExecutablePath): string {
   const { policy, policies, exec, scope } = advice;
   const { settings, flag, extent } = option;
-  const written = (added: Settings) => grantCommand(policy, exec.containerName, added, scope);
+  const written = (added: Settings) => settingsCommand(policy, exec.containerName, added, scope);
   if (extent === 'cluster') return clusterRecordingCommand(managerOf(policy) ?? '', 'Record');
   if (extent !== undefined)
     return `${remedyCommand(policy, exec.containerName, settings, scope)} --reason ${shellWord(reasonFor(settings))} --for ${extent}`;

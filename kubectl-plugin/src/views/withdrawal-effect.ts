@@ -1,7 +1,7 @@
 // Describes in one sentence what will be denied when an exception is removed.
 import { toManagedPolicy, WITHOUT_EXCEPTIONS } from '@runtime-enforcer/api/policy/cluster-policy';
 import { resolveRules } from '@runtime-enforcer/api/policy/effective-rules';
-import { grantsOf } from '@runtime-enforcer/api/policy/exceptions/exception-edits';
+import { settingsIn } from '@runtime-enforcer/api/policy/exceptions/exception-edits';
 import { describeScope, hasEnded } from '@runtime-enforcer/api/policy/exceptions/exceptions';
 import type { ClusterWorkloadPolicy } from '@runtime-enforcer/api/resources/cluster-workload-policy';
 import type { PolicyException } from '@runtime-enforcer/api/resources/policy-exception';
@@ -56,7 +56,7 @@ export function describeWithdrawal(
 
 /** Returns those settings of an exception that let more programs run. */
 function permissionsOf(exception: PolicyException): Settings {
-  const { denied: _denied, violationArguments: _recorded, ...settings } = grantsOf(exception);
+  const { denied: _denied, violationArguments: _recorded, ...settings } = settingsIn(exception);
   const restricting = SWITCH_NAMES.filter(
     (name) =>
       Reflect.get(settings, name) === SWITCHES[name][SWITCHES[name].effect === 'restricts' ? 'on' : 'off'],

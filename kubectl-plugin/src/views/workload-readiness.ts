@@ -1,5 +1,5 @@
 // Checks which workloads of a namespace are ready for protect mode. This file collects the facts about each workload,
-// and `judgeReadiness` in lib/api makes the decision.
+// and `checkReadiness` in lib/api makes the decision.
 import { isSuspectedAttack } from '@runtime-enforcer/api/advice/suspected-attacks';
 import { finishSteps } from '@runtime-enforcer/api/base/steps';
 import { compareText } from '@runtime-enforcer/api/base/text-order';
@@ -8,7 +8,11 @@ import { findNarrowedScopes } from '@runtime-enforcer/api/policy/changes/narrowi
 import { AFTER_ALL_ENDS, resolveRules } from '@runtime-enforcer/api/policy/effective-rules';
 import type { ExceptionScope } from '@runtime-enforcer/api/policy/exceptions/exceptions';
 import { recordsOf } from '@runtime-enforcer/api/policy/links';
-import { endWaiting, isWaiting, toWaitingScopes } from '@runtime-enforcer/api/policy/exceptions/waiting';
+import {
+  endUntilReady,
+  isUntilReady,
+  toUntilReadyScopes,
+} from '@runtime-enforcer/api/policy/exceptions/until-ready';
 import { EVIDENCE_ANNOTATION } from '@runtime-enforcer/api/resources/api-names';
 import type { ObjectMeta } from '@runtime-enforcer/api/resources/object-meta';
 import type { PolicyException } from '@runtime-enforcer/api/resources/policy-exception';
@@ -22,7 +26,7 @@ import {
 import { EvidenceGaps, type LostScope } from '@runtime-enforcer/api/status/violations/evidence-gaps';
 import type { WorkloadHistory } from '@runtime-enforcer/api/status/workloads/observation';
 import {
-  judgeReadiness,
+  checkReadiness,
   type ProtectionChange,
   type Readiness,
 } from '@runtime-enforcer/api/status/workloads/readiness';
@@ -88,12 +92,12 @@ export function rulesSinceOf({
 }
 
 /** Returns the policy without the exceptions with which `--ready-after` keeps workloads in monitor mode. */
-export function withoutWaiting(policy: WorkloadPolicy): WorkloadPolicy {
-  return { ...policy, spec: { ...policy.spec, exceptions: endWaiting(policy.spec.exceptions ?? []) } };
+export function withoutUntilReady(policy: WorkloadPolicy): WorkloadPolicy {
+  return { ...policy, spec: { ...policy.spec, exceptions: endUntilReady(policy.spec.exceptions ?? []) } };
 }
 
 /** Returns the readiness of each workload in which the changed policy would begin to deny, sorted by title. */
-export function judgeWorkloads(facts: WorkloadFacts, question: ReadinessQuestion): JudgedWorkload[] {
+export function checkWorkloads(facts: WorkloadFacts, question: ReadinessQuestion): JudgedWorkload[] {
   return new NamespaceEvidence(facts, question).judgeAll();
 }
 
@@ -146,7 +150,7 @@ class NamespaceEvidence {
       leastObservedMs,
       nowMs: clusterNowMs(),
     };
-    this.#waiting = { ...policy.spec, exceptions: stored?.spec.exceptions?.filter(isWaiting) ?? [] };
+    this.#waiting = { ...policy.spec, exceptions: stored?.spec.exceptions?.filter(isUntilReady) ?? [] };
     this.#traces = listTraces(facts, witness === undefined ? [] : recordsOf(witness));
     this.#proposals = new Map(facts.proposals.map((each) => [workloadKeyOf(each), each]));
     const otherRecords = facts.policies.filter((each) => each !== witness).flatMap(recordsOf);
@@ -194,7 +198,7 @@ class NamespaceEvidence {
       source: 'violation',
       exec,
     }));
-    const readiness = judgeReadiness(this.#change, {
+    const readiness = checkReadiness(this.#change, {
       ...this.#historyOf(traces),
       naming: traces.naming,
       images: pods.length > 0 || object === undefined ? containers : [...containers, ...this.#listSidecars()],
@@ -214,7 +218,7 @@ class NamespaceEvidence {
       waiting: exceptionsOf(this.#waiting, traces),
       scopes: isDeleted(traces)
         ? []
-        : toWaitingScopes({ namespace, workload, naming: traces.naming, containers: affected, isWhole }),
+        : toUntilReadyScopes({ namespace, workload, naming: traces.naming, containers: affected, isWhole }),
       rulesSinceMs,
     };
   }

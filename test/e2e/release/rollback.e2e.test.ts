@@ -1,4 +1,4 @@
-import { addWaiting } from '@runtime-enforcer/api/policy/exceptions/waiting';
+import { addUntilReady } from '@runtime-enforcer/api/policy/exceptions/until-ready';
 import { expect, it } from 'vitest';
 import { useCluster } from '../../harness/whole-cluster/file-cluster.ts';
 import type { ForbiddenLoop } from '../../harness/whole-cluster/forbidden-loop.ts';
@@ -73,7 +73,7 @@ it(`upgrades from ${RELEASE.name}, with no forbidden start, and keeps an opening
 async function startRound(): Promise<void> {
   const { tenant } = started();
   const executables = { ...RULES.defaultRules.executables, violationArguments: 'Record' };
-  const exceptions = addWaiting([], [{ workload: { kind: 'Pod', name: 'waiting' } }]);
+  const exceptions = addUntilReady([], [{ workload: { kind: 'Pod', name: 'waiting' } }]);
   await tenant.kubectl(
     'apply -f -',
     JSON.stringify(createPolicyObject('round', {}, { defaultRules: { executables }, exceptions })),

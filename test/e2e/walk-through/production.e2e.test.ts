@@ -2,7 +2,7 @@
 
 import { mkdir, rename } from 'node:fs/promises';
 import { join } from 'node:path';
-import { WAITING_REASON } from '@runtime-enforcer/api/policy/exceptions/waiting';
+import { UNTIL_READY_REASON } from '@runtime-enforcer/api/policy/exceptions/until-ready';
 import { beforeAll, expect, it, onTestFinished } from 'vitest';
 import { scrapeController } from '../../harness/whole-cluster/controller-scrape.ts';
 import { useCluster } from '../../harness/whole-cluster/file-cluster.ts';
@@ -36,7 +36,7 @@ async function prepareFor(title: string, command: string): Promise<void> {
     // The workload waits, so its policy only reports. A session does not hold it back.
     const dropped = `kubectl -n shop exec deploy/web -- python3 -c "${RUN_COPY}"`;
     await reader.type(dropped, ['ran']);
-    await reader.type(`${PLUGIN} policy exceptions -A`, [`…${WAITING_REASON}…`]);
+    await reader.type(`${PLUGIN} policy exceptions -A`, [`…${UNTIL_READY_REASON}…`]);
   }
   if (title === 'Bring in the rest' && command.includes('--ready-after'))
     await untilPrinted(PREVIEW, '1 is ready');

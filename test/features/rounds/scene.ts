@@ -1,5 +1,5 @@
 // What the tests of the switch in rounds share.
-import { isWaiting } from '@runtime-enforcer/api/policy/exceptions/waiting';
+import { isUntilReady } from '@runtime-enforcer/api/policy/exceptions/until-ready';
 import type { PolicyException } from '@runtime-enforcer/api/resources/policy-exception';
 import { anyPolicyOf } from '../../../kubectl-plugin/src/cluster/objects.ts';
 import { ClusterCache } from '../../../kubectl-plugin/src/ui/server/cluster-cache.ts';
@@ -51,7 +51,7 @@ export function exceptionsIn(cluster: MemoryCluster): readonly PolicyException[]
 /** The workload or the image of each exception by which somebody waits. */
 export function listWaiting(cluster: MemoryCluster): string[] {
   return exceptionsIn(cluster)
-    .filter(isWaiting)
+    .filter(isUntilReady)
     .map(({ workload, image = '' }) => workload?.name ?? image)
     .sort();
 }

@@ -1,5 +1,5 @@
 // `protect --ready-after`: who waits, what ends the waiting, and when nothing is written.
-import { WAITING_REASON } from '@runtime-enforcer/api/policy/exceptions/waiting';
+import { UNTIL_READY_REASON } from '@runtime-enforcer/api/policy/exceptions/until-ready';
 import { API_VERSION } from '@runtime-enforcer/api/resources/api-names';
 import { ApiError } from '@runtime-enforcer/kube/api-error';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
@@ -79,7 +79,9 @@ describe.each(['cluster', 'namespace shop'])('"protect %s"', (scope) => {
 
   it('prints the policy for git', async () => {
     const { cluster, old, web } = await startScene(scope);
-    expect((await cluster.tryRun(`${line} --dry-run -o yaml`)).stdout).toContain(`reason: ${WAITING_REASON}`);
+    expect((await cluster.tryRun(`${line} --dry-run -o yaml`)).stdout).toContain(
+      `reason: ${UNTIL_READY_REASON}`,
+    );
     const { stdout } = await cluster.tryRun(`${line} --dry-run -o json`);
     expect(isProtected(web)).toBe(false);
     expect(stdout).not.toMatch(/"status"|resourceVersion|"uid"/);
@@ -194,7 +196,7 @@ describe.each(['Job', 'Pod'] as const)('a %s that has ended', (kind) => {
         image: 'example.org/shop',
         container: 'app',
         mode: 'monitor',
-        reason: WAITING_REASON,
+        reason: UNTIL_READY_REASON,
       },
     ]);
     expect(output).toContain('also applies to Deployment shop/web, although ready');

@@ -7,7 +7,7 @@ import {
 } from '@runtime-enforcer/api/policy/applied-policies';
 import type { EffectiveRules } from '@runtime-enforcer/api/policy/effective-rules';
 import { decide } from '@runtime-enforcer/api/policy/matcher';
-import { isWaiting } from '@runtime-enforcer/api/policy/exceptions/waiting';
+import { isUntilReady } from '@runtime-enforcer/api/policy/exceptions/until-ready';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { toExecAttempt } from '../../harness/memory-cluster/exec-attempt.ts';
 import type { Verdict } from '../../harness/memory-cluster/memory-kernel.ts';
@@ -61,7 +61,9 @@ export function findApplied(
 export function decideRights(subject: Subject, policies: readonly WorkloadPolicy[], nowMs: number): Right[] {
   const applied = findApplied(subject, policies, nowMs);
   const policyNames = new Map(applied.map(({ role, policy }) => [role, policy.metadata.name]));
-  const waitsUnder = applied.filter(({ rules }) => rules.exceptions.some(isWaiting)).map(({ role }) => role);
+  const waitsUnder = applied
+    .filter(({ rules }) => rules.exceptions.some(isUntilReady))
+    .map(({ role }) => role);
   return EXEC_NAMES.map((exec) => {
     const verdicts = new Map(applied.map(({ role, rules }) => [role, verdictUnder(rules, EXECS[exec])]));
     const isDenied = [...verdicts.values()].includes('denied');

@@ -23,7 +23,7 @@ import {
   type StoredCursors,
 } from '@runtime-enforcer/api/status/violations/violation-cursors';
 import { resolveRules } from '@runtime-enforcer/api/policy/effective-rules';
-import { isWaiting } from '@runtime-enforcer/api/policy/exceptions/waiting';
+import { isUntilReady } from '@runtime-enforcer/api/policy/exceptions/until-ready';
 import { toShellCommand } from '@runtime-enforcer/api/policy/suggestions/command-structure';
 import { marksOf } from '@runtime-enforcer/api/shell/redaction-mark';
 import { decidePath } from '@runtime-enforcer/api/policy/matcher';
@@ -413,7 +413,7 @@ describe.each(UNTAGGED_RELEASES.slice(7))('what 0.7.0 added, as $name stored it'
     const parsed = parseWorkloadPolicy(stored);
     const policy = parsed.ok ? parsed.value : expect.fail(JSON.stringify(parsed.errors));
     expect(workloadPolicyObject(policy)).toEqual(stored);
-    expect(policy.spec.exceptions?.map(isWaiting)).toEqual([true, true]);
+    expect(policy.spec.exceptions?.map(isUntilReady)).toEqual([true, true]);
     const lostAt = '2026-01-31T12:00:00Z';
     expect(policy.status?.lostEvidence).toEqual([
       { workload: { kind: 'StatefulSet', name: 'web' }, lostAt },

@@ -300,7 +300,7 @@ export async function writeStoredData(sources, version, directory) {
 
   if (hasRounds) {
     const { redactArguments } = await load('redaction');
-    const { addWaiting } = await load('waiting');
+    const { addWaiting, addUntilReady = addWaiting } = await load('waiting', 'until-ready');
     const { toLoss } = await load('lost-evidence');
     const at = '2026-01-31T12:00:00Z';
     const records = REDACTED_VALUES.map((value, id) => ({
@@ -335,7 +335,7 @@ export async function writeStoredData(sources, version, directory) {
         spec: {
           mode: 'protect',
           defaultRules: { executables: { imageFiles: 'All', shells: 'Deny' } },
-          exceptions: addWaiting([], scopes),
+          exceptions: addUntilReady([], scopes),
         },
         status: {
           violations: records,

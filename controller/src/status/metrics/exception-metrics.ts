@@ -2,14 +2,14 @@
 
 import { countEach } from '@runtime-enforcer/api/base/counts';
 import { isTrial, managerOf } from '@runtime-enforcer/api/policy/applied-policies';
-import { isOpening } from '@runtime-enforcer/api/policy/exceptions/exception-edits';
+import { isTemporaryMonitor } from '@runtime-enforcer/api/policy/exceptions/exception-edits';
 import {
   changesRulesAtEnd,
   type ExceptedPolicySpec,
   isEndAnnounced,
 } from '@runtime-enforcer/api/policy/exceptions/exception-ends';
 import { describeScope, exceptionKey, hasEnded } from '@runtime-enforcer/api/policy/exceptions/exceptions';
-import { Grants } from '@runtime-enforcer/api/policy/exceptions/grants';
+import { Authorships } from '@runtime-enforcer/api/policy/exceptions/authorship';
 import type { ClusterWorkloadPolicy } from '@runtime-enforcer/api/resources/cluster-workload-policy';
 import type { PolicyException } from '@runtime-enforcer/api/resources/policy-exception';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
@@ -41,7 +41,7 @@ interface ExceptionGroup {
 }
 
 interface EndingGroup extends ExceptionGroup {
-  readonly grants: Grants;
+  readonly grants: Authorships;
 }
 
 export function observeExceptions(registry: Registry, sources: ExceptionSources): void {
@@ -122,10 +122,10 @@ function* endingGroups(
   const endingIn = (spec: ExceptedPolicySpec) =>
     activeIn(spec, nowMs).filter(({ until }) => until !== undefined);
   const sharedKeys = new Map<string, ReadonlySet<string>>();
-  const clusterGrants = new Map<string, Grants>();
+  const clusterGrants = new Map<string, Authorships>();
   for (const policy of clusterPolicies()) {
     const { metadata, spec } = policy;
-    const grants = new Grants(policy);
+    const grants = new Authorships(policy);
     clusterGrants.set(metadata.name, grants);
     const exceptions = endingIn(spec).filter(({ namespace }) => namespace === undefined);
     sharedKeys.set(metadata.name, new Set(exceptions.map(exceptionKey)));
@@ -138,7 +138,7 @@ function* endingGroups(
     // `shared` is undefined if a new leader has read a cluster policy's copy before the cluster policy itself.
     if (isTrial(policy) || shared === undefined) continue;
     const exceptions = endingIn(spec).filter((each) => shared.size === 0 || !shared.has(exceptionKey(each)));
-    const grants = clusterGrants.get(manager ?? '') ?? new Grants(policy);
+    const grants = clusterGrants.get(manager ?? '') ?? new Authorships(policy);
     yield { namespace: metadata.namespace, policyName: metadata.name, spec, exceptions, grants };
   }
 }
@@ -148,7 +148,7 @@ function activeIn({ exceptions = [] }: ExceptedPolicySpec, nowMs: number): Polic
 }
 
 function kindOf(exception: PolicyException): 'opening' | 'exception' {
-  return isOpening(exception) ? 'opening' : 'exception';
+  return isTemporaryMonitor(exception) ? 'opening' : 'exception';
 }
 
 function endSeconds({ until = '' }: PolicyException): number {

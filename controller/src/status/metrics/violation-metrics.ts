@@ -16,7 +16,7 @@ import {
   type PolicyViolations,
 } from '@runtime-enforcer/api/status/violations/violation-alerts';
 import { Gauge, type Registry } from '@prometheus-io/client';
-import { AlertOpenings } from './alert-openings.ts';
+import { TemporaryMonitors } from './temporary-monitors.ts';
 import { type KnownPolicy, statusOf } from '../known-policy.ts';
 import {
   type NamespacedAlert,
@@ -36,7 +36,7 @@ export function observeViolations(
   readClusterPolicies: () => readonly ClusterWorkloadPolicy[] = () => [],
 ): void {
   const registers = [registry];
-  const reader = new ViolationReader(readPolicies, new AlertOpenings(readClusterPolicies));
+  const reader = new ViolationReader(readPolicies, new TemporaryMonitors(readClusterPolicies));
   new Gauge({
     name: 'runtime_enforcer_violation_last_timestamp_seconds',
     help: 'The time at which a program last violated a policy in a container of a workload, in seconds since 1970. The series ends an hour later, or when the violation is acknowledged or allowed.',
@@ -85,13 +85,13 @@ interface Reading {
 
 class ViolationReader {
   readonly #readPolicies: ReadPolicies;
-  readonly #openings: AlertOpenings;
+  readonly #openings: TemporaryMonitors;
   readonly #series = new ViolationSeries();
   /** The cached policies that were found to have no recent violation. They are skipped until the policy changes. */
   readonly #quiet = new WeakSet<KnownPolicy>();
   #reading: Promise<Reading> | undefined;
 
-  constructor(readPolicies: ReadPolicies, openings: AlertOpenings) {
+  constructor(readPolicies: ReadPolicies, openings: TemporaryMonitors) {
     this.#openings = openings;
     this.#readPolicies = readPolicies;
   }

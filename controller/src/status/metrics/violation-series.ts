@@ -9,7 +9,7 @@ import {
   type ViolationAlert,
   workloadKey,
 } from '@runtime-enforcer/api/status/violations/violation-alerts';
-import type { AlertOpening } from './alert-openings.ts';
+import type { TemporaryMonitor } from './temporary-monitors.ts';
 import { type Candidate, selectKept } from '@runtime-enforcer/api/status/violations/violation-retention';
 
 /**
@@ -55,7 +55,7 @@ type ViolationLabels = Readonly<Record<(typeof VIOLATION_LABELS)[number], string
 export interface NamespacedAlert {
   readonly namespace: string;
   readonly alert: ViolationAlert;
-  readonly opening?: AlertOpening | undefined;
+  readonly opening?: TemporaryMonitor | undefined;
 }
 
 interface Series {

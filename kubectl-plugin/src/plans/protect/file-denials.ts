@@ -3,7 +3,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import { isTrial } from '@runtime-enforcer/api/policy/applied-policies';
 import { selectClusterPolicies, toManagedPolicy } from '@runtime-enforcer/api/policy/cluster-policy';
-import { scopeKey } from '@runtime-enforcer/api/policy/exceptions/waiting';
+import { scopeKey } from '@runtime-enforcer/api/policy/exceptions/until-ready';
 import { CLUSTER_POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import type { ClusterWorkloadPolicy } from '@runtime-enforcer/api/resources/cluster-workload-policy';
 import type { PolicyException } from '@runtime-enforcer/api/resources/policy-exception';

@@ -30,7 +30,7 @@ import {
 } from './protection-writes.ts';
 import { rulesSinceOf } from '../../views/workload-readiness.ts';
 import { planDraft } from './protection-plan.ts';
-import { toRoundEdit } from './protection-round.ts';
+import { toGradualEdit } from './gradual-protection.ts';
 import { awaitPolicy } from '../waits.ts';
 
 /** Builds the plan of `protect namespace`, which gives each named namespace a policy for all its pods. */
@@ -111,7 +111,7 @@ export function toNamespaceWrite(
   const own = exceptions.filter(({ namespace }) => namespace === state.name);
   function withRequest(object: KubeObject): KubeObject {
     let edited = withSpec(withAdditions(object, additions), mode ? { mode } : {});
-    if (round !== undefined) edited = editExceptions(edited, toRoundEdit(round, state.name));
+    if (round !== undefined) edited = editExceptions(edited, toGradualEdit(round, state.name));
     return own.length > 0 ? editExceptions(edited, adding(own)) : edited;
   }
   const change = (object: KubeObject) =>

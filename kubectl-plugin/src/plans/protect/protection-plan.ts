@@ -14,7 +14,7 @@ import { CLUSTER_POLICIES, POLICIES } from '../../cluster/objects.ts';
 import { hasImageFiles } from './namespace-policy.ts';
 import { pluginPrefix } from '../../base/programs.ts';
 import { type Plan, saying, type Write } from '../plan.ts';
-import { reportRound } from './protection-round.ts';
+import { reportGradualRun } from './gradual-protection.ts';
 import { previewSurvey, type Survey, surveyDraft } from './protection-survey.ts';
 import {
   type Answers,
@@ -28,7 +28,7 @@ import {
 import { describeCounts } from './readiness-preview.ts';
 import { createWithRules, planRefusalForHelm, writeRules } from '../rules/rule-additions.ts';
 import { suggestShellExceptions } from './shell-exceptions.ts';
-import { readRoundDraft } from './stale-statuses.ts';
+import { readFreshDraft } from './stale-statuses.ts';
 
 /**
  * Builds the plan of `protect cluster` or `protect namespace`. Where they apply, two questions come before the writes:
@@ -42,7 +42,7 @@ export async function planDraft(
   const { client } = connection;
   const { allowsLearned: isAccepted = false, readyAfter } = protection;
   const { draft, refusal } =
-    readyAfter === undefined ? { draft: await readDraft() } : await readRoundDraft(readDraft);
+    readyAfter === undefined ? { draft: await readDraft() } : await readFreshDraft(readDraft);
   const plain = await surveyDraft(client, draft, { exceptions: [], converted: [] }, readyAfter);
   const countsOf = ({ monitored, judged }: Survey): string[] =>
     monitored.size > 0 ? [describeCounts(judged)] : [];
@@ -113,7 +113,7 @@ async function planWrites(
   // is how the user gets the policy file to put into the chart.
   if (refusal !== undefined && readyAfter === undefined) return refusal;
   const preview = { ...(await previewSurvey(client, survey, draft)), refusal };
-  const report = waiting === undefined ? {} : reportRound(judged, waiting);
+  const report = waiting === undefined ? {} : reportGradualRun(judged, waiting);
   if (show) {
     const changed = writes.map(({ change, current }) => change(current));
     const objects = readyAfter === undefined ? changed : changed.map(toFile);

@@ -1,7 +1,7 @@
 // Checks whether the workloads that `protect cluster` or `protect namespace` affects are ready for protect mode, and
 // builds the command's preview from the result.
 import { managerOf, summarizePolicies } from '@runtime-enforcer/api/policy/applied-policies';
-import { isWaiting } from '@runtime-enforcer/api/policy/exceptions/waiting';
+import { isUntilReady } from '@runtime-enforcer/api/policy/exceptions/until-ready';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import type { Note } from '../../base/terminal.ts';
@@ -9,7 +9,7 @@ import { describeApplyLimit } from '../../cluster/applied-fields.ts';
 import { anyPolicyOf, PROPOSALS } from '../../cluster/objects.ts';
 import { type PolicyChange, warnOfDeniedCommands } from '../../views/denied-commands.ts';
 import { errorsOf, findAgents, findContainerEvents } from '../../views/protection-facts.ts';
-import { judgeWorkloads, withoutWaiting } from '../../views/workload-readiness.ts';
+import { checkWorkloads, withoutUntilReady } from '../../views/workload-readiness.ts';
 import { describeObstacle, type InitFilesObstacle, suggestInitFiles } from './init-files.ts';
 import { CONTINUE, type Plan, toWarnings } from '../plan.ts';
 import {
@@ -20,12 +20,12 @@ import {
 } from './protection-preview.ts';
 import {
   describeImageExceptions,
-  findWaiting,
-  planRound,
+  findStillMonitored,
+  planGradualRun,
   type ReadyAfter,
-  toRoundRefusal,
-  type Waiting,
-} from './protection-round.ts';
+  toGradualRefusal,
+  type StillMonitored,
+} from './gradual-protection.ts';
 import type { Answers, Evidence, PolicyWrite, ProtectionDraft } from './protection-writes.ts';
 import { type PreviewedWorkload, previewReadiness } from './readiness-preview.ts';
 import { warnOfRecordings } from './recording.ts';
@@ -46,7 +46,7 @@ export interface Survey {
   /** The workloads that go to protect mode without having been monitored. Undefined if no namespace does that. */
   readonly untried: readonly PreviewedWorkload[] | undefined;
   /** The workloads that stay in monitor mode because they are not ready. Undefined without `--ready-after`. */
-  readonly waiting: Waiting | undefined;
+  readonly waiting: StillMonitored | undefined;
   readonly readyAfter: ReadyAfter | undefined;
 }
 
@@ -76,13 +76,13 @@ export async function surveyDraft(
       const proposals = facts.proposals.get(target.name) ?? [];
       const containerEvents = facts.events === undefined ? undefined : (facts.events.get(target.name) ?? []);
       const question = {
-        policy: readyAfter === undefined ? target.policy : withoutWaiting(target.policy),
+        policy: readyAfter === undefined ? target.policy : withoutUntilReady(target.policy),
         witness,
         changesRules: evidence !== 'policy' || isReplaced,
         rulesSinceMs: isReplaced ? Infinity : write.rulesSinceMs,
         leastObservedMs: readyAfter?.ms,
       };
-      const verdicts = judgeWorkloads({ ...target, ...facts.agents, proposals, containerEvents }, question);
+      const verdicts = checkWorkloads({ ...target, ...facts.agents, proposals, containerEvents }, question);
       const own = verdicts.map((each) => ({ ...each, target }));
       if (witness === undefined && readyAfter === undefined) {
         untried = [...(untried ?? []), ...own];
@@ -96,10 +96,10 @@ export async function surveyDraft(
   if (readyAfter === undefined) return survey;
 
   const switched = writes.filter(({ current }) => anyPolicyOf(current).spec.mode === 'monitor');
-  const round = planRound(judged, new Set(targetsOf(switched).map(({ name }) => name)));
+  const round = planGradualRun(judged, new Set(targetsOf(switched).map(({ name }) => name)));
   const withRound = draft.toWrites({ ...answers, round });
   const policies = targetsOf(withRound).map(({ policy }) => policy);
-  return { ...survey, writes: withRound, waiting: findWaiting(judged, policies) };
+  return { ...survey, writes: withRound, waiting: findStillMonitored(judged, policies) };
 }
 
 function targetsOf(writes: readonly PolicyWrite[]): PolicyWrite['targets'] {
@@ -139,15 +139,15 @@ async function readFacts(client: ApiClient, writes: readonly PolicyWrite[]) {
 function refuseRound(writes: readonly PolicyWrite[], { gaps }: SurveyFacts): void {
   for (const { verb, handle, current, restartsEvidence } of writes) {
     const { unreadable } = anyPolicyOf(current);
-    if (unreadable !== undefined) throw toRoundRefusal(unreadable.cause, 'upgrade the plugin');
+    if (unreadable !== undefined) throw toGradualRefusal(unreadable.cause, 'upgrade the plugin');
     if (verb !== 'update' || restartsEvidence)
-      throw toRoundRefusal(
+      throw toGradualRefusal(
         `${handle.title} has not yet monitored the workloads under these rules`,
         'First run this command without --mode and --ready-after, and let the workloads run in monitor mode.',
       );
   }
   if (gaps[0] !== undefined)
-    throw toRoundRefusal(
+    throw toGradualRefusal(
       gaps[0],
       'Run the command as a user who may list pods, workloads and proposals, with a plugin that is at least as new as the controller.',
     );
@@ -247,7 +247,7 @@ function previewRecordings({ writes, waiting }: Survey): Note[] {
 function offerRound({ writes, judged, waiting }: Survey): string[] {
   if (waiting !== undefined) return [];
   const protecting = writes.filter(({ mode }) => mode === 'protect');
-  if (targetsOf(protecting).some(({ policy }) => policy.spec.exceptions?.some(isWaiting)))
+  if (targetsOf(protecting).some(({ policy }) => policy.spec.exceptions?.some(isUntilReady)))
     return [
       'Some workloads stay in monitor mode, because they were not ready earlier. To check them again and protect those that are ready now, add --ready-after 7d.',
     ];

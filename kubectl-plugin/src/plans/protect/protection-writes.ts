@@ -19,7 +19,7 @@ import type { InitFilesObstacle } from './init-files.ts';
 import { pluginPrefix } from '../../base/programs.ts';
 import { reporting, type Wait, type Write } from '../plan.ts';
 import { describeUnknownDenials, type PreviewTarget } from './protection-preview.ts';
-import type { ReadyAfter, Round } from './protection-round.ts';
+import type { ReadyAfter, GradualRun } from './gradual-protection.ts';
 
 const PAST_TENSES = { create: 'created', update: 'updated', convert: 'converted' } as const;
 
@@ -83,7 +83,7 @@ export interface Answers {
   readonly exceptions: readonly PolicyException[];
   /** The namespaces whose default policy is to be converted into a policy for all pods. */
   readonly converted: readonly NamespaceState[];
-  readonly round?: Round | undefined;
+  readonly round?: GradualRun | undefined;
 }
 
 /**

@@ -9,7 +9,7 @@ import {
   TRIAL_POLICY_NAME,
   withTrialAdopted,
 } from '@runtime-enforcer/api/policy/cluster-policy';
-import { isWaiting } from '@runtime-enforcer/api/policy/exceptions/waiting';
+import { isUntilReady } from '@runtime-enforcer/api/policy/exceptions/until-ready';
 import { describeScope } from '@runtime-enforcer/api/policy/exceptions/exceptions';
 import {
   type ClusterWorkloadPolicy,
@@ -71,9 +71,9 @@ import {
   readNamespaces,
 } from './protection-writes.ts';
 import { rulesSinceOf } from '../../views/workload-readiness.ts';
-import { findLeftoverWaiting } from '../../views/deleted-namespaces.ts';
+import { findLeftoverExceptions } from '../../views/deleted-namespaces.ts';
 import { planDraft } from './protection-plan.ts';
-import { toRoundEdit, toRoundRefusal } from './protection-round.ts';
+import { toGradualEdit, toGradualRefusal } from './gradual-protection.ts';
 import { awaitClusterPolicy } from '../waits.ts';
 import type { Note } from '../../base/terminal.ts';
 import { kubectlPrefix, pluginPrefix } from '../../base/programs.ts';
@@ -137,7 +137,7 @@ async function readDraft(
   // `--mode protect` adopts a running trial. That needs the parsed rules, and cannot be combined with `--ready-after`.
   const hasTrial = recordOf(existing?.['spec'])['trial'] !== undefined;
   if (hasTrial && protection.readyAfter !== undefined)
-    throw toRoundRefusal(
+    throw toGradualRefusal(
       `${handle.title} has a trial. Keeping a workload in monitor mode would also turn off the rules that already protect it`,
       `to adopt the trial, leave out --ready-after. To delete the trial instead: ${pluginPrefix()} unprotect ${scope} --trial`,
     );
@@ -161,7 +161,7 @@ async function readDraft(
     if (addsInitFiles) edited = withEnforcedRules(edited, INIT_FILES);
     if (protection.mode !== undefined) edited = withSpec(edited, { mode: protection.mode });
     if (namespaceSelector !== undefined) edited = withSpec(edited, { namespaceSelector });
-    if (round !== undefined) edited = editClusterExceptions(edited, 'enforced', toRoundEdit(round));
+    if (round !== undefined) edited = editClusterExceptions(edited, 'enforced', toGradualEdit(round));
     return exceptions.length === 0 ? edited : editClusterExceptions(edited, edit.part, adding(exceptions));
   }
   const policy = clusterPolicyOf(withRequest(current, { exceptions: [] }));
@@ -178,7 +178,7 @@ async function readDraft(
   const evidence = edit.evidence ?? (wasDenying ? undefined : 'policy');
   // Adopting the trial deletes its violations. A later `--ready-after` would need them to check the workloads that are
   // still in monitor mode, so their time in monitor mode has to start again.
-  const losesEvidence = evidence === 'trial' && policy.spec.exceptions.some(isWaiting);
+  const losesEvidence = evidence === 'trial' && policy.spec.exceptions.some(isUntilReady);
   let allowed = addsInitFiles ? INIT_FILES_EFFECT : undefined;
   if (existing === undefined) allowed = describeImageSettings(policy.spec.executables);
 
@@ -218,7 +218,7 @@ async function readDraft(
       : [],
   );
   const platform = await previewPlatform(client, policy, namespaces);
-  const leftovers = findLeftoverWaiting(policy, new Set(after.keys())).map(({ message, command }) => ({
+  const leftovers = findLeftoverExceptions(policy, new Set(after.keys())).map(({ message, command }) => ({
     warning: `${message}. To remove those exceptions:`,
     details: [{ verbatim: `  ${command}` }],
   }));

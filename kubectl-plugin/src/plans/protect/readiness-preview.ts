@@ -22,10 +22,10 @@ import type { JudgedWorkload } from '../../views/workload-readiness.ts';
 import { groupsOf } from '../../base/groups.ts';
 import { clusterScope } from './namespace-policy.ts';
 import type { PreviewTarget } from './protection-preview.ts';
-import type { ReadyAfter, Waiting } from './protection-round.ts';
-import { adviseOnBulkGrant, WaitingGrants } from './waiting-grants.ts';
-import { describeStep, type StepContext } from './waiting-steps.ts';
-import { findFirstCommand, findGrantCommand, type TaskContext } from './workload-tasks.ts';
+import type { ReadyAfter, StillMonitored } from './gradual-protection.ts';
+import { adviseOnBulkAllow, ReadinessAdvice } from './readiness-advice.ts';
+import { describeStep, type StepContext } from './readiness-steps.ts';
+import { findFirstCommand, findAllowCommand, type TaskContext } from './workload-tasks.ts';
 
 /** The heading for each reason why workloads are not ready. A count such as "3 workloads" completes the sentence. */
 const HEADINGS: Readonly<Record<ReadinessCause, string>> = {
@@ -46,7 +46,7 @@ export interface PreviewedWorkload extends JudgedWorkload {
 }
 
 interface PreviewedRound {
-  readonly waiting: Waiting;
+  readonly waiting: StillMonitored;
   readonly readyAfter: ReadyAfter;
 }
 
@@ -136,7 +136,7 @@ function createGrants(target: PreviewTarget, context: TaskContext): Pick<StepCon
     proposals: proposals?.get(namespace) ?? [],
     areProposalsHidden,
   };
-  return { policy, grants: new WaitingGrants(facts, policy, context) };
+  return { policy, grants: new ReadinessAdvice(facts, policy, context) };
 }
 
 /**
@@ -213,7 +213,7 @@ function adviseOnRemedy(workload: PreviewedWorkload, context: TaskContext): Para
     finding = context.offersShells ? undefined : denied.find(({ exec }) => exec.arguments !== undefined);
   }
   if (finding === undefined || scopes.length === 0) return [];
-  const allowing = findGrantCommand(finding, target, context);
+  const allowing = findAllowCommand(finding, target, context);
   if (allowing !== undefined)
     return [{ text: allowing.text, commands: allowing.commands?.slice(0, 1) ?? [] }];
   const commands = findFirstCommand(finding, target, context);
@@ -304,7 +304,7 @@ function adviseOnShell(
     };
   if (hasActiveCommand(workload))
     return {
-      ...adviseOnBulkGrant(manager),
+      ...adviseOnBulkAllow(manager),
       text: 'To review the recorded shell commands and allow them, run this command. It also lists the shell commands that it leaves out:',
     };
   if (denied.some(({ exec }) => exec.arguments !== undefined))

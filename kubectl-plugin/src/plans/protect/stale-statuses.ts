@@ -8,12 +8,12 @@ import { anyPolicyOf } from '../../cluster/objects.ts';
 import { hasWiderRules } from '../../views/workload-readiness.ts';
 import { type Plan, toWarnings } from '../plan.ts';
 import type { PreviewTarget } from './protection-preview.ts';
-import { toRoundRefusal } from './protection-round.ts';
+import { toGradualRefusal } from './gradual-protection.ts';
 import type { ProtectionDraft } from './protection-writes.ts';
 
 const STATUS_TIMEOUT_MS = 30_000;
 
-interface RoundDraft extends Pick<Plan, 'refusal'> {
+interface FreshDraft extends Pick<Plan, 'refusal'> {
   readonly draft: ProtectionDraft;
 }
 
@@ -21,7 +21,7 @@ interface RoundDraft extends Pick<Plan, 'refusal'> {
  * Repeats `readDraft` until the status of each policy reflects its last edit, as `--ready-after` requires. If a status
  * is still outdated at the timeout, the result has a warning and a `refusal` that fails the command.
  */
-export async function readRoundDraft(readDraft: () => Promise<ProtectionDraft>): Promise<RoundDraft> {
+export async function readFreshDraft(readDraft: () => Promise<ProtectionDraft>): Promise<FreshDraft> {
   const current = await poll(STATUS_TIMEOUT_MS, async () => {
     const read = await readDraft();
     return findStaleNamespace(read) === undefined ? read : undefined;
@@ -32,7 +32,7 @@ export async function readRoundDraft(readDraft: () => Promise<ProtectionDraft>):
   const namespace = findStaleNamespace(draft);
   if (namespace === undefined) return { draft };
   const cause = `the policy's status in namespace ${namespace} is older than the last edit of the policy`;
-  const failure = toRoundRefusal(
+  const failure = toGradualRefusal(
     cause,
     `repeat the command, or check the controller: ${pluginPrefix()} doctor`,
   );

@@ -15,7 +15,7 @@ import { counted } from '../../output/named.ts';
 import { adviseOnNeed, listAllowCommands } from '../../views/next-steps.ts';
 import { type InitFilling, MAX_INIT_MOUNTS } from '../../views/pod-volumes.ts';
 import { explainCommand } from '../../views/violation-list-steps.ts';
-import { followsDefault, grantCommand, adviseNow, rulesFor } from '../../views/violation-remedies.ts';
+import { followsDefault, settingsCommand, adviseNow, rulesFor } from '../../views/violation-remedies.ts';
 import { findFindings, type Finding } from '../../views/workload-findings.ts';
 import { WorkloadOrigins } from '../../views/lasting-scope.ts';
 import { INIT_FILES, initFilesCommand } from './init-files.ts';
@@ -88,7 +88,7 @@ export function findFirstCommand(finding: Finding, target: PreviewTarget, contex
 }
 
 /** Returns the advice whose command allows the exec or records its arguments, or undefined if the preview has none. */
-export function findGrantCommand(
+export function findAllowCommand(
   finding: Finding,
   target: PreviewTarget,
   context: ClusterSupport,
@@ -150,7 +150,7 @@ function adviseOn(
 ): TaskAdvice[] {
   const { exec } = finding;
   const commandFor = (settings: typeof HOST_FILES | typeof INIT_FILES) =>
-    grantCommand(policy, exec.containerName, settings, scopeFor(policy, exec));
+    settingsCommand(policy, exec.containerName, settings, scopeFor(policy, exec));
   if (finding.source === 'host') {
     const text = `If you allow the files of the host, ${describeCosts(HOST_FILES).join(' and ')}. To allow them:`;
     return [{ text, commands: [commandFor(HOST_FILES)] }];

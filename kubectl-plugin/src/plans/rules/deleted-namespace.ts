@@ -1,8 +1,8 @@
 // Builds the plan of `policy protect` for a namespace that was deleted. The cluster policy has no copy there any more,
 // so the command edits the exceptions of the cluster policy directly.
-import { grantsOf, setExemption } from '@runtime-enforcer/api/policy/exceptions/exception-edits';
+import { settingsIn, setScopeMode } from '@runtime-enforcer/api/policy/exceptions/exception-edits';
 import { describeScope, type ExceptionScope } from '@runtime-enforcer/api/policy/exceptions/exceptions';
-import { endWaiting } from '@runtime-enforcer/api/policy/exceptions/waiting';
+import { endUntilReady } from '@runtime-enforcer/api/policy/exceptions/until-ready';
 import { describeException } from '@runtime-enforcer/api/policy/setting-texts';
 import type { PolicyException } from '@runtime-enforcer/api/resources/policy-exception';
 import { LIST_NAMES, LISTS } from '@runtime-enforcer/api/resources/rule-settings';
@@ -50,8 +50,8 @@ export async function planDeletedNamespace(
   const isOwn = (each: PolicyException): boolean => each.namespace === namespace;
   const edit: ExceptionEdit = (all) =>
     Object.keys(scope).length > 0
-      ? setExemption(all, { namespace, ...scope }, 'protect')
-      : endWaiting(all, isOwn).filter((each) => !isOwn(each) || mayRestrict(each));
+      ? setScopeMode(all, { namespace, ...scope }, 'protect')
+      : endUntilReady(all, isOwn).filter((each) => !isOwn(each) || mayRestrict(each));
   const { exceptions } = clusterPolicyOf(stored).spec;
   const changed = new Set(exceptions).difference(new Set(edit(exceptions)));
   if (changed.size === 0) return undefined;
@@ -73,6 +73,6 @@ export async function planDeletedNamespace(
 function mayRestrict(exception: PolicyException): boolean {
   return (
     exception.mode === 'protect' ||
-    Object.keys(grantsOf(exception)).some((name) => !PERMITTING_LISTS.has(name))
+    Object.keys(settingsIn(exception)).some((name) => !PERMITTING_LISTS.has(name))
   );
 }

@@ -1,7 +1,7 @@
 // Builds the notes that a command prints about the exceptions that it adds or removes: which containers they cover, and
 // what stays allowed without them.
 import { resolveRules } from '@runtime-enforcer/api/policy/effective-rules';
-import { containsScope, grantsOf } from '@runtime-enforcer/api/policy/exceptions/exception-edits';
+import { containsScope, settingsIn } from '@runtime-enforcer/api/policy/exceptions/exception-edits';
 import { describeScope, hasEnded } from '@runtime-enforcer/api/policy/exceptions/exceptions';
 import { findImageReason, type WorkloadOrigin } from '@runtime-enforcer/api/policy/exceptions/narrow-scope';
 import { OTHER_CONTAINERS } from '@runtime-enforcer/api/policy/changes/rule-changes';
@@ -123,21 +123,25 @@ export function settingsInForce(
 ): Settings {
   const { container = OTHER_CONTAINERS, image, workload } = exception;
   const subject = { container, image, workload: workload && fromExceptedWorkload(workload) };
-  return splitSettings(grantsOf(exception), resolveRules(policy.spec, subject, atMs).executables).common;
+  return splitSettings(settingsIn(exception), resolveRules(policy.spec, subject, atMs).executables).common;
 }
 
 /** Describes a further exception that contains some of the settings that the user wants to end or remove. */
-export interface OtherGrant {
+export interface OtherException {
   readonly text: string;
   /** The command that removes those settings from the further exception. */
   readonly command: string;
 }
 
 /** Finds the exceptions that, at the time `atMs`, give some settings of `wanted` to at least one of its containers. */
-export function findOtherGrants(changed: ChangedPolicy, wanted: PolicyException, atMs: number): OtherGrant[] {
-  const grants: OtherGrant[] = [];
+export function findOtherExceptions(
+  changed: ChangedPolicy,
+  wanted: PolicyException,
+  atMs: number,
+): OtherException[] {
+  const grants: OtherException[] = [];
   for (const other of changed.exceptions) {
-    const { common } = splitSettings(grantsOf(other), wanted.executables);
+    const { common } = splitSettings(settingsIn(other), wanted.executables);
     if (hasNoSettings(common) || hasEnded(other, atMs) || !mayOverlap(other, wanted)) continue;
     const grant = remedyCommand(changed.policy, other.container ?? OTHER_CONTAINERS, common, other);
     grants.push({

@@ -1,4 +1,4 @@
-import { setExemption } from '@runtime-enforcer/api/policy/exceptions/exception-edits';
+import { setScopeMode } from '@runtime-enforcer/api/policy/exceptions/exception-edits';
 import { describeScope, type ExceptionScope } from '@runtime-enforcer/api/policy/exceptions/exceptions';
 import { MODE_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import type { PolicyMode } from '@runtime-enforcer/api/resources/container-rules';
@@ -84,7 +84,7 @@ export async function planScopeMode(
   if (source.part === 'trial')
     throw new PluginError(`${target.title} is a trial, which only reports and has no mode to change`);
   const scope = { namespace: target.namespace, ...given };
-  const change = toExceptionChange((exceptions) => setExemption(exceptions, scope, mode));
+  const change = toExceptionChange((exceptions) => setScopeMode(exceptions, scope, mode));
   const subject = `the exception of ${handle.title} that keeps ${describeScope(scope)} in monitor mode`;
   const wait = awaitEdit({ policy: target, source: handle, change, scopes: [scope] });
   const edited = change(source.object);

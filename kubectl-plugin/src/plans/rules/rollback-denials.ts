@@ -1,6 +1,6 @@
 // Warns of the containers that will have programs denied once the policies are prepared for a rollback to an earlier
 // release. Each warning suggests replacement rules that the earlier release supports.
-import { isOpening } from '@runtime-enforcer/api/policy/exceptions/exception-edits';
+import { isTemporaryMonitor } from '@runtime-enforcer/api/policy/exceptions/exception-edits';
 import { type EffectiveRules, resolveRules } from '@runtime-enforcer/api/policy/effective-rules';
 import { shellAccessOf } from '@runtime-enforcer/api/policy/shell-access';
 import { withExecutables } from '@runtime-enforcer/api/resources/container-rules';
@@ -26,7 +26,7 @@ import { clusterNowMs } from '../../base/cluster-clock.ts';
 import type { Note } from '../../base/terminal.ts';
 import { fieldsAfter, lacksTemporaryExceptions } from '../../doctor/rollback-check.ts';
 import { isRefusedEntry } from '../../doctor/rollback-entries.ts';
-import { exemptionCommand, policyCommand, scopeOfContainer } from '../../doctor/rollback-files.ts';
+import { keepMonitorCommand, policyCommand, scopeOfContainer } from '../../doctor/rollback-files.ts';
 import type { CheckedContainer } from '../../views/exception-coverage.ts';
 
 /** The arguments with which `system()`, `popen()` and Node.js start a shell, up to the shell command itself. */
@@ -110,7 +110,9 @@ function toCommands(texts: readonly string[]): Settings {
 function offerSubstitutes(outlook: Outlook, lost: Settings): Line[] {
   const { version, before, after } = outlook;
   const isSource = (each: PolicyException) => !hasNoSettings(splitSettings(lost, each.executables).common);
-  const ending = before.exceptions.filter((each) => isTemporary(each) && (isOpening(each) || isSource(each)));
+  const ending = before.exceptions.filter(
+    (each) => isTemporary(each) && (isTemporaryMonitor(each) || isSource(each)),
+  );
   if (ending.length > 0 && lacksTemporaryExceptions(version) && hasField(version, 'until'))
     return [
       `Version ${version} stores temporary exceptions differently. After the rollback, repeat the command with --for, using the plugin of version ${version}.`,
@@ -137,7 +139,7 @@ function offerSubstitutes(outlook: Outlook, lost: Settings): Line[] {
   }
   const isIncomplete =
     wanted.length > Object.keys(expressible).length || (entries.length > 0 && hasNoSettings(settings));
-  const exemption = hasField(version, 'workload') ? exemptionCommand(outlook.checked) : undefined;
+  const exemption = hasField(version, 'workload') ? keepMonitorCommand(outlook.checked) : undefined;
   if (lost.initFiles !== undefined && exemption !== undefined) {
     const text = `Version ${version} does not support initFiles. Keep the workload in monitor mode until you have allowed its violations:`;
     lines.push({ text, command: exemption });

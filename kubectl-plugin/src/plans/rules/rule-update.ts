@@ -6,7 +6,7 @@ import { managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import {
   isSameScope,
   withdrawSettings,
-  grantsOf,
+  settingsIn,
 } from '@runtime-enforcer/api/policy/exceptions/exception-edits';
 import { describeScope } from '@runtime-enforcer/api/policy/exceptions/exceptions';
 import { describeLink, followLink } from '@runtime-enforcer/api/policy/links';
@@ -43,7 +43,12 @@ import { formatParagraphs } from '../../output/paragraphs.ts';
 import { listCopyChanges, warnOfDeniedCommands } from '../../views/denied-commands.ts';
 import { adviseOnLeftAlerts } from '../../views/release-steps.ts';
 import { followsDefault, remedyCommand } from '../../views/violation-remedies.ts';
-import { type ChangedPolicy, describeCoverage, findOtherGrants, settingsInForce } from './exception-notes.ts';
+import {
+  type ChangedPolicy,
+  describeCoverage,
+  findOtherExceptions,
+  settingsInForce,
+} from './exception-notes.ts';
 import { awaitEdit } from '../exception-waits.ts';
 import { describeLost, findLost, findLostCopies, findEvidence } from './lost-violations.ts';
 import { type Plan, saying, toWarnings, type Wait } from '../plan.ts';
@@ -376,7 +381,7 @@ function refuseFutileWithdrawal(
   if (first === undefined) return;
   const { executables = {}, container = OTHER_CONTAINERS, ...scope } = first.wanted;
   const missing = `no exception for ${describeScope(first.wanted)} contains ${formatSettings(executables)}`;
-  const [other] = findOtherGrants(result, first.wanted, clusterNowMs());
+  const [other] = findOtherExceptions(result, first.wanted, clusterNowMs());
   if (other !== undefined)
     throw new PluginError(
       `${missing}, but ${other.text}`,
@@ -406,14 +411,14 @@ function checkEnds(result: ChangedPolicy, granted: readonly PolicyException[]): 
     const endMs = Date.parse(exception.until);
     const staying = settingsInForce(result, exception, endMs);
     if (hasNoSettings(staying)) continue;
-    const [other] = findOtherGrants(result, { ...exception, executables: staying }, endMs);
+    const [other] = findOtherExceptions(result, { ...exception, executables: staying }, endMs);
     const problem = `${formatSettings(staying)} would stay in force after the time of --for, because ${other?.text ?? 'the rules of the policy already contain it'}`;
     const remedy =
       other === undefined
         ? 'first remove it from the rules of the policy'
         : `first withdraw it from that exception: ${other.command}`;
     warnings.push(`${problem}; ${remedy}`);
-    if (hasSettings(staying, grantsOf(exception))) futile.push(new PluginError(problem, remedy));
+    if (hasSettings(staying, settingsIn(exception))) futile.push(new PluginError(problem, remedy));
   }
   if (futile[0] !== undefined && futile.length === granted.length) throw futile[0];
   return warnings;
@@ -422,7 +427,7 @@ function checkEnds(result: ChangedPolicy, granted: readonly PolicyException[]): 
 /** Returns a warning for each other exception that still contains the settings that the user is removing. */
 function describeRemaining(result: ChangedPolicy, { withdrawals }: RuleEdit): Sentence[] {
   return withdrawals
-    .flatMap(({ wanted }) => findOtherGrants(result, wanted, clusterNowMs()))
+    .flatMap(({ wanted }) => findOtherExceptions(result, wanted, clusterNowMs()))
     .map(({ text, command }) => ({ text: `${text} too. To withdraw it from that exception:`, command }));
 }
 

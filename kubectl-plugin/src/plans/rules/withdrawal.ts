@@ -2,7 +2,7 @@ import {
   containsScope,
   isSameScope,
   withdrawSettings,
-  grantsOf,
+  settingsIn,
 } from '@runtime-enforcer/api/policy/exceptions/exception-edits';
 import { describeScope, exceptionKey, hasEnded } from '@runtime-enforcer/api/policy/exceptions/exceptions';
 import type { PolicyException } from '@runtime-enforcer/api/resources/policy-exception';
@@ -61,7 +61,7 @@ export function describeWithdrawn(
   const phrases: string[] = [];
   for (const withdrawal of withdrawals) {
     for (const exception of exceptions.filter((each) => isReached(withdrawal, each))) {
-      const { common } = splitSettings(grantsOf(exception), withdrawal.wanted.executables);
+      const { common } = splitSettings(settingsIn(exception), withdrawal.wanted.executables);
       if (!hasNoSettings(common))
         phrases.push(`${formatSettings(common)} from the exception for ${describeScope(exception)}`);
     }

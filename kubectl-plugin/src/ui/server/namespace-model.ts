@@ -1,4 +1,4 @@
-import { isOpening } from '@runtime-enforcer/api/policy/exceptions/exception-edits';
+import { isTemporaryMonitor } from '@runtime-enforcer/api/policy/exceptions/exception-edits';
 import { hasEnded } from '@runtime-enforcer/api/policy/exceptions/exceptions';
 import type { PolicyException } from '@runtime-enforcer/api/resources/policy-exception';
 import { isTemporary } from '@runtime-enforcer/api/resources/temporary-exceptions';
@@ -11,8 +11,12 @@ import type { NodeIssue } from '@runtime-enforcer/api/resources/workload-policy-
 import { clusterNowMs } from '../../base/cluster-clock.ts';
 import { type CheckedContainers, listCheckedContainers } from '../../views/exception-coverage.ts';
 import { isFinished } from '../../base/kube-types.ts';
-import { withSteps } from '../../plans/protect/waiting-steps.ts';
-import { describeAbsentWaiting, listReadiness, type ReadinessContext } from '../../views/listed-readiness.ts';
+import { withSteps } from '../../plans/protect/readiness-steps.ts';
+import {
+  describeAbsentWorkloads,
+  listReadiness,
+  type ReadinessContext,
+} from '../../views/listed-readiness.ts';
 import { withUnlistableNotes } from '../../views/unlistable-workloads.ts';
 import { ownersIn } from '../../views/workload-pods.ts';
 import { countPodsByPolicy } from '../../views/pod-protection.ts';
@@ -39,11 +43,11 @@ export interface ShownWorkload extends ListedWorkload {
   /** The name of the cluster policy that applies to the workload's namespace, if there is one. */
   readonly managedBy: string | undefined;
   /** The temporary monitor modes that cover the workload now, whether set for the workload or for its namespace. */
-  readonly openings: readonly ShownOpening[];
+  readonly openings: readonly TemporaryMonitor[];
 }
 
 /** A temporary monitor mode from `unprotect --for`. It is stored as an exception in each policy that it suspends. */
-export interface ShownOpening {
+export interface TemporaryMonitor {
   readonly namespace: string;
   /** The workload that is in monitor mode. It is absent if the whole namespace is in monitor mode. */
   readonly workload?: NonNullable<PolicyException['workload']>;
@@ -88,7 +92,7 @@ export function toNamespaceModel(stored: NamespaceContents, context: ReadinessCo
   return {
     ...contents,
     rows,
-    absentWaiting: describeAbsentWaiting(verdicts, rows),
+    absentWaiting: describeAbsentWorkloads(verdicts, rows),
     counts: countStates(rows),
     /** The policies that apply to pods without a label: the cluster's, the namespace's, and the namespace's default. */
     implicit: [clusterWide, namespaceWide, namespaceDefault].filter((each) => each !== undefined),
@@ -111,12 +115,12 @@ export function toNamespaceModel(stored: NamespaceContents, context: ReadinessCo
   };
 }
 
-function findOpenings(policies: readonly WorkloadPolicy[], row: WorkloadRow): ShownOpening[] {
-  const byScope = new Map<string, ShownOpening>();
+function findOpenings(policies: readonly WorkloadPolicy[], row: WorkloadRow): TemporaryMonitor[] {
+  const byScope = new Map<string, TemporaryMonitor>();
   for (const policy of policies) {
     for (const exception of policy.spec.exceptions ?? []) {
       const { workload } = exception;
-      if (!isWholeOpening(exception) || hasEnded(exception, clusterNowMs())) continue;
+      if (!isWholeScopeMonitor(exception) || hasEnded(exception, clusterNowMs())) continue;
       if (workload !== undefined && !isSameWorkload(workload, row)) continue;
       const scope = workload === undefined ? 'namespace' : 'workload';
       const isManaged = managerOf(policy) !== undefined || byScope.get(scope)?.isManaged === true;
@@ -128,9 +132,11 @@ function findOpenings(policies: readonly WorkloadPolicy[], row: WorkloadRow): Sh
 }
 
 /** Returns whether an exception is a temporary monitor mode (`unprotect --for`) for a whole workload or namespace. */
-export function isWholeOpening(exception: PolicyException): boolean {
+export function isWholeScopeMonitor(exception: PolicyException): boolean {
   return (
-    isOpening(exception) && isTemporary(exception) && (exception.container ?? exception.image) === undefined
+    isTemporaryMonitor(exception) &&
+    isTemporary(exception) &&
+    (exception.container ?? exception.image) === undefined
   );
 }
 

@@ -22,12 +22,12 @@ import { formatCommand } from '@runtime-enforcer/api/resources/allowed-command';
 import type { ClusterWorkloadPolicy } from '@runtime-enforcer/api/resources/cluster-workload-policy';
 import { listExceptions, type ListedException } from '@runtime-enforcer/api/policy/exceptions/exception-list';
 import { TRIAL_POLICY_NAME } from '@runtime-enforcer/api/policy/cluster-policy';
-import { isOpening } from '@runtime-enforcer/api/policy/exceptions/exception-edits';
+import { isTemporaryMonitor } from '@runtime-enforcer/api/policy/exceptions/exception-edits';
 import { formatRelative } from '../../base/duration.ts';
 import { statusErrorOf } from '../../cluster/objects.ts';
 import { containerNames } from '../../cluster/workloads.ts';
 import { counted } from '../../output/named.ts';
-import { isWholeOpening, type NamespaceModel, reportedProblems, toNodeRow } from './namespace-model.ts';
+import { isWholeScopeMonitor, type NamespaceModel, reportedProblems, toNodeRow } from './namespace-model.ts';
 import { toPaged } from './paging.ts';
 import type { Place } from './actions.ts';
 import { type ExceptionHolder, findCovered } from '../../views/exception-coverage.ts';
@@ -340,8 +340,8 @@ function toExceptionRow(
     containers,
     isBetweenRuns: containers === 0 && mayCoverNextRun(models, exception),
     ends,
-    isOpening: isOpening(exception),
-    isClosable: isWholeOpening(exception) && !exception.hasEnded,
+    isOpening: isTemporaryMonitor(exception),
+    isClosable: isWholeScopeMonitor(exception) && !exception.hasEnded,
     isCopy: false,
   };
 }

@@ -1,4 +1,4 @@
-import { VERDICTS } from '../../output/readiness.ts';
+import { READINESS_VALUES } from '../../output/readiness.ts';
 import { ALLOW_LIST_STAGES } from '../../output/words.ts';
 import { STATES, type WorkloadState } from '../../output/workload-row.ts';
 
@@ -13,7 +13,7 @@ const VIEWS = [
   'cluster',
   'namespace',
 ] as const;
-const PARTS = ['denied', 'reported', 'review', ...ALLOW_LIST_STAGES, ...VERDICTS] as const;
+const PARTS = ['denied', 'reported', 'review', ...ALLOW_LIST_STAGES, ...READINESS_VALUES] as const;
 const ORDERS = ['count', 'executable', 'workload', 'origin', 'caller', 'user', 'lastSeen'] as const;
 
 /** The view that the page shows, and its filters, as stored in the URL. An empty string means that a filter is off. */

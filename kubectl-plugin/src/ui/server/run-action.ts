@@ -14,7 +14,7 @@ import { planAcknowledgements, selectViolations } from '../../plans/rules/acknow
 import { applyPlan, PROTECTING } from '../../plans/apply-plan.ts';
 import { planBinding } from '../../plans/protect/binding.ts';
 import { IMAGE_POLICY } from '../../plans/protect/namespace-policy.ts';
-import { planOpening } from '../../plans/unprotect/opening.ts';
+import { planTemporaryMonitor } from '../../plans/unprotect/temporary-monitor.ts';
 import type { Plan } from '../../plans/plan.ts';
 import { requestChanges, requestRemedies } from '../../plans/rules/policy-entries.ts';
 import { planMode } from '../../plans/rules/policy-mode.ts';
@@ -195,7 +195,7 @@ async function planClosing(
   { namespace, workload }: Extract<Action, { kind: 'closeOpening' }>,
 ): Promise<Plan> {
   const policies = await listPolicies(connection.client, namespace);
-  const { steps = [], ...plan } = planOpening(
+  const { steps = [], ...plan } = planTemporaryMonitor(
     connection,
     [{ namespace, workload, policies }],
     { time: '0', reason: undefined },

@@ -5,7 +5,7 @@ import { PROMOTED_FROM_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { shortName } from '@runtime-enforcer/api/learning/promotion';
 import type { ClusterWorkloadPolicy } from '@runtime-enforcer/api/resources/cluster-workload-policy';
 import { counted, named } from '../../output/named.ts';
-import { VERDICTS } from '../../output/readiness.ts';
+import { READINESS_VALUES } from '../../output/readiness.ts';
 import { ALLOW_LIST_STAGES, ROLLOUT_NAMES, SCOPE_NAMES } from '../../output/words.ts';
 import type { ClusterSnapshot } from './cluster-cache.ts';
 import { isParsed } from '../../views/protection-facts.ts';
@@ -251,7 +251,7 @@ function toOverview(models: readonly NamespaceModel[], route: Route) {
         ? undefined
         : countKeys(
             judged.map(({ verdict }) => verdict),
-            VERDICTS,
+            READINESS_VALUES,
           ),
     waiting: judged.filter(({ isWaiting }) => isWaiting).length,
     absentWaiting: toPaged(

@@ -1,6 +1,6 @@
 // Finds the shell commands that one image needs in several namespaces, for example when each pull request gets its own
 // namespace. An exception for each namespace would miss the next one, so one for all namespaces is suggested.
-import { scopeKey } from '../policy/exceptions/waiting.ts';
+import { scopeKey } from '../policy/exceptions/until-ready.ts';
 import { repositoryOfRecord } from '../resources/pod-workload.ts';
 import { clusterException, type PolicyException } from '../resources/policy-exception.ts';
 import { joinSettings, type Settings } from '../resources/rule-settings.ts';

@@ -81,7 +81,7 @@ export function beganWithRelease(
 }
 
 /** The policy, container and workload or image for which shell commands were just allowed. */
-export interface GrantedPlace {
+export interface AllowedScope {
   readonly policy: WorkloadPolicy;
   readonly container: string;
   readonly scope?: NarrowScope | undefined;
@@ -92,7 +92,7 @@ export interface GrantedPlace {
  * it is unknown which commands they ran. Returns none unless protect mode denied one of them, and none if the policy
  * shows signs of an attack on those containers.
  */
-export function findLeftStarts({ policy, container, scope }: GrantedPlace): ViolationRecord[] {
+export function findLeftStarts({ policy, container, scope }: AllowedScope): ViolationRecord[] {
   const left = (policy.status?.violations ?? []).filter(
     (record) =>
       record.arguments === undefined &&

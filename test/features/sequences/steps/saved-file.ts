@@ -1,4 +1,4 @@
-import { isOpening } from '@runtime-enforcer/api/policy/exceptions/exception-edits';
+import { isTemporaryMonitor } from '@runtime-enforcer/api/policy/exceptions/exception-edits';
 import { CLUSTER_POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { readStoredExceptions } from '@runtime-enforcer/api/resources/temporary-exceptions';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
@@ -42,7 +42,7 @@ async function apply(world: World, file: KubeObject): Promise<void> {
     listWritten(world)
       .filter(({ metadata }) => metadata.name === name && metadata.namespace === namespace)
       .flatMap(({ metadata }) => readStoredExceptions(metadata).exceptions)
-      .filter((each) => isOpening(each) && Date.parse(each.until ?? '') > Date.now())
+      .filter((each) => isTemporaryMonitor(each) && Date.parse(each.until ?? '') > Date.now())
       .map(({ namespace: place, workload, until }) => JSON.stringify([place, workload, until]));
   const before = new Set(listOpenings());
   const loggedLines = cluster.log.length;

@@ -7,7 +7,7 @@ import { describeReadiness } from '../../../output/readiness.ts';
 import { SCOPE_NAMES } from '../../../output/words.ts';
 import type { WorkloadPlace } from '../../server/actions.ts';
 import type { Paged } from '../../server/paging.ts';
-import type { ShownOpening, ShownWorkload } from '../../server/namespace-model.ts';
+import type { TemporaryMonitor, ShownWorkload } from '../../server/namespace-model.ts';
 import type { WorkloadList } from '../../server/views.ts';
 import { fetchWorkloads } from '../plugin-client.ts';
 import { currentRoute, toHref } from '../routing.ts';
@@ -104,7 +104,7 @@ export function WorkloadTable(props: {
         Namespace: NamespaceLink,
         State: (workload) => (
           <>
-            <State state={workload.state} /> <Opening {...workload} /> <Readiness {...workload} />{' '}
+            <State state={workload.state} /> <MonitorBadge {...workload} /> <Readiness {...workload} />{' '}
             <div>
               <small>{shortenUncheckedStarts(describeNote(workload))}</small>
             </div>
@@ -125,13 +125,13 @@ export function WorkloadTable(props: {
 }
 
 /** Marks a workload that `unprotect --for` has switched to monitor mode for a limited time. */
-export function Opening({ openUntil, openings }: ShownWorkload) {
+export function MonitorBadge({ openUntil, openings }: ShownWorkload) {
   if (openUntil === undefined) return null;
   return (
     <>
       <Badge tone="amber">{`Monitor mode ends ${formatRelative(openUntil, clusterNowMs())}`}</Badge>{' '}
       {openings.map((opening) => (
-        <CloseButton {...opening} />
+        <EndMonitorButton {...opening} />
       ))}
     </>
   );
@@ -154,7 +154,7 @@ export function describeNote({ note, openUntil, readiness }: ShownWorkload): str
 }
 
 /** Renders a button that ends a temporary monitor mode early, in every policy that it affects. */
-export function CloseButton({ namespace, workload, isManaged }: ShownOpening) {
+export function EndMonitorButton({ namespace, workload, isManaged }: TemporaryMonitor) {
   const scope = workload ? `${workload.kind} ${namespace}/${workload.name}` : `namespace ${namespace}`;
   const action = { kind: 'closeOpening', namespace, isManaged } as const;
   return (

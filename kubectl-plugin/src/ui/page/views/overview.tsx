@@ -1,6 +1,6 @@
 import { pluginPrefix } from '../../../base/programs.ts';
 import { counted } from '../../../output/named.ts';
-import { VERDICT_NAMES, VERDICTS } from '../../../output/readiness.ts';
+import { READINESS_NAMES, READINESS_VALUES } from '../../../output/readiness.ts';
 import { ALLOW_LIST_STAGES } from '../../../output/words.ts';
 import { CommonPolicy, NodeProblems, SuggestedPolicy } from '../components/policy-status.tsx';
 import { capitalize, Card, Heading, NamespaceLink, Path } from '../components/elements.tsx';
@@ -87,7 +87,11 @@ export function Overview({ view, namespace }: { view: ViewOf<'overview'>; namesp
           {verdicts && (
             <Filters
               title="Readiness for protect mode"
-              parts={VERDICTS.map((each) => [each, capitalize(VERDICT_NAMES[each]), verdicts[each]])}
+              parts={READINESS_VALUES.map((each) => [
+                each,
+                capitalize(READINESS_NAMES[each]),
+                verdicts[each],
+              ])}
             />
           )}
           {allowLists && (

@@ -24,7 +24,7 @@ import {
 import { Search, Table } from '../components/lists.tsx';
 import { RulesCard } from '../components/rules.tsx';
 import { ViolationTable } from '../components/violation-table.tsx';
-import { CloseButton, WorkloadTable } from '../components/workloads.tsx';
+import { EndMonitorButton, WorkloadTable } from '../components/workloads.tsx';
 import { NextProposal } from './proposal.tsx';
 import type { ViewOf } from '../../server/views.ts';
 import type { ExceptionRow } from '../../server/policy-view.ts';
@@ -332,7 +332,7 @@ function WithdrawButton({ row }: { row: ExceptionRow }) {
   const { kind, policy: name, namespace, key, trial = false } = row;
   if (row.isClosable && namespace !== undefined) {
     const opening = { namespace, isManaged: kind === 'ClusterWorkloadPolicy' };
-    return <CloseButton {...(row.workload ? { ...opening, workload: row.workload } : opening)} />;
+    return <EndMonitorButton {...(row.workload ? { ...opening, workload: row.workload } : opening)} />;
   }
   // One workload can have several exceptions, so the button's subject also says what this exception changes.
   const [first = 'the exception', ...others] = row.changes;

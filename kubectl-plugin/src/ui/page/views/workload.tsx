@@ -6,7 +6,7 @@ import {
   AllowList,
   CommonPolicies,
   describeNote,
-  Opening,
+  MonitorBadge,
   ProtectWorkloads,
   Readiness,
 } from '../components/workloads.tsx';
@@ -24,7 +24,7 @@ export function Workload({ view: { workload, violations, pods } }: { view: ViewO
         namespace={namespace}
         lead={
           <>
-            <State state={state} /> <Opening {...workload} /> <Readiness {...workload} />{' '}
+            <State state={state} /> <MonitorBadge {...workload} /> <Readiness {...workload} />{' '}
             {describeNote(workload)}
           </>
         }

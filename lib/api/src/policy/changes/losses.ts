@@ -30,7 +30,7 @@ import {
   type PodScope,
 } from './compared-scopes.ts';
 import { toManagedPolicy, WITHOUT_EXCEPTIONS } from '../cluster-policy.ts';
-import { isRoundOfSwitch } from '../exceptions/waiting.ts';
+import { isRunOfSwitch } from '../exceptions/until-ready.ts';
 import { listExceptionKeys } from '../exceptions/exceptions.ts';
 import type { ClusterWorkloadPolicy } from '../../resources/cluster-workload-policy.ts';
 import type { PolicyException } from '../../resources/policy-exception.ts';
@@ -115,7 +115,7 @@ export function* findPolicyLosses(
   after: WorkloadPolicySpec,
   nowMs: number,
 ): Steps<string[]> {
-  if (yield* isRoundOfSwitch(before, after)) return [];
+  if (yield* isRunOfSwitch(before, after)) return [];
   const lines = yield* describeRuleLosses(before, after, new LossFinder(nowMs));
   if (before.binding.allPods === true && after.binding.allPods !== true)
     lines.unshift('the policy no longer applies to all pods of the namespace');
@@ -140,7 +140,7 @@ export function* findClusterLosses(
   after: ClusterWorkloadPolicy,
   nowMs: number,
 ): Steps<ClusterLoss[]> {
-  if (yield* isRoundOfSwitch(before.spec, after.spec)) return [];
+  if (yield* isRunOfSwitch(before.spec, after.spec)) return [];
   const finder = new LossFinder(nowMs);
   const lossesIn = (namespace: string) =>
     describeRuleLosses(

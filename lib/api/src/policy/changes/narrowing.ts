@@ -101,7 +101,7 @@ export function* findNarrowedScopes(before: WrittenRules, after: WrittenRules): 
  * Returns the scope and end time of each temporary exception that allows more than the permanent rules of `spec`. Until
  * such an exception ends, monitor mode does not report what it allows.
  */
-export function* findHidingGrants(
+export function* findHidingRules(
   exceptions: readonly PolicyException[],
   spec: WrittenRules,
 ): Steps<(NarrowedScope & { readonly until: string })[]> {

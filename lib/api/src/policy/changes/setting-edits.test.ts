@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import type { ExecutablePath } from '../../paths/executable-path.ts';
-import { addException, grantsOf, withdrawSettings } from '../exceptions/exception-edits.ts';
+import { addException, settingsIn, withdrawSettings } from '../exceptions/exception-edits.ts';
 import { allowEntries, denyEntries } from './rule-changes.ts';
 import { withExecutables } from '../../resources/container-rules.ts';
 import {
@@ -81,7 +81,7 @@ it('finds the same entries present in a rule and in an exception', () => {
       const denied = denyEntries(toRules(present), 'app', { settings: wanted });
       const [withdrawn = {}] = withdrawSettings([exception], wanted, () => true);
       const rule = denied.ok ? denied.rules.get('app') : undefined;
-      expect(rule && grantsOf(rule)).toEqual(grantsOf(withdrawn));
+      expect(rule && settingsIn(rule)).toEqual(settingsIn(withdrawn));
     }),
   );
 });

@@ -2,7 +2,7 @@
 import type { PolicyException } from '../../resources/policy-exception.ts';
 import { hasSettings } from '../../resources/rule-settings.ts';
 import { fromExceptedWorkload } from '../../resources/workload.ts';
-import { grantsOf, isOpening } from '../exceptions/exception-edits.ts';
+import { settingsIn, isTemporaryMonitor } from '../exceptions/exception-edits.ts';
 import { describeScope, hasEnded } from '../exceptions/exceptions.ts';
 import { describeException } from '../setting-texts.ts';
 import { TEMPORARY_EXCEPTIONS_KEY } from '../../resources/api-names.ts';
@@ -49,7 +49,7 @@ export function findTemporaryChanges(
 export function describeTemporary(exception: PolicyException, ownNamespace: string | undefined): string {
   const scope = describeScope(ownNamespace ? { ...exception, namespace: ownNamespace } : exception);
   const { until = '', ...others } = exception;
-  if (isOpening(exception)) return `temporary monitor mode for ${scope}, until ${until}`;
+  if (isTemporaryMonitor(exception)) return `temporary monitor mode for ${scope}, until ${until}`;
   return `the temporary exception for ${scope}, until ${until}: ${describeException(others)}`;
 }
 
@@ -60,7 +60,7 @@ function findLastEnd(
   candidates: readonly PolicyException[] = [],
   wanted: PolicyException,
 ): number | undefined {
-  const grants = grantsOf(wanted);
+  const grants = settingsIn(wanted);
   const ends = candidates
     .filter(({ mode, executables }) => mode === wanted.mode && hasSettings(executables, grants))
     .map(endOf);

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import type { ExecutablePath } from '../../paths/executable-path.ts';
 import { MAX_EXCEPTIONS, type PolicyException } from '../../resources/policy-exception.ts';
-import { addException, setOpening, withdrawSettings, grantsOf } from './exception-edits.ts';
+import { addException, setTemporaryMonitor, withdrawSettings, settingsIn } from './exception-edits.ts';
 
 const NOW_MS = Date.parse('2026-01-31T12:00:00Z');
 const ENDED = { until: '2026-01-31T11:00:00Z', temporary: true } as const;
@@ -54,7 +54,7 @@ it('a withdrawal keeps the mode of an exception, and ignores the default of the 
   expect(withdrawSettings(before, allowing('/a').executables, () => true)).toEqual([
     { ...API, mode: 'monitor' },
   ]);
-  expect(grantsOf({ executables })).toEqual(allowing('/a').executables);
+  expect(settingsIn({ executables })).toEqual(allowing('/a').executables);
 });
 
 describe('an opening', () => {
@@ -63,12 +63,15 @@ describe('an opening', () => {
   it('replaces only the current opening of its scope', () => {
     const kept = [opened(API, LATE), opened({ namespace: 'shop' }, LATE), opened(WEB, ENDED)];
     const before = [opened(WEB, { until: LATE.until }), ...kept, opened(WEB, LATE)];
-    expect(setOpening(before, { ...WEB, until: SOON.until }, NOW_MS)).toEqual([...kept, opened(WEB, SOON)]);
-    expect(setOpening(before, WEB, NOW_MS)).toEqual(kept);
+    expect(setTemporaryMonitor(before, { ...WEB, until: SOON.until }, NOW_MS)).toEqual([
+      ...kept,
+      opened(WEB, SOON),
+    ]);
+    expect(setTemporaryMonitor(before, WEB, NOW_MS)).toEqual(kept);
   });
 
   it('displaces ended ones from a full list', () => {
     const full = Array.from({ length: MAX_EXCEPTIONS }, () => opened(API, ENDED));
-    expect(setOpening(full, { ...WEB, until: SOON.until }, NOW_MS)).toEqual([opened(WEB, SOON)]);
+    expect(setTemporaryMonitor(full, { ...WEB, until: SOON.until }, NOW_MS)).toEqual([opened(WEB, SOON)]);
   });
 });

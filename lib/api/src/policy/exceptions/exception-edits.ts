@@ -19,7 +19,7 @@ import {
 import { fromExceptedWorkload, isSameWorkload } from '../../resources/workload.ts';
 import { repositoryOf } from '../../schema/image-reference.ts';
 import { type ExceptionScope, hasEnded } from './exceptions.ts';
-import { endWaiting } from './waiting.ts';
+import { endUntilReady } from './until-ready.ts';
 
 type Exceptions = readonly PolicyException[];
 
@@ -38,7 +38,7 @@ export function isSameScope(one: ExceptionScope, other: ExceptionScope): boolean
 }
 
 /** Returns the settings of an exception, without empty lists and without the default that the API server fills in. */
-export function grantsOf({ executables }: Pick<PolicyException, 'executables'>): Settings {
+export function settingsIn({ executables }: Pick<PolicyException, 'executables'>): Settings {
   return splitSettings(withoutServerDefault(executables)).rest;
 }
 
@@ -79,7 +79,7 @@ export function addException(
   const isReplaced = (each: PolicyException) =>
     isSameScope(each, given) && !hasSameEnd(each) && !hasEnded(each, nowMs);
   const renewed = exceptions.findLast(
-    (each) => isReplaced(each) && !hasNoSettings(splitSettings(grantsOf(each), settings).common),
+    (each) => isReplaced(each) && !hasNoSettings(splitSettings(settingsIn(each), settings).common),
   );
   const added = renewed?.reason === undefined ? given : { reason: renewed.reason, ...given };
   let others = withdrawSettings(exceptions, settings, isReplaced);
@@ -94,7 +94,7 @@ export function addException(
     (!added.reason || each.reason === added.reason) &&
     (added.mode === undefined || each.mode === added.mode);
   const joinable = others.filter(isJoinable);
-  if (joinable.some((each) => hasSettings(each.executables, grantsOf(given)))) return others;
+  if (joinable.some((each) => hasSettings(each.executables, settingsIn(given)))) return others;
   const previous = joinable.at(-1);
   if (previous === undefined) return append(others, added, nowMs);
   const executables = joinSettings(previous.executables ?? {}, settings);
@@ -108,24 +108,26 @@ function switchesAmong(settings: Settings = {}, others: Settings): Settings {
 }
 
 /** What can be switched to monitor mode for a limited time: a namespace, or one of its workloads. */
-export type OpenedScope = Pick<PolicyException, 'namespace' | 'workload'>;
+export type MonitorScope = Pick<PolicyException, 'namespace' | 'workload'>;
 
 /** Whether an exception puts its containers into monitor mode for a time, and does nothing else. */
-export function isOpening(exception: PolicyException): boolean {
-  return exception.mode === 'monitor' && exception.until !== undefined && hasNoSettings(grantsOf(exception));
+export function isTemporaryMonitor(exception: PolicyException): boolean {
+  return (
+    exception.mode === 'monitor' && exception.until !== undefined && hasNoSettings(settingsIn(exception))
+  );
 }
 
 /**
  * Switches a scope to monitor mode until `opening.until`, replacing any earlier such exception for the same scope.
  * Without `until`, it ends the scope's temporary monitor mode.
  */
-export function setOpening(
+export function setTemporaryMonitor(
   exceptions: Exceptions,
-  opening: OpenedScope & Pick<PolicyException, 'since' | 'until' | 'reason'>,
+  opening: MonitorScope & Pick<PolicyException, 'since' | 'until' | 'reason'>,
   nowMs: number,
 ): PolicyException[] {
   const isCurrent = (each: PolicyException) =>
-    isOpening(each) && isSameScope(each, opening) && !hasEnded(each, nowMs);
+    isTemporaryMonitor(each) && isSameScope(each, opening) && !hasEnded(each, nowMs);
   const others = exceptions.filter((each) => !isCurrent(each));
   if (opening.until === undefined) return others;
   const wanted: PolicyException = { ...opening, mode: 'monitor', temporary: true };
@@ -138,10 +140,10 @@ export function setOpening(
  * With the mode `monitor`, adds an exception that keeps a scope in monitor mode permanently. With `protect`, removes
  * the mode from such exceptions, and keeps their other settings.
  */
-export function setExemption(given: Exceptions, scope: ExceptionScope, mode: PolicyMode): PolicyException[] {
+export function setScopeMode(given: Exceptions, scope: ExceptionScope, mode: PolicyMode): PolicyException[] {
   // First remove any exception that keeps this scope in monitor mode only until it is ready. It must not stand in for a
   // permanent exception, because a later `protect --ready-after` would remove it.
-  const exceptions = endWaiting(given, (each) => isSameScope(each, scope));
+  const exceptions = endUntilReady(given, (each) => isSameScope(each, scope));
   const isExemption = (each: PolicyException) =>
     each.mode === 'monitor' && each.until === undefined && isSameScope(each, scope);
   if (mode === 'monitor')
@@ -149,7 +151,7 @@ export function setExemption(given: Exceptions, scope: ExceptionScope, mode: Pol
   return exceptions.flatMap((each) => {
     if (!isExemption(each)) return [each];
     const { mode: _monitor, ...others } = each;
-    return hasNoSettings(grantsOf(each)) ? [] : [others];
+    return hasNoSettings(settingsIn(each)) ? [] : [others];
   });
 }
 

@@ -5,7 +5,7 @@ import type { PolicyException } from '../../resources/policy-exception.ts';
 import { type Settings, findMissing, hasNoSettings } from '../../resources/rule-settings.ts';
 import type { WorkloadPolicySpec } from '../../resources/workload-policy.ts';
 import { isRestricted, rulesOf } from '../binding.ts';
-import { containsScope, isOpening, grantsOf } from './exception-edits.ts';
+import { containsScope, isTemporaryMonitor, settingsIn } from './exception-edits.ts';
 
 /** How long before an exception's end users are warned. The alert rule in the Helm chart has the same value. */
 export const END_NOTICE_MS = 24 * 3_600_000;
@@ -23,7 +23,7 @@ export function isEndAnnounced(
   since = exception.since,
 ): boolean {
   const { until } = exception;
-  if (until === undefined || isOpening(exception)) return false;
+  if (until === undefined || isTemporaryMonitor(exception)) return false;
   if (since !== undefined && Date.parse(until) - Date.parse(since) <= END_NOTICE_MS) return false;
   return changesRulesAtEnd(exception, spec);
 }
@@ -38,7 +38,7 @@ export function changesRulesAtEnd(exception: PolicyException, spec: ExceptedPoli
   );
   for (const written of writtenRulesFor(exception, spec)) {
     let { mode } = written;
-    let missing = findMissing(written.executables, grantsOf(exception));
+    let missing = findMissing(written.executables, settingsIn(exception));
     for (const other of outlasting) {
       mode = other.mode ?? mode;
       missing = findMissing(other.executables, missing);

@@ -24,7 +24,7 @@ export function listExceptions(
   nowMs: number,
 ): ListedException[] {
   const { metadata, spec } = policy;
-  const grants = readGrantors(metadata.annotations.get(GRANTED_BY_ANNOTATION));
+  const grants = readExceptionAuthors(metadata.annotations.get(GRANTED_BY_ANNOTATION));
   const namespace = 'namespace' in metadata ? { namespace: metadata.namespace } : undefined;
   const ofTrial = new Set('trial' in spec ? spec.trial.exceptions : []);
   return [...(spec.exceptions ?? []), ...ofTrial].map((exception) => {
@@ -49,12 +49,12 @@ export function listExceptions(
  * Returns the new value of {@link GRANTED_BY_ANNOTATION} after `user` has changed a policy's exceptions, or undefined
  * if there is nothing to record. An unchanged exception keeps its recorded user, also when a trial is adopted.
  */
-export function recordGrants(
+export function recordExceptionAuthors(
   before: { readonly exceptions: readonly PolicyException[]; readonly annotation: string | undefined },
   after: readonly PolicyException[],
   user: string,
 ): string | undefined {
-  const grants = readGrantors(before.annotation);
+  const grants = readExceptionAuthors(before.annotation);
   const previous = new Set(before.exceptions.map(exceptionKey));
   const byUser = Map.groupBy(new Set(after.map(exceptionKey)), (key) =>
     previous.has(key) ? grants.get(key) : user,
@@ -67,7 +67,7 @@ export function recordGrants(
  * Parses {@link GRANTED_BY_ANNOTATION} into a map from each {@link exceptionKey} to the user who wrote the exception.
  * It also reads the annotation with the times, which has the same format. Invalid JSON yields an empty map.
  */
-export function readGrantors(annotation = ''): ReadonlyMap<unknown, string> {
+export function readExceptionAuthors(annotation = ''): ReadonlyMap<unknown, string> {
   try {
     const byUser: unknown = JSON.parse(annotation);
     return new Map(

@@ -6,7 +6,7 @@ import { MAX_EXCEPTIONS, policyExceptions } from '../../resources/policy-excepti
 import { parseWith } from '../../schema/validators.ts';
 import { CHAINS, learnChain, podSpecOf, type Chain } from '../../testing/learned-chains.ts';
 import { policyWith, rulesIn } from '../../testing/rules-example.ts';
-import { listExceptions, recordGrants } from './exception-list.ts';
+import { listExceptions, recordExceptionAuthors } from './exception-list.ts';
 import { addException } from './exception-edits.ts';
 import { nextEnd, type ExceptionSubject } from './exceptions.ts';
 import { shellAccessOf } from '../shell-access.ts';
@@ -97,8 +97,9 @@ describe('a new exception', () => {
 it('an exception keeps the user who granted it until it is changed', () => {
   const first = parsed({ workload: WEB }, { image: 'a', executables: { allowed: ['/a'] } });
   const second = parsed({ image: 'a', executables: { allowed: ['/a', '/b'] } }, { workload: WEB }, {});
-  const annotation = recordGrants({ exceptions: parsed({}), annotation: undefined }, first, 'ann');
-  const next = recordGrants({ exceptions: [...first, ...parsed({})], annotation }, second, 'bob') ?? '';
+  const annotation = recordExceptionAuthors({ exceptions: parsed({}), annotation: undefined }, first, 'ann');
+  const next =
+    recordExceptionAuthors({ exceptions: [...first, ...parsed({})], annotation }, second, 'bob') ?? '';
   const { metadata } = policyWith({ executables: NO_SHELLS });
   const annotations = new Map([[GRANTED_BY_ANNOTATION, next]]);
   const listed = listExceptions({ metadata: { ...metadata, annotations }, spec: specWith(...second) }, 0);

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { findImageReason, isInScope, namingOf, narrowestScope, type WorkloadOrigin } from './narrow-scope.ts';
-import { toWaitingScopes } from './waiting.ts';
+import { toUntilReadyScopes } from './until-ready.ts';
 
 const IMAGE = 'example.org/shop';
 
@@ -22,7 +22,7 @@ it.each<[WorkloadOrigin, string]>([
   expect(granted?.image).toBe(naming === 'lasting' ? undefined : IMAGE);
   expect(isInScope(record, granted)).toBe(true);
   expect(isInScope({ ...record, workloadName: 'b' }, granted)).toBe(naming !== 'lasting');
-  const waiting = toWaitingScopes({
+  const waiting = toUntilReadyScopes({
     namespace: 'shop',
     workload: { kind: origin.kind, name: 'a' },
     naming: namingOf(origin),

@@ -2,7 +2,7 @@
 // violations were lost, earlier or temporary rules allowed more, or a record lacks its path or its shell command. After
 // a gap, the time for which the workload has been monitored starts again from zero.
 import { finishSteps } from '../../base/steps.ts';
-import { findHidingGrants } from '../../policy/changes/narrowing.ts';
+import { findHidingRules } from '../../policy/changes/narrowing.ts';
 import { AFTER_ALL_ENDS, rulesForRecord, type WrittenRules } from '../../policy/effective-rules.ts';
 import { isHiddenByRedaction, mayBeDropped } from '../../policy/recorded-exec.ts';
 import { listedCommands } from '../../policy/suggestions/command-suggestion.ts';
@@ -70,7 +70,7 @@ export class EvidenceGaps {
   constructor(status: WorkloadPolicyStatus | undefined, spec: WrittenRules, reporting = spec) {
     this.#spec = spec;
     this.isUntracked = status !== undefined && hasUntrackedLosses(status);
-    for (const grant of finishSteps(findHidingGrants(reporting.exceptions ?? [], spec)))
+    for (const grant of finishSteps(findHidingRules(reporting.exceptions ?? [], spec)))
       for (const loss of toLosses(grant, grant.until)) this.#losses.push({ cause: 'grant', loss });
     if (status === undefined) return;
     for (const loss of status.lostEvidence ?? [])

@@ -1,7 +1,7 @@
 // Computes the entries of `status.lostEvidence` for an edit that makes a policy stricter. Execs that the earlier rules
 // allowed were never reported, so the status cannot show whether the new rules would deny them.
 import type { Steps } from '../../base/steps.ts';
-import { findHidingGrants, findNarrowedScopes, type NarrowedScope } from '../../policy/changes/narrowing.ts';
+import { findHidingRules, findNarrowedScopes, type NarrowedScope } from '../../policy/changes/narrowing.ts';
 import { exceptionKey, listExceptionKeys } from '../../policy/exceptions/exceptions.ts';
 import { temporaryDigestOf } from '../../resources/temporary-exceptions.ts';
 import type { WorkloadPolicy, WorkloadPolicySpec } from '../../resources/workload-policy.ts';
@@ -25,7 +25,7 @@ export function* findLossesOfEdit(
   const losses = (yield* findNarrowedScopes(before, after)).flatMap((scope) => toLosses(scope, now));
   const kept = new Set(yield* listExceptionKeys(after.exceptions ?? []));
   const removed = (before.exceptions ?? []).filter((each) => !kept.has(exceptionKey(each)));
-  for (const grant of yield* findHidingGrants(removed, after))
+  for (const grant of yield* findHidingRules(removed, after))
     losses.push(...toLosses(grant, earlier(grant.until, now)));
   return yield* withEndedGrants(losses, after, now);
 }
@@ -44,7 +44,7 @@ function* withEndedGrants(
   const ended = (spec.exceptions ?? []).filter(
     ({ until }) => until !== undefined && Date.parse(until) <= Date.parse(now),
   );
-  const hidden = (yield* findHidingGrants(ended, spec)).flatMap((grant) => toLosses(grant, now));
+  const hidden = (yield* findHidingRules(ended, spec)).flatMap((grant) => toLosses(grant, now));
   const scopes = new Set(
     hidden.filter((loss) => mayHideShellCommands(loss) && !isOfNamespace(loss)).map(toScopeKey),
   );

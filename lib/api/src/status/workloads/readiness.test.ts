@@ -7,8 +7,8 @@ import { policyWith } from '../../testing/rules-example.ts';
 import { EvidenceGaps } from '../violations/evidence-gaps.ts';
 import type { KnownExec } from './denials.ts';
 import type { ObservedPod, PodProblem, WorkloadHistory } from './observation.ts';
-import { judgeReadiness, type ObservedWorkload } from './readiness.ts';
-import { chooseStep } from './waiting-step.ts';
+import { checkReadiness, type ObservedWorkload } from './readiness.ts';
+import { chooseStep } from './readiness-step.ts';
 
 interface Scene extends Partial<ObservedWorkload<KnownExec>> {
   readonly status?: Partial<WorkloadPolicyStatus>;
@@ -106,7 +106,7 @@ function judge(scene: Scene) {
     statusProblem: undefined,
     ...scene,
   };
-  const readiness = judgeReadiness(
+  const readiness = checkReadiness(
     {
       before: modeBefore === 'none' ? undefined : { ...policy.spec, mode: modeBefore },
       after: policy.spec,

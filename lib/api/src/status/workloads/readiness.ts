@@ -82,7 +82,7 @@ export interface Readiness<Other extends KnownExec = KnownExec> extends Denials<
  * Protect mode then allows what the workload runs at startup, and what it ran in that time. The check promises nothing
  * about a rarer task, a new argument, a new image, or an exec that no agent saw.
  */
-export function judgeReadiness<Other extends KnownExec>(
+export function checkReadiness<Other extends KnownExec>(
   change: ProtectionChange,
   workload: ObservedWorkload<Other>,
 ): Readiness<Other> {

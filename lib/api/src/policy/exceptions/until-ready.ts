@@ -1,6 +1,6 @@
-// Handles the exceptions with which `protect --ready-after` keeps a workload in monitor mode until it is ready.
-// Identifiers call them "waiting". They are ordinary exceptions, so every release enforces them in the same way. Only
-// their `reason` shows that a later run of that command may remove them.
+// Handles the exceptions with which `protect --ready-after` keeps a workload in monitor mode until it is ready. They
+// are ordinary exceptions, so every release enforces them in the same way. Only their `reason` shows that a later run
+// of that command may remove them.
 import { isDeepStrictEqual } from 'node:util';
 import type { Steps } from '../../base/steps.ts';
 import { clusterException, type PolicyException } from '../../resources/policy-exception.ts';
@@ -12,11 +12,11 @@ import { exceptionKey, type ExceptionScope, listExceptionKeys } from './exceptio
 import type { Naming } from './narrow-scope.ts';
 
 /** The `reason` that identifies these exceptions. Stored policies contain this text, so it must never change. */
-export const WAITING_REASON = 'waits until it is ready for protect mode';
+export const UNTIL_READY_REASON = 'waits until it is ready for protect mode';
 
-export function isWaiting({ mode, until, reason, workload, image }: PolicyException): boolean {
+export function isUntilReady({ mode, until, reason, workload, image }: PolicyException): boolean {
   const isNarrow = workload !== undefined || image !== undefined;
-  return isNarrow && mode === 'monitor' && until === undefined && reason === WAITING_REASON;
+  return isNarrow && mode === 'monitor' && until === undefined && reason === UNTIL_READY_REASON;
 }
 
 interface WaitingWorkload {
@@ -36,7 +36,7 @@ interface WaitingWorkload {
  * changes, such as a Job, is selected by image and container. Any other workload is selected by name, including its
  * injected sidecars, because a sidecar's image would also select the sidecars of other workloads.
  */
-export function toWaitingScopes({
+export function toUntilReadyScopes({
   namespace,
   workload,
   naming,
@@ -55,14 +55,14 @@ export function toWaitingScopes({
  * Adds an exception that keeps each scope in monitor mode until it is ready, unless there is one already. The new
  * exceptions go first in the list, so that an exception with `mode: protect` still overrides them.
  */
-export function addWaiting(
+export function addUntilReady(
   exceptions: readonly PolicyException[],
   scopes: readonly ExceptionScope[],
 ): PolicyException[] {
-  const known = new Set(exceptions.filter(isWaiting).map(scopeKey));
+  const known = new Set(exceptions.filter(isUntilReady).map(scopeKey));
   const added: PolicyException[] = [];
   for (const scope of scopes) {
-    if (!known.has(scopeKey(scope))) added.push({ ...scope, mode: 'monitor', reason: WAITING_REASON });
+    if (!known.has(scopeKey(scope))) added.push({ ...scope, mode: 'monitor', reason: UNTIL_READY_REASON });
     known.add(scopeKey(scope));
   }
   return [...added, ...exceptions];
@@ -72,18 +72,18 @@ export function addWaiting(
  * Removes the selected exceptions that keep a workload in monitor mode until it is ready. If such an exception also has
  * settings, it loses only its mode and reason.
  */
-export function endWaiting(
+export function endUntilReady(
   exceptions: readonly PolicyException[],
   isSelected: (exception: PolicyException) => boolean = () => true,
 ): PolicyException[] {
   return exceptions.flatMap((each) => {
-    if (!isWaiting(each) || !isSelected(each)) return [each];
+    if (!isUntilReady(each) || !isSelected(each)) return [each];
     const { mode: _monitor, reason: _waiting, ...others } = each;
     return hasNoSettings(splitSettings(withoutServerDefault(each.executables)).rest) ? [] : [others];
   });
 }
 
-/** The fields of a policy or a cluster policy that {@link isRoundOfSwitch} compares by name. */
+/** The fields of a policy or a cluster policy that {@link isRunOfSwitch} compares by name. */
 type SwitchedSpec = Pick<WrittenRules, 'mode'> &
   Partial<Pick<WrittenRules, 'exceptions' | 'defaultRules' | 'rulesByContainer'>>;
 
@@ -92,18 +92,18 @@ type SwitchedSpec = Pick<WrittenRules, 'mode'> &
  * policy that denied nothing to protect mode, with exceptions for the workloads that are not ready. Such a change
  * lowers no protection, however many exceptions it touches.
  */
-export function* isRoundOfSwitch(before: SwitchedSpec, after: SwitchedSpec): Steps<boolean> {
+export function* isRunOfSwitch(before: SwitchedSpec, after: SwitchedSpec): Steps<boolean> {
   const { mode: _before, exceptions: earlier = [], ...earlierRules } = before;
   const { mode, exceptions: later = [], ...laterRules } = after;
-  if (mode !== 'protect' || ![...earlier, ...later].some(isWaiting)) return false;
+  if (mode !== 'protect' || ![...earlier, ...later].some(isUntilReady)) return false;
   if (!isDeepStrictEqual(earlierRules, laterRules)) return false;
   const parts = [before, before.defaultRules, ...(before.rulesByContainer?.values() ?? []), ...earlier];
   const hasDenied = parts.some((each) => each?.mode === 'protect');
-  const laterKeys = yield* listExceptionKeys(hasDenied ? later : endWaiting(later));
+  const laterKeys = yield* listExceptionKeys(hasDenied ? later : endUntilReady(later));
   const kept = new Set(laterKeys);
   // This caches the keys in steps, so that `exceptionKey` below does not block the event loop.
   yield* listExceptionKeys(earlier);
-  const expected = endWaiting(earlier, (each) => !kept.has(exceptionKey(each)));
+  const expected = endUntilReady(earlier, (each) => !kept.has(exceptionKey(each)));
   return isDeepStrictEqual(yield* listExceptionKeys(expected), laterKeys);
 }
 

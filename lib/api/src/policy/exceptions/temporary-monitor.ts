@@ -3,7 +3,7 @@ import type { ViolationRecord } from '../../resources/violation.ts';
 import type { WorkloadPolicy, WorkloadPolicySpec } from '../../resources/workload-policy.ts';
 import { earlier, later } from '../../schema/timestamp.ts';
 import { resolveRules, rulesForRecord, type RuleSubject } from '../effective-rules.ts';
-import { isOpening } from './exception-edits.ts';
+import { isTemporaryMonitor } from './exception-edits.ts';
 
 /**
  * Returns the earliest time at which temporary monitor mode ends for one of the containers, in RFC 3339 format. Returns
@@ -11,12 +11,12 @@ import { isOpening } from './exception-edits.ts';
  * protect mode.
  * @param policies the policies that apply to the containers
  */
-export function findOpeningEnd(
+export function findMonitorEnd(
   policies: readonly WorkloadPolicy[],
   containers: readonly RuleSubject[],
   nowMs: number,
 ): string | undefined {
-  if (!policies.some(({ spec }) => spec.exceptions?.some(isOpening))) return undefined;
+  if (!policies.some(({ spec }) => spec.exceptions?.some(isTemporaryMonitor))) return undefined;
   const ends: string[] = [];
   for (const container of containers) {
     const all = policies
@@ -24,7 +24,7 @@ export function findOpeningEnd(
       .filter((each) => each.isRestricted);
     if (all.some(({ mode }) => mode === 'protect')) continue;
     for (const { exceptions } of all) {
-      const own = exceptions.filter(isOpening).flatMap(({ until }) => until ?? []);
+      const own = exceptions.filter(isTemporaryMonitor).flatMap(({ until }) => until ?? []);
       if (own.length > 0) ends.push(own.reduce(later));
     }
   }
@@ -36,14 +36,14 @@ export function findOpeningEnd(
  * there were several, it returns the one that ends last.
  * @param execMs the time of the exec, in milliseconds since 1970
  */
-export function findOpeningOf(
+export function findTemporaryMonitor(
   spec: WorkloadPolicySpec,
   record: ViolationRecord,
   execMs: number,
 ): PolicyException | undefined {
-  if (record.action !== 'monitor' || !spec.exceptions?.some(isOpening)) return undefined;
+  if (record.action !== 'monitor' || !spec.exceptions?.some(isTemporaryMonitor)) return undefined;
   return rulesForRecord(spec, record, execMs)
-    .exceptions.filter(isOpening)
+    .exceptions.filter(isTemporaryMonitor)
     .toSorted(({ until: one = '' }, { until: other = '' }) => Date.parse(one) - Date.parse(other))
     .at(-1);
 }

@@ -3,7 +3,7 @@
 import { managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import type { PolicyException } from '@runtime-enforcer/api/resources/policy-exception';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
-import { chooseStep, type ProtectCause } from '@runtime-enforcer/api/status/workloads/waiting-step';
+import { chooseStep, type ProtectCause } from '@runtime-enforcer/api/status/workloads/readiness-step';
 import { clusterNowMs } from '../../base/cluster-clock.ts';
 import { isFinished } from '../../base/kube-types.ts';
 import { kubectlPrefix, pluginPrefix } from '../../base/programs.ts';
@@ -16,8 +16,8 @@ import { findReplacement } from '../../views/binding-step.ts';
 import type { NamedReadiness } from '../../views/listed-readiness.ts';
 import { policyOperand } from '../../views/violation-remedies.ts';
 import type { JudgedWorkload } from '../../views/workload-readiness.ts';
-import type { ReadyAfter, Waiting } from './protection-round.ts';
-import { type GrantFacts, WaitingGrants } from './waiting-grants.ts';
+import type { ReadyAfter, StillMonitored } from './gradual-protection.ts';
+import { type AllowFacts, ReadinessAdvice } from './readiness-advice.ts';
 
 /**
  * The value of `--ready-after` that the manual uses. Advice assumes it, because the user's last value is not stored.
@@ -46,9 +46,9 @@ const PROTECT_CAUSES: Readonly<Record<ProtectCause, string>> = {
 
 export interface StepContext {
   readonly policy: WorkloadPolicy;
-  readonly grants: WaitingGrants;
+  readonly grants: ReadinessAdvice;
   readonly readyAfter: ReadyAfter;
-  readonly waiting: Waiting;
+  readonly waiting: StillMonitored;
 }
 
 /**
@@ -82,7 +82,7 @@ export function describeStep(
       return { kind: step.kind, advice: granting };
     case 'round':
       return saying('The workload is ready. To switch all ready workloads to protect mode:', [
-        toCommand(toRoundWords(policy, readyAfter)),
+        toCommand(toReadyAfterWords(policy, readyAfter)),
       ]);
     case 'restart': {
       const commands = listRestarts(judged);
@@ -139,11 +139,11 @@ export function describeStep(
  * Adds the next step to the readiness of each workload that `--ready-after` has left in monitor mode. A ready workload
  * that shares an exception for an image with another workload gets the step of that other workload.
  */
-export function withSteps(facts: GrantFacts, verdicts: readonly NamedReadiness[]): NamedReadiness[] {
+export function withSteps(facts: AllowFacts, verdicts: readonly NamedReadiness[]): NamedReadiness[] {
   const steps = new Map<NamedReadiness, ListedStep>();
   const waiting = verdicts.filter(({ readiness }) => readiness.isWaiting && readiness.cause !== 'unreadable');
   for (const [policy, own] of Map.groupBy(waiting, (each) => each.policy)) {
-    const grants = new WaitingGrants(facts, policy, { offersInitFiles: true });
+    const grants = new ReadinessAdvice(facts, policy, { offersInitFiles: true });
     const context = {
       policy,
       grants,
@@ -181,7 +181,7 @@ export function withSteps(facts: GrantFacts, verdicts: readonly NamedReadiness[]
   });
 }
 
-export function toRoundWords(policy: WorkloadPolicy, { text } = USUAL_READY_AFTER): string[] {
+export function toReadyAfterWords(policy: WorkloadPolicy, { text } = USUAL_READY_AFTER): string[] {
   const manager = managerOf(policy);
   const scope =
     manager === undefined ? ['namespace', policy.metadata.namespace] : ['cluster', '--name', manager];
@@ -201,7 +201,7 @@ function isAcknowledged({ records, denied, sessions }: JudgedWorkload, { status 
 function listDenied(
   judged: JudgedWorkload,
   ended: readonly PolicyException[],
-  waiting: Waiting,
+  waiting: StillMonitored,
 ): JudgedWorkload['denied'] {
   if (ended.every(({ image }) => image === undefined)) return judged.denied;
   const denied = [...judged.denied];

@@ -2,7 +2,7 @@ import { expect, it } from 'vitest';
 import { escapeArgument } from '../paths/executable-path.ts';
 import { API_VERSION } from '../resources/api-names.ts';
 import { parseWorkloadPolicy } from '../resources/workload-policy.ts';
-import { findBulkGrants } from './bulk-grants.ts';
+import { findBulkExceptions } from './bulk-exceptions.ts';
 import type { AdvisedExec } from './case.ts';
 
 const TIME = '2027-01-01T00:00:00Z';
@@ -94,7 +94,10 @@ function judge({
     listCreationTimes: () => created,
   };
   const execs = (policy.status?.violations ?? []).slice(0, 1).map((record) => ({ ...record, imageReason }));
-  const [grant] = findBulkGrants({ policy, policies: [policy], workloads, nowMs: Date.parse(TIME) }, execs);
+  const [grant] = findBulkExceptions(
+    { policy, policies: [policy], workloads, nowMs: Date.parse(TIME) },
+    execs,
+  );
   if (grant === undefined) return undefined;
   return grant.entries.length > 0 ? 'served' : grant.left.map(({ cause }) => cause).join();
 }

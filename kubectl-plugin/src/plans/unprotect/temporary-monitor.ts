@@ -1,14 +1,13 @@
 // Builds the plan of `unprotect --for`, which switches a workload or a namespace to monitor mode for a limited time.
-// Names in this file call the temporary exception that does so an "opening".
 import { isDeepStrictEqual } from 'node:util';
 import { isTrial, managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import { toManagedPolicy } from '@runtime-enforcer/api/policy/cluster-policy';
 import {
   containsScope,
-  isOpening,
+  isTemporaryMonitor,
   isSameScope,
-  type OpenedScope,
-  setOpening,
+  type MonitorScope,
+  setTemporaryMonitor,
 } from '@runtime-enforcer/api/policy/exceptions/exception-edits';
 import { describeScope, hasEnded } from '@runtime-enforcer/api/policy/exceptions/exceptions';
 import {
@@ -49,20 +48,20 @@ import { policyOperand } from '../../views/violation-remedies.ts';
 type Opening = Pick<PolicyException, 'since' | 'until' | 'reason'>;
 
 /** A namespace or one of its workloads, with the policies that apply to it. */
-export interface OpenedPlace {
+export interface MonitorTarget {
   readonly namespace: string;
   readonly workload?: PolicyException['workload'];
   readonly policies: readonly WorkloadPolicy[];
 }
 
 /** The values of `--for` and `--reason`. */
-export interface OpeningRequest {
+export interface MonitorRequest {
   readonly time: string;
   readonly reason: string | undefined;
 }
 
 /** Reads `--for` and `--reason`, and returns undefined without `--for`. Throws a UsageError if they are invalid. */
-export function readOpening(options: CommandOptions): OpeningRequest | undefined {
+export function readMonitorRequest(options: CommandOptions): MonitorRequest | undefined {
   const [time, reason = ''] = [options.text('for'), options.text('reason')];
   if (time === undefined && reason !== '') throw new UsageError('--reason requires --for');
   if (time === undefined) return undefined;
@@ -75,7 +74,7 @@ export function readOpening(options: CommandOptions): OpeningRequest | undefined
  * given. Throws a UsageError if there is no reason at all.
  */
 function toOpening(
-  { time, reason }: OpeningRequest,
+  { time, reason }: MonitorRequest,
   now: Date,
   current: readonly PolicyException[],
 ): Opening {
@@ -91,16 +90,16 @@ function toOpening(
  * If the user may not change one of the policies, the others are still switched, and the command fails at the end.
  * @param scope the arguments of `unprotect` that select the workloads or namespaces, for use in a printed command
  */
-export function planOpening(
+export function planTemporaryMonitor(
   connection: Connection,
-  places: readonly OpenedPlace[],
-  request: OpeningRequest,
+  places: readonly MonitorTarget[],
+  request: MonitorRequest,
   scope: string,
 ): Plan {
   const now = clusterNow();
   const isClosing = parseEnd(request.time, now) === undefined;
   const openingsOf = (policy: WorkloadPolicy) =>
-    placedExceptions(policy).filter((each) => isOpening(each) && !hasEnded(each, now.getTime()));
+    placedExceptions(policy).filter((each) => isTemporaryMonitor(each) && !hasEnded(each, now.getTime()));
   const parts: PolicyOpening[] = [];
   const notes: string[] = [];
   const closed: PolicyChange[] = [];
@@ -117,7 +116,7 @@ export function planOpening(
       if (isAffected) parts.push(new PolicyOpening(connection, policy, { ...place, ...opening }));
       if (isAffected && isClosing) {
         const ended = (each: PolicyException) =>
-          isOpening(each) && isSameScope({ ...each, namespace }, place);
+          isTemporaryMonitor(each) && isSameScope({ ...each, namespace }, place);
         const exceptions = (policy.spec.exceptions ?? []).filter((each) => !ended(each));
         closed.push([policy, { ...policy.spec, exceptions }]);
       }
@@ -169,7 +168,7 @@ function describeUnseen({ unreadable }: WorkloadPolicy): string {
 function describeOther(
   policy: WorkloadPolicy,
   other: PolicyException,
-  wanted: OpenedScope & Opening,
+  wanted: MonitorScope & Opening,
 ): string | undefined {
   const { namespace = '', workload, container, image, until = '' } = other;
   const overlaps = containsScope(other, wanted) || containsScope(wanted, other);
@@ -190,7 +189,7 @@ function describeOther(
 class PolicyOpening {
   /** Names the policy and the workload or namespace in messages. */
   readonly subject: string;
-  readonly #opening: OpenedScope & Opening;
+  readonly #opening: MonitorScope & Opening;
   readonly #namespace: string;
   /** The WorkloadPolicy in the namespace, which may be the copy of a cluster policy. */
   readonly #own: ObjectHandle;
@@ -200,7 +199,7 @@ class PolicyOpening {
   /** The object that the write returned, or the reason why there is none. */
   #outcome: KubeObject | 'unsent' | 'forbidden' = 'unsent';
 
-  constructor(connection: Connection, policy: WorkloadPolicy, opening: OpenedScope & Opening) {
+  constructor(connection: Connection, policy: WorkloadPolicy, opening: MonitorScope & Opening) {
     const { name, namespace } = policy.metadata;
     const manager = managerOf(policy);
     this.#opening = opening;
@@ -208,7 +207,9 @@ class PolicyOpening {
     const own = objectAt({ ...connection, namespace }, POLICIES, name);
     this.#source = manager === undefined ? own : objectAt(connection, CLUSTER_POLICIES, manager);
     this.#own = manager === undefined ? own : { ...own, title: this.#source.title + inNamespace(namespace) };
-    this.#change = toTemporaryChange((exceptions) => setOpening(exceptions, opening, clusterNowMs()));
+    this.#change = toTemporaryChange((exceptions) =>
+      setTemporaryMonitor(exceptions, opening, clusterNowMs()),
+    );
     this.subject = `${this.#source.title} for ${describeScope(opening)}`;
   }
 

@@ -1,7 +1,7 @@
 // The plan of `policy allow NAME --from-violations -A`, which allows each workload of a cluster policy the shell commands
 // that monitor mode has recorded for it.
 import { isDeepStrictEqual } from 'node:util';
-import { type BulkGrant, toException } from '@runtime-enforcer/api/advice/bulk-grants';
+import { type BulkException, toException } from '@runtime-enforcer/api/advice/bulk-exceptions';
 import { isTrial, managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import type { Room } from '@runtime-enforcer/api/policy/suggestions/command-suggestion';
 import { hasRoomForSignedEntries } from '@runtime-enforcer/api/policy/suggestions/signed-entries';
@@ -24,14 +24,14 @@ import { type Change, CLUSTER_POLICIES, clusterPolicyOf, objectAt } from '../../
 import { formatParagraphs } from '../../output/paragraphs.ts';
 import { counted } from '../../output/named.ts';
 import { adding, editClusterExceptions } from '../../rules/policy-exceptions.ts';
-import { GRANT_REASON, listBulkGrants } from '../../views/bulk-grants.ts';
+import { BULK_REASON, listBulkExceptions } from '../../views/bulk-exceptions.ts';
 import { describeDisplaced } from '../../views/displaced-violations.ts';
 import { adviseOnRecording } from '../../views/next-steps.ts';
 import { fetchWorkloadFacts } from '../../views/protection-facts.ts';
 import { adviseOnAllNamespaces } from '../../views/shared-entries.ts';
 import { adviseOnLeftAlerts } from '../../views/release-steps.ts';
 import { describePlace, warnOfLeftCommands } from '../../views/left-commands.ts';
-import { grantCommand } from '../../views/violation-remedies.ts';
+import { settingsCommand } from '../../views/violation-remedies.ts';
 import { pluginPrefix } from '../../base/programs.ts';
 import { type Plan, reporting, saying, toWarnings } from '../plan.ts';
 import { awaitClusterPolicy } from '../waits.ts';
@@ -53,9 +53,9 @@ interface GrantRequest {
  * Returns a plan to add exceptions to a cluster policy that allow each workload the shell commands recorded for it.
  * @throws PluginError if the cluster policy is missing or cannot be read, or if the exceptions exceed its limits
  */
-export async function planShellGrants(
+export async function planBulkAllow(
   connection: Connection,
-  { name, namespace, reason = GRANT_REASON }: GrantRequest,
+  { name, namespace, reason = BULK_REASON }: GrantRequest,
 ): Promise<Plan> {
   const { client } = connection;
   const target = objectAt(connection, CLUSTER_POLICIES, name);
@@ -74,9 +74,9 @@ export async function planShellGrants(
       `${target.title} does not apply in namespace ${quote(namespace)}`,
       `${pluginPrefix()} policy list -A`,
     );
-  const listAll = (room: Room): BulkGrant[] =>
+  const listAll = (room: Room): BulkException[] =>
     namespaces.flatMap((facts) =>
-      facts.policies.filter(isCopy).flatMap((policy) => listBulkGrants(facts, policy, room)),
+      facts.policies.filter(isCopy).flatMap((policy) => listBulkExceptions(facts, policy, room)),
     );
   let all = listAll({});
   // The exceptions of all namespaces share the size limits of one cluster policy. If too little room would remain,
@@ -124,7 +124,7 @@ export async function planShellGrants(
  * Returns the edit that adds the exceptions to the cluster policy. It always adds the same exceptions, so a retry after
  * a conflict allows nothing that the user has not seen.
  */
-function toChange(grants: readonly BulkGrant[], reason: string): Change {
+function toChange(grants: readonly BulkException[], reason: string): Change {
   const byPart = Map.groupBy(grants, (grant) => (isTrial(grant.policy) ? 'trial' : 'enforced'));
   return (object) => {
     let edited = object;
@@ -139,7 +139,7 @@ function toChange(grants: readonly BulkGrant[], reason: string): Change {
 }
 
 /** Lists each shell command to be allowed once, with a line for each container that ran it. The rarest comes first. */
-function describeEntries(grants: readonly BulkGrant[]): Line[] {
+function describeEntries(grants: readonly BulkException[]): Line[] {
   const uses = grants.flatMap((grant) => grant.entries.map((entry) => ({ grant, entry })));
   uses.sort((one, other) => one.entry.count - other.entry.count);
   const lines: Line[] = [];
@@ -185,18 +185,18 @@ function explainPlaceholders(entries: readonly string[]): string[] {
 /**
  * Returns the commands that allow the same shell commands elsewhere, for example in production after a test in staging.
  */
-function adviseOnCopying(grants: readonly BulkGrant[], reason: string): Line[] {
+function adviseOnCopying(grants: readonly BulkException[], reason: string): Line[] {
   const text =
     'To allow the same shell commands in another namespace or cluster, run this with another -n or --context:';
   const commands = grants.map(({ policy, container, settings, scope }) =>
-    grantCommand(policy, container, settings, scope, reason),
+    settingsCommand(policy, container, settings, scope, reason),
   );
   return formatParagraphs([{ text, commands }]);
 }
 
 /** Returns the closing notes, which name the violations and shell commands that the command has not allowed. */
 function describeLeft(
-  grants: readonly BulkGrant[],
+  grants: readonly BulkException[],
   copies: readonly WorkloadPolicy[],
   { namespace, reason }: { readonly namespace: string | undefined; readonly reason: string },
 ): Note[] {

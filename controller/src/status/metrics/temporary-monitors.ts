@@ -3,8 +3,8 @@
 // alert. A new leader knows only the exceptions that still exist.
 
 import { managerOf } from '@runtime-enforcer/api/policy/applied-policies';
-import { Grants } from '@runtime-enforcer/api/policy/exceptions/grants';
-import { findOpeningOf } from '@runtime-enforcer/api/policy/exceptions/opening-end';
+import { Authorships } from '@runtime-enforcer/api/policy/exceptions/authorship';
+import { findTemporaryMonitor } from '@runtime-enforcer/api/policy/exceptions/temporary-monitor';
 import type { ClusterWorkloadPolicy } from '@runtime-enforcer/api/resources/cluster-workload-policy';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import type { ViolationAlert } from '@runtime-enforcer/api/status/violations/violation-alerts';
@@ -15,25 +15,25 @@ import type { ViolationAlert } from '@runtime-enforcer/api/status/violations/vio
  */
 const SCRAPE_MS = 120_000;
 
-export interface AlertOpening {
+export interface TemporaryMonitor {
   /** The user who switched on temporary monitor mode, or an empty string if the webhook has not recorded the user. */
   readonly author: string;
   /** The time at which temporary monitor mode ends, in RFC 3339 format. */
   readonly until: string;
 }
 
-interface KnownOpening {
-  readonly opening: AlertOpening;
+interface KnownMonitor {
+  readonly opening: TemporaryMonitor;
   /** The latest time, in milliseconds since 1970, at which an exec can have run under this temporary monitor mode. */
   readonly coversUntilMs: number;
 }
 
-export class AlertOpenings {
+export class TemporaryMonitors {
   readonly #readClusterPolicies: () => readonly ClusterWorkloadPolicy[];
-  readonly #grants = new WeakMap<object, Grants>();
+  readonly #grants = new WeakMap<object, Authorships>();
   /** The answers of the previous scrape, by the namespace and the key of the alert. */
-  #previous = new Map<string, KnownOpening>();
-  #current = new Map<string, KnownOpening>();
+  #previous = new Map<string, KnownMonitor>();
+  #current = new Map<string, KnownMonitor>();
 
   constructor(readClusterPolicies: () => readonly ClusterWorkloadPolicy[]) {
     this.#readClusterPolicies = readClusterPolicies;
@@ -45,10 +45,10 @@ export class AlertOpenings {
     this.#current = new Map();
   }
 
-  find(policy: WorkloadPolicy, alert: ViolationAlert, nowMs: number): AlertOpening | undefined {
+  find(policy: WorkloadPolicy, alert: ViolationAlert, nowMs: number): TemporaryMonitor | undefined {
     const { namespace } = policy.metadata;
     const key = `${namespace}/${alert.key}`;
-    const exception = findOpeningOf(policy.spec, alert.record, alert.lastMs);
+    const exception = findTemporaryMonitor(policy.spec, alert.record, alert.lastMs);
     let known = this.#previous.get(key);
     if (exception?.until !== undefined) {
       const { until } = exception;
@@ -61,14 +61,14 @@ export class AlertOpenings {
     return known.opening;
   }
 
-  #grantsOf(policy: WorkloadPolicy): Grants {
+  #grantsOf(policy: WorkloadPolicy): Authorships {
     const manager = managerOf(policy);
     const holder =
       manager === undefined
         ? policy
         : this.#readClusterPolicies().find(({ metadata }) => metadata.name === manager);
-    if (holder === undefined) return new Grants(undefined);
-    const grants = this.#grants.get(holder) ?? new Grants(holder);
+    if (holder === undefined) return new Authorships(undefined);
+    const grants = this.#grants.get(holder) ?? new Authorships(holder);
     this.#grants.set(holder, grants);
     return grants;
   }

@@ -1,5 +1,5 @@
 // This file has the checks of `doctor` for workloads that `protect --ready-after` has left in monitor mode.
-import { isWaiting } from '@runtime-enforcer/api/policy/exceptions/waiting';
+import { isUntilReady } from '@runtime-enforcer/api/policy/exceptions/until-ready';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
@@ -8,10 +8,10 @@ import { pluginPrefix } from '../base/programs.ts';
 import { clusterPolicyOf, listObjects } from '../cluster/objects.ts';
 import { counted, shortList } from '../output/named.ts';
 import { CAUSE_NAMES } from '../output/readiness.ts';
-import { findLeftoverWaiting, type LeftoverWaiting } from '../views/deleted-namespaces.ts';
+import { findLeftoverExceptions, type LeftoverExceptions } from '../views/deleted-namespaces.ts';
 import {
   fetchClusterPolicies,
-  hasWaiting,
+  hasUntilReady,
   listReadiness,
   type NamedReadiness,
 } from '../views/listed-readiness.ts';
@@ -24,11 +24,11 @@ const LISTING = 'workloads -A -o wide';
  * Fetches the readiness of the workloads that `protect --ready-after` has left in monitor mode. It sends no request if
  * no policy has such a workload.
  */
-export async function fetchWaiting(
+export async function fetchStillMonitored(
   client: ApiClient,
   policies: readonly WorkloadPolicy[],
 ): Promise<NamedReadiness[]> {
-  if (!policies.some(hasWaiting)) return [];
+  if (!policies.some(hasUntilReady)) return [];
   const [{ namespaces, forbidden }, clusterPolicies] = await Promise.all([
     // Warnings about policies that cannot be parsed are dropped here, because other checks report them.
     fetchWorkloadFacts(client, undefined, () => undefined),
@@ -39,21 +39,21 @@ export async function fetchWaiting(
     .filter(({ readiness }) => readiness.isWaiting);
 }
 
-export async function fetchLeftoverWaiting(
+export async function fetchLeftoverExceptions(
   client: ApiClient,
   clusterPolicies: readonly KubeObject[],
-): Promise<LeftoverWaiting[]> {
+): Promise<LeftoverExceptions[]> {
   const policies = clusterPolicies
     .map(orError(clusterPolicyOf))
     .filter(isParsed)
-    .filter(({ spec }) => spec.exceptions.some(isWaiting));
+    .filter(({ spec }) => spec.exceptions.some(isUntilReady));
   if (policies.length === 0) return [];
   const namespaces = await listObjects(client, NAMESPACES, undefined);
   const names = new Set(namespaces.map(({ metadata }) => metadata.name));
-  return policies.flatMap((policy) => findLeftoverWaiting(policy, names));
+  return policies.flatMap((policy) => findLeftoverExceptions(policy, names));
 }
 
-export function checkWaiting(facts: ClusterFacts): readonly Finding[] {
+export function checkStillMonitored(facts: ClusterFacts): readonly Finding[] {
   const leftovers = facts.leftoverWaiting === undefined ? [] : itemsOf(facts.leftoverWaiting);
   return [
     ...checkWorkloads(facts),

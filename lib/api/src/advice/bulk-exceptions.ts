@@ -78,7 +78,7 @@ interface PlainGrant {
 }
 
 /** What `policy allow --from-violations -A` does for one container of one workload or image, in a single exception. */
-export interface BulkGrant {
+export interface BulkException {
   readonly policy: WorkloadPolicy;
   readonly container: string;
   readonly scope: NarrowScope | undefined;
@@ -102,21 +102,21 @@ export interface BulkGrant {
  * command.
  * @param execs the policy's active violations in which a shell was started
  */
-export function findBulkGrants(question: Question, execs: readonly AdvisedExec[]): BulkGrant[] {
+export function findBulkExceptions(question: Question, execs: readonly AdvisedExec[]): BulkException[] {
   const known = listKnownExecs(question);
   const shells = advise(question, besideDeniedSidecars(question, execs)).filter(
     ({ entry }) => entry !== undefined,
   );
   const groups = Map.groupBy(shells, ({ exec, scope }) => JSON.stringify([exec.containerName, scope]));
   const all = question.policies.flatMap(recordsOf);
-  const wanted = [...groups.values()].flatMap((steps) => findBulkGrant(steps, known, all) ?? []);
+  const wanted = [...groups.values()].flatMap((steps) => findBulkException(steps, known, all) ?? []);
   if (isWithinLimits(question.policy, wanted)) return wanted;
   if (question.omitsSignedEntries !== true)
-    return findBulkGrants({ ...question, omitsSignedEntries: true }, execs);
+    return findBulkExceptions({ ...question, omitsSignedEntries: true }, execs);
 
   // The exceptions do not all fit into the policy. The smallest are added first, so that one workload with too many
   // shell commands does not block the others.
-  const grants: BulkGrant[] = [];
+  const grants: BulkException[] = [];
   for (const grant of wanted.toSorted((one, other) => one.entries.length - other.entries.length))
     grants.push(isWithinLimits(question.policy, [...grants, grant]) ? grant : leaveOut(grant, 'tooLarge'));
   return grants;
@@ -139,15 +139,15 @@ function besideDeniedSidecars({ policies }: Question, execs: readonly AdvisedExe
   });
 }
 
-export function toException({ policy, scope, container, settings }: BulkGrant): PolicyException {
+export function toException({ policy, scope, container, settings }: BulkException): PolicyException {
   return { namespace: policy.metadata.namespace, ...scope, container, executables: settings };
 }
 
-function findBulkGrant(
+function findBulkException(
   steps: readonly Advice[],
   known: readonly AdvisedExec[],
   all: readonly ViolationRecord[],
-): BulkGrant | undefined {
+): BulkException | undefined {
   const [first] = steps;
   if (first === undefined) return undefined;
   const { policy, scope } = first;
@@ -241,14 +241,14 @@ function findJointProblem({ policy, exec, scope }: Advice, settings: Settings): 
   return undefined;
 }
 
-function isWithinLimits({ spec }: WorkloadPolicy, grants: readonly BulkGrant[]): boolean {
+function isWithinLimits({ spec }: WorkloadPolicy, grants: readonly BulkException[]): boolean {
   const added = grants.filter(({ entries }) => entries.length > 0).map(toException);
   if (added.length === 0) return true;
   const exceptions = [...(spec.exceptions ?? []), ...added];
   return finishSteps(findLimitError({ ...spec, exceptions })) === undefined;
 }
 
-function leaveOut(grant: BulkGrant, cause: LeftCause): BulkGrant {
+function leaveOut(grant: BulkException, cause: LeftCause): BulkException {
   const unwritten = grant.entries.map((entry) => ({ cause, entry, settings: undefined }));
   const left = grant.left.map((each) => withoutRule(each, cause));
   return { ...grant, entries: [], settings: {}, left: [...unwritten, ...left] };

@@ -2,17 +2,17 @@
 import { GRANTED_AT_ANNOTATION, GRANTED_BY_ANNOTATION } from '../../resources/api-names.ts';
 import type { ObjectMeta } from '../../resources/object-meta.ts';
 import type { PolicyException } from '../../resources/policy-exception.ts';
-import { readGrantors } from './exception-list.ts';
+import { readExceptionAuthors } from './exception-list.ts';
 import { exceptionKey } from './exceptions.ts';
 
 /** Who created an exception, and when. A field is undefined if the admission webhook has not recorded it. */
-export interface Grant {
+export interface Authorship {
   readonly user: string | undefined;
   /** The time at which the exception was created, in RFC 3339 format. */
   readonly since: string | undefined;
 }
 
-export class Grants {
+export class Authorships {
   readonly #users: ReadonlyMap<unknown, string>;
   readonly #times: ReadonlyMap<unknown, string>;
 
@@ -20,8 +20,8 @@ export class Grants {
    * @param holder the policy in which users wrote the exceptions. For a cluster policy's copy, pass the cluster policy.
    */
   constructor(holder: { readonly metadata: Pick<ObjectMeta, 'annotations'> } | undefined) {
-    this.#users = readGrantors(holder?.metadata.annotations.get(GRANTED_BY_ANNOTATION));
-    this.#times = readGrantors(holder?.metadata.annotations.get(GRANTED_AT_ANNOTATION));
+    this.#users = readExceptionAuthors(holder?.metadata.annotations.get(GRANTED_BY_ANNOTATION));
+    this.#times = readExceptionAuthors(holder?.metadata.annotations.get(GRANTED_AT_ANNOTATION));
   }
 
   /**
@@ -29,7 +29,7 @@ export class Grants {
    * @param namespace the namespace of the policy. A cluster policy's copy omits it from its exceptions, but it is
    * needed to find the original exception.
    */
-  of(exception: PolicyException, namespace?: string): Grant {
+  of(exception: PolicyException, namespace?: string): Authorship {
     const keys = [exceptionKey(exception)];
     if (namespace !== undefined) keys.unshift(exceptionKey({ ...exception, namespace }));
     const find = (values: ReadonlyMap<unknown, string>) =>
@@ -43,8 +43,8 @@ export class Grants {
   }
 }
 
-/** Returns only the annotations that {@link Grants} reads, so that a cache can drop all others. */
-export function pickGrantAnnotations(
+/** Returns only the annotations that {@link Authorships} reads, so that a cache can drop all others. */
+export function pickAuthorAnnotations(
   annotations: Readonly<Record<string, string>> = {},
 ): Record<string, string> {
   const names: readonly string[] = [GRANTED_BY_ANNOTATION, GRANTED_AT_ANNOTATION];

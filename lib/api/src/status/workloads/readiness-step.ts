@@ -45,7 +45,7 @@ export type ProtectCause =
  * - `date`: wait until `atMs`.
  * - `protect`: decide whether to protect the workload although it is not ready.
  */
-export type WaitingStep =
+export type ReadinessStep =
   | { readonly kind: 'round' | 'grant' | 'restart' | 'start' | 'check' }
   | {
       readonly kind: 'date';
@@ -73,7 +73,7 @@ export interface StepFacts {
  * restart. Once the nodes answer and no more violations are lost, the last step is always `round` or `protect`. The
  * step `protect` does not promise that the workload will keep working.
  */
-export function chooseStep(readiness: Readiness, facts: StepFacts): WaitingStep {
+export function chooseStep(readiness: Readiness, facts: StepFacts): ReadinessStep {
   const { denied, problem, observation } = readiness;
   const { gap, sinceMs, lastStartMs } = observation;
   if (denied.length > 0) return chooseForDenials(readiness, facts);
@@ -98,7 +98,7 @@ export function chooseStep(readiness: Readiness, facts: StepFacts): WaitingStep 
   return { kind: 'date', atMs, awaits: 'observation' };
 }
 
-function chooseForDenials(readiness: Readiness, facts: StepFacts): WaitingStep {
+function chooseForDenials(readiness: Readiness, facts: StepFacts): ReadinessStep {
   const { obstacle, denied, observation } = readiness;
   if (facts.isAcknowledged) return { kind: 'protect', cause: 'acknowledged' };
   if (obstacle?.cause === 'intrusion') return { kind: 'protect', cause: 'intruder' };
@@ -127,12 +127,12 @@ function dependsOnUnreachableNode({ problem, observation }: Readiness): boolean 
   return problems.some((each) => each?.kind === 'notConfirmed' && each.isUnreachable === true);
 }
 
-function chooseStart(readiness: Readiness, facts: StepFacts): WaitingStep {
+function chooseStart(readiness: Readiness, facts: StepFacts): ReadinessStep {
   if (dependsOnUnreachableNode(readiness)) return { kind: 'protect', cause: 'unreachableNode' };
   const { observation } = readiness;
   const { pods, newPods, sinceMs, lastStartMs } = observation;
   const { kind, naming, leastObservedMs, nowMs } = facts;
-  const awaitFrom = (fromMs: number, cause: ProtectCause = 'noStart'): WaitingStep =>
+  const awaitFrom = (fromMs: number, cause: ProtectCause = 'noStart'): ReadinessStep =>
     nowMs < fromMs + Math.max(leastObservedMs, LEAST_START_MS)
       ? { kind: 'start' }
       : { kind: 'protect', cause };

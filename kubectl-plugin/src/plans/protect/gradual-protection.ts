@@ -1,8 +1,12 @@
 // Decides what one run of `protect --ready-after` changes. A workload that is not ready gets an exception that keeps it
-// in monitor mode, and loses that exception once it is ready. Names in this file call such a run a "round", and such a
-// workload "waiting".
+// in monitor mode, and loses that exception once it is ready.
 import { describeScope, type ExceptionScope } from '@runtime-enforcer/api/policy/exceptions/exceptions';
-import { addWaiting, endWaiting, isWaiting, scopeKey } from '@runtime-enforcer/api/policy/exceptions/waiting';
+import {
+  addUntilReady,
+  endUntilReady,
+  isUntilReady,
+  scopeKey,
+} from '@runtime-enforcer/api/policy/exceptions/until-ready';
 import { MAX_EXCEPTIONS, type PolicyException } from '@runtime-enforcer/api/resources/policy-exception';
 import { lastingExceptions } from '@runtime-enforcer/api/resources/temporary-exceptions';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
@@ -20,21 +24,21 @@ export interface ReadyAfter {
   readonly ms: number;
 }
 
-export interface Round {
+export interface GradualRun {
   readonly added: readonly ExceptionScope[];
   /** The {@link scopeKey} of each exception that no longer needs to keep its containers in monitor mode. */
   readonly ended: ReadonlySet<string>;
 }
 
 /** The workloads that stay in monitor mode after `protect --ready-after`, with the exceptions that keep them there. */
-export type Waiting = ReadonlyMap<JudgedWorkload, readonly PolicyException[]>;
+export type StillMonitored = ReadonlyMap<JudgedWorkload, readonly PolicyException[]>;
 
 /**
  * Decides which exceptions for monitor mode a run of `protect --ready-after` adds, and which it ends.
  * @param switched the namespaces whose policy this run switches to protect mode. Only they get new exceptions, because
  * a violation must not move an already protected workload back to monitor mode.
  */
-export function planRound(judged: readonly JudgedWorkload[], switched: ReadonlySet<string>): Round {
+export function planGradualRun(judged: readonly JudgedWorkload[], switched: ReadonlySet<string>): GradualRun {
   const added: ExceptionScope[] = [];
   const released = new Set<string>();
   const needed = new Set<string>();
@@ -87,16 +91,16 @@ function coverOnlySidecars(
  * throws a PluginError if the policy would get too many exceptions.
  * @param namespace the namespace of the policy, or undefined for a cluster policy
  */
-export function toRoundEdit({ added, ended }: Round, namespace?: string): ExceptionEdit {
+export function toGradualEdit({ added, ended }: GradualRun, namespace?: string): ExceptionEdit {
   const own = added.filter((each) => namespace === undefined || each.namespace === namespace);
   return (exceptions) => {
-    const edited = addWaiting(
-      endWaiting(exceptions, (each) => ended.has(scopeKey(each))),
+    const edited = addUntilReady(
+      endUntilReady(exceptions, (each) => ended.has(scopeKey(each))),
       own,
     );
     const count = lastingExceptions(edited).length;
     if (count <= MAX_EXCEPTIONS) return edited;
-    throw toRoundRefusal(
+    throw toGradualRefusal(
       `the policy would have ${count} exceptions, and can hold ${MAX_EXCEPTIONS}`,
       adviseOnRoom(namespace),
     );
@@ -107,12 +111,15 @@ export function toRoundEdit({ added, ended }: Round, namespace?: string): Except
  * Finds the workloads that stay in monitor mode after `protect --ready-after`, with the exceptions that cause it.
  * @param policies the policy of each namespace, as it will be after the command
  */
-export function findWaiting(judged: readonly JudgedWorkload[], policies: readonly WorkloadPolicy[]): Waiting {
+export function findStillMonitored(
+  judged: readonly JudgedWorkload[],
+  policies: readonly WorkloadPolicy[],
+): StillMonitored {
   const specs = new Map(policies.map(({ metadata, spec }) => [metadata.namespace, spec]));
   const waiting = new Map<JudgedWorkload, readonly PolicyException[]>();
   for (const workload of judged) {
     const spec = specs.get(workload.namespace);
-    const exceptions = spec === undefined ? [] : exceptionsOf(spec, workload).filter(isWaiting);
+    const exceptions = spec === undefined ? [] : exceptionsOf(spec, workload).filter(isUntilReady);
     if (exceptions.length > 0) waiting.set(workload, exceptions);
   }
   return waiting;
@@ -121,7 +128,7 @@ export function findWaiting(judged: readonly JudgedWorkload[], policies: readonl
 /**
  * Warns of the exceptions that keep a whole image in monitor mode, and names the ready workloads that they also cover.
  */
-export function describeImageExceptions(waiting: Waiting): Note[] {
+export function describeImageExceptions(waiting: StillMonitored): Note[] {
   const readyByScope = new Map<string, string[]>();
   for (const [{ namespace, title, verdict }, exceptions] of waiting) {
     for (const exception of exceptions.filter(({ image }) => image !== undefined)) {
@@ -146,7 +153,7 @@ export function describeImageExceptions(waiting: Waiting): Note[] {
   return [{ warning, details }];
 }
 
-export function reportRound(judged: readonly JudgedWorkload[], waiting: Waiting): Write {
+export function reportGradualRun(judged: readonly JudgedWorkload[], waiting: StillMonitored): Write {
   let switched = 0;
   let withSidecars = 0;
   for (const workload of judged.filter(({ verdict }) => verdict === 'ready')) {
@@ -175,6 +182,6 @@ export function reportRound(judged: readonly JudgedWorkload[], waiting: Waiting)
   };
 }
 
-export function toRoundRefusal(cause: string, remedy: string): PluginError {
+export function toGradualRefusal(cause: string, remedy: string): PluginError {
   return new PluginError(`--ready-after changed nothing, because ${cause}`, remedy);
 }

@@ -1,10 +1,10 @@
-// Collects the facts about a namespace that `policy allow --from-violations -A` needs. From them, `findBulkGrants` in
+// Collects the facts about a namespace that `policy allow --from-violations -A` needs. From them, `findBulkExceptions` in
 // lib/api decides which recorded shell commands to allow.
 import {
-  type BulkGrant,
-  findBulkGrants,
+  type BulkException,
+  findBulkExceptions,
   type WorkloadEvidence,
-} from '@runtime-enforcer/api/advice/bulk-grants';
+} from '@runtime-enforcer/api/advice/bulk-exceptions';
 import type { AdvisedExec } from '@runtime-enforcer/api/advice/adviser';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { hasShellName } from '@runtime-enforcer/api/shell/known-programs';
@@ -17,33 +17,33 @@ import { findEntered } from './workload-readiness.ts';
 import { type WorkloadFacts, workloadKeyOf, workloadOfViolation } from './workload-rows.ts';
 
 /** The default `reason` of the command's exceptions. It never varies, so a later run extends the same exceptions. */
-export const GRANT_REASON = 'shell commands that monitor mode recorded';
+export const BULK_REASON = 'shell commands that monitor mode recorded';
 
-type GrantFacts = NamespaceWorkloads &
+type AllowFacts = NamespaceWorkloads &
   Pick<WorkloadFacts, 'name' | 'policies' | 'proposals' | 'areProposalsHidden'>;
 
 /**
  * Returns the shell commands that `policy allow --from-violations -A` would allow or leave out for one policy.
  * @param policy one of `facts.policies`
  */
-export function listBulkGrants(
-  facts: GrantFacts,
+export function listBulkExceptions(
+  facts: AllowFacts,
   policy: WorkloadPolicy,
   { omitsSignedEntries = false } = {},
-): BulkGrant[] {
+): BulkException[] {
   const origins = new WorkloadOrigins(facts);
   const execs = (policy.status?.violations ?? [])
     .filter(({ executablePath }) => hasShellName(executablePath, 'restricted'))
     .map((record) => origins.place(record));
   if (execs.length === 0) return [];
   const workloads = toWorkloadEvidence(facts, policy);
-  return findBulkGrants(
+  return findBulkExceptions(
     { policy, policies: facts.policies, workloads, omitsSignedEntries, nowMs: clusterNowMs() },
     execs,
   );
 }
 
-function toWorkloadEvidence(facts: GrantFacts, policy: WorkloadPolicy): WorkloadEvidence {
+function toWorkloadEvidence(facts: AllowFacts, policy: WorkloadPolicy): WorkloadEvidence {
   let traces: ReadonlyMap<string, WorkloadTraces> | undefined;
   const tracesOf = (key: string): WorkloadTraces | undefined => {
     traces ??= new Map(listTraces(facts, []).map((each) => [each.key, each]));

@@ -2,7 +2,7 @@
 // start recording its arguments. Users may paste them all and scripts run the first one, so no command here allows
 // anything broad or suspicious.
 import type { Advice, AdvisedExec } from '@runtime-enforcer/api/advice/adviser';
-import type { BulkGrant, LeftCause, LeftEntry } from '@runtime-enforcer/api/advice/bulk-grants';
+import type { BulkException, LeftCause, LeftEntry } from '@runtime-enforcer/api/advice/bulk-exceptions';
 import { managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import { FIRST_PROGRAM } from '@runtime-enforcer/api/resources/exec-origin';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
@@ -10,15 +10,15 @@ import { hasShellName } from '@runtime-enforcer/api/shell/known-programs';
 import { pluginPrefix } from '../../base/programs.ts';
 import { joinEqualParagraphs, type Paragraph } from '../../output/paragraphs.ts';
 import { adviseOnToken } from '../../views/left-commands.ts';
-import { listBulkGrants } from '../../views/bulk-grants.ts';
+import { listBulkExceptions } from '../../views/bulk-exceptions.ts';
 import { WorkloadOrigins } from '../../views/lasting-scope.ts';
 import { adviseOnRecording } from '../../views/next-steps.ts';
-import { adviseNow, grantCommand } from '../../views/violation-remedies.ts';
+import { adviseNow, settingsCommand } from '../../views/violation-remedies.ts';
 import type { JudgedWorkload } from '../../views/workload-readiness.ts';
-import { findGrantCommand, SHOWN_FILES, type TaskContext } from './workload-tasks.ts';
+import { findAllowCommand, SHOWN_FILES, type TaskContext } from './workload-tasks.ts';
 
-type ShellsByRecord = ReadonlyMap<object | undefined, { grant: BulkGrant; step: Advice }>;
-export type GrantFacts = Parameters<typeof listBulkGrants>[0];
+type ShellsByRecord = ReadonlyMap<object | undefined, { grant: BulkException; step: Advice }>;
+export type AllowFacts = Parameters<typeof listBulkExceptions>[0];
 
 /**
  * Reasons for leaving a shell command out of `policy allow --from-violations` that do not make the workload count as
@@ -27,8 +27,8 @@ export type GrantFacts = Parameters<typeof listBulkGrants>[0];
 const HELD_BACK: ReadonlySet<LeftCause | undefined> = new Set(['afterLoss', 'addition', 'droppedCaller']);
 
 /** Suggests the commands that make workloads ready for protect mode, for one policy in one namespace. */
-export class WaitingGrants {
-  readonly #facts: GrantFacts;
+export class ReadinessAdvice {
+  readonly #facts: AllowFacts;
   readonly #policy: WorkloadPolicy;
   readonly #context: Pick<TaskContext, 'offersInitFiles'>;
   /**
@@ -38,7 +38,7 @@ export class WaitingGrants {
   #shells: ShellsByRecord | undefined;
 
   /** @param policy the policy as it is stored in the cluster, with its violations */
-  constructor(facts: GrantFacts, policy: WorkloadPolicy, context: Pick<TaskContext, 'offersInitFiles'>) {
+  constructor(facts: AllowFacts, policy: WorkloadPolicy, context: Pick<TaskContext, 'offersInitFiles'>) {
     this.#facts = facts;
     this.#policy = policy;
     this.#context = context;
@@ -63,7 +63,7 @@ export class WaitingGrants {
     const grants = joinEqualParagraphs([
       ...others
         .slice(0, SHOWN_FILES)
-        .flatMap((finding) => findGrantCommand(finding, target, this.#context) ?? []),
+        .flatMap((finding) => findAllowCommand(finding, target, this.#context) ?? []),
       ...active.flatMap(({ grant, step }) => adviseOnShell(grant, step)),
     ]);
     const isHeldBack = active.some(({ grant, step }) => HELD_BACK.has(findLeft(grant, step)?.cause));
@@ -115,7 +115,7 @@ export class WaitingGrants {
   #listShells(): ShellsByRecord {
     if (this.#shells !== undefined) return this.#shells;
     const records = new Map(this.#policy.status?.violations.map((each) => [each.id, each]));
-    const grants = listBulkGrants(this.#facts, this.#policy);
+    const grants = listBulkExceptions(this.#facts, this.#policy);
     this.#shells = new Map(
       grants.flatMap((grant) =>
         grant.steps.map((step) => [records.get(step.exec.id ?? NaN), { grant, step }] as const),
@@ -125,7 +125,7 @@ export class WaitingGrants {
   }
 }
 
-export function adviseOnBulkGrant(manager: string): Paragraph {
+export function adviseOnBulkAllow(manager: string): Paragraph {
   const commands = [`${pluginPrefix()} policy allow ${manager} --from-violations -A`];
   return { text: 'To review the recorded shell commands and allow them:', commands };
 }
@@ -138,16 +138,16 @@ function isUnrecorded(exec: AdvisedExec): boolean {
   );
 }
 
-function isWritten({ entries }: BulkGrant, step: Advice): boolean {
+function isWritten({ entries }: BulkException, step: Advice): boolean {
   return entries.some((entry) => entry === step.entry);
 }
 
-function adviseOnShell(grant: BulkGrant, step: Advice): Paragraph[] {
+function adviseOnShell(grant: BulkException, step: Advice): Paragraph[] {
   const { policy, container, settings, scope } = grant;
   if (isWritten(grant, step)) {
     const manager = managerOf(policy);
-    if (manager !== undefined) return [adviseOnBulkGrant(manager)];
-    const commands = [grantCommand(policy, container, settings, scope)];
+    if (manager !== undefined) return [adviseOnBulkAllow(manager)];
+    const commands = [settingsCommand(policy, container, settings, scope)];
     return [{ text: 'To allow these shell commands, if intended:', commands }];
   }
   // Print no command for a shell command that may be an attack, because scripts run the first suggested command.
@@ -156,6 +156,6 @@ function adviseOnShell(grant: BulkGrant, step: Advice): Paragraph[] {
   return advice === undefined ? [] : [advice];
 }
 
-function findLeft({ left }: BulkGrant, step: Advice): LeftEntry | undefined {
+function findLeft({ left }: BulkException, step: Advice): LeftEntry | undefined {
   return left.find(({ entry }) => entry === step.entry);
 }

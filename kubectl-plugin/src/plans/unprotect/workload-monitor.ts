@@ -3,7 +3,10 @@
 import { RECORDING_COST } from '@runtime-enforcer/api/advice/adviser';
 import { isTrial, managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import { rulesForRecord } from '@runtime-enforcer/api/policy/effective-rules';
-import { type OpenedScope, setOpening } from '@runtime-enforcer/api/policy/exceptions/exception-edits';
+import {
+  type MonitorScope,
+  setTemporaryMonitor,
+} from '@runtime-enforcer/api/policy/exceptions/exception-edits';
 import { describeScope } from '@runtime-enforcer/api/policy/exceptions/exceptions';
 import { isReadable } from '@runtime-enforcer/api/resources/policy-outline';
 import { isEnabled } from '@runtime-enforcer/api/resources/rule-settings';
@@ -34,18 +37,18 @@ import { findNamedPods } from '../../views/workload-names.ts';
 import { listWorkloads } from '../../views/workload-pods.ts';
 import { type Plan, reporting } from '../plan.ts';
 import { withoutFutileWaits } from './break-glass.ts';
-import { type OpeningRequest, planOpening } from './opening.ts';
+import { type MonitorRequest, planTemporaryMonitor } from './temporary-monitor.ts';
 
 /**
  * Returns a plan to start, extend or end the temporary monitor mode of a workload in one policy. Other policies of the
  * workload stay as they are, and the recording of arguments is only suggested.
  * @throws PluginError if the policy does not apply in the namespace, or is a trial
  */
-export async function planWorkloadOpening(
+export async function planWorkloadMonitor(
   connection: Connection,
   operand: string,
   workload: WorkloadReference,
-  request: OpeningRequest,
+  request: MonitorRequest,
 ): Promise<Plan> {
   const { client, namespace } = connection;
   const until = parseEnd(request.time, clusterNow());
@@ -64,7 +67,7 @@ export async function planWorkloadOpening(
       `${describePolicy(stored)} is a trial, which only reports and has no mode to change`,
     );
   const places = [{ namespace, workload, policies: [policy] }];
-  const plan = await withoutFutileWaits(client, planOpening(connection, places, request, ''));
+  const plan = await withoutFutileWaits(client, planTemporaryMonitor(connection, places, request, ''));
   const isOpened = until !== undefined && plan.next !== undefined;
   if (!isOpened) return plan;
 
@@ -92,11 +95,11 @@ export async function planWorkloadOpening(
 async function planClosingWithoutCopy(
   connection: Connection,
   name: string,
-  scope: OpenedScope,
+  scope: MonitorScope,
 ): Promise<Plan | undefined> {
   const handle = objectAt(connection, CLUSTER_POLICIES, name);
   const stored = await handle.find().catch(ignoreForbidden);
-  const change = toTemporaryChange((exceptions) => setOpening(exceptions, scope, clusterNowMs()));
+  const change = toTemporaryChange((exceptions) => setTemporaryMonitor(exceptions, scope, clusterNowMs()));
   if (stored === undefined || change(stored) === undefined) return undefined;
   const subject = `the temporary monitor mode of ${handle.title} for ${describeScope(scope)}`;
   return {
@@ -112,7 +115,7 @@ async function describeReach(
   { client, namespace }: Connection,
   opened: WorkloadPolicy,
   workload: WorkloadReference,
-  { time, reason = 'new release' }: OpeningRequest,
+  { time, reason = 'new release' }: MonitorRequest,
 ): Promise<Note[]> {
   const notes: Note[] = [];
   const named = fromExceptedWorkload(workload);
