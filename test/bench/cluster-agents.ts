@@ -4,7 +4,7 @@ import type { Socket } from 'node:net';
 import { createConfirmedPolicies } from '@runtime-enforcer/agent/cluster/confirmed-policies';
 import { OwnDaemonSet } from '@runtime-enforcer/agent/cluster/daemon-set';
 import { PolicyWatch } from '@runtime-enforcer/agent/cluster/policy-watch';
-import { createImplicitPolicies } from '@runtime-enforcer/agent/containers/policy-choice';
+import { createImplicitPolicies } from '@runtime-enforcer/agent/containers/container-policies';
 import { createClusterLearner } from '@runtime-enforcer/agent/learning/cluster-learner';
 import { PodCache } from '@runtime-enforcer/agent/pods/pod-cache';
 import { type PolicyState, PolicyStateMap } from '@runtime-enforcer/agent/policies/policy-state';

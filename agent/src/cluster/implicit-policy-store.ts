@@ -9,7 +9,7 @@ import { parsePolicyInSteps, type WorkloadPolicy } from '@runtime-enforcer/api/r
 import { runInSlices } from '@runtime-enforcer/kube/slices';
 import { createWorkQueue } from '@runtime-enforcer/kube/work-queue';
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
-import type { ImplicitPolicies } from '../containers/policy-choice.ts';
+import type { ImplicitPolicies } from '../containers/container-policies.ts';
 import { writeFileAtomically } from '../base/atomic-file.ts';
 import { readBoundedFile } from '../base/bounded-file.ts';
 

@@ -32,7 +32,7 @@ const OWNER_EXIT_MS = 2_000;
 const STOP_RESERVE_MS = 20_000;
 
 /** A period in which this agent owns the node. */
-export interface NodeTerm {
+export interface OwnerPeriod {
   /** The components that run while the agent owns the node. They are stopped before the lock is released. */
   readonly stops: StopStack;
   readonly signal: AbortSignal;
@@ -64,7 +64,7 @@ export function createOwnershipLoop(parts: {
   node: SupportedNode;
   succession: Pick<Succession, 'prepare' | 'disconnect'>;
   self: AgentIdentity;
-  serve: (term: NodeTerm) => Promise<void>;
+  serve: (term: OwnerPeriod) => Promise<void>;
   onStandby: (sentence: string | undefined) => void;
 }): OwnershipLoop {
   const { node, succession, self, serve, onStandby } = parts;

@@ -12,7 +12,7 @@ import type { BackOffSettings } from '@runtime-enforcer/kube/back-off';
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
 import type { PathSharing } from '../policies/path-interner.ts';
 import { isSameVersion, type ListedPolicy, toListedPolicy } from './listed-policy.ts';
-import { RequestTurns, type Urgency } from './request-turns.ts';
+import { RequestScheduler, type Urgency } from './request-scheduler.ts';
 
 const BACK_OFF: BackOffSettings = { baseMs: 200, maxMs: 30_000, jitter: 1 };
 /** A request that hangs is sent again after this long. */
@@ -45,7 +45,7 @@ interface PolicyFetcherParts {
 
 export class PolicyFetcher {
   readonly #parts: PolicyFetcherParts;
-  readonly #turns = new RequestTurns();
+  readonly #turns = new RequestScheduler();
   /**
    * The queue of policy keys, which merges duplicates and retries failures. `#turns` limits the concurrent requests.
    */

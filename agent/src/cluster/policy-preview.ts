@@ -6,7 +6,7 @@ import { toPolicyKey } from '@runtime-enforcer/api/resources/policy-key';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
 import { readAgentPod } from '../containers/own-pods.ts';
-import { createImplicitPolicies } from '../containers/policy-choice.ts';
+import { createImplicitPolicies } from '../containers/container-policies.ts';
 import { createPolicySelector } from '../node/policy-selector.ts';
 import type { PolicyUser } from '../node/policy-source.ts';
 import { RefusalRules } from '../node/refusal-rules.ts';

@@ -46,7 +46,7 @@ import {
   PolicyStages,
   WITHOUT_POLICY,
 } from './policy-stages.ts';
-import type { Urgency } from './request-turns.ts';
+import type { Urgency } from './request-scheduler.ts';
 
 const RESYNC_MS = 3_600_000;
 /** The agent is not ready while a policy has been waiting longer than this to be loaded. */

@@ -14,9 +14,9 @@ import { startMetricsEndpoint, type RunContext } from '../node/run-context.ts';
 import type { AgentIdentity } from '../node/handover.ts';
 import type { probeSupportedNode } from '../node/kernel-side.ts';
 import { ensureDirectory } from '../base/writable-directory.ts';
-import { readReleaseMark } from '../node/release-mark.ts';
+import { readReleaseFile } from '../node/release-file.ts';
 import { OwnDaemonSet } from './daemon-set.ts';
-import { enforce, TERM_STOP_MS, type OwnerDependencies, waitReleased } from './ownership-term.ts';
+import { enforce, OWNER_STOP_MS, type OwnerDependencies, waitReleased } from './ownership-period.ts';
 import { createNodeHealth } from './node-health.ts';
 import { createOwnershipLoop } from './ownership-loop.ts';
 import { Succession } from './succession.ts';
@@ -102,7 +102,7 @@ export async function runCluster(
     succession,
     self: identity(cluster),
     async serve(term) {
-      const mark = await readReleaseMark(options.stateDirectory);
+      const mark = await readReleaseFile(options.stateDirectory);
       if (mark === undefined) await enforce(term, parts);
       else await waitReleased(term, mark, parts);
     },
@@ -111,7 +111,7 @@ export async function runCluster(
       metrics.setRole(sentence === undefined ? 'starting' : 'standby');
     },
   });
-  stops.add('term', TERM_STOP_MS, () => terms.stop());
+  stops.add('term', OWNER_STOP_MS, () => terms.stop());
   await terms.run();
 }
 

@@ -7,7 +7,7 @@ import { CONTAINER_LOG_DIRECTORY } from '../containers/kubelet-discovery.ts';
 import type { SupportedNode } from '../node/kernel-side.ts';
 import { createOversizedPods } from '../node/oversized-list.ts';
 import { toPluginOptions } from '../node/plugin-options.ts';
-import { readReleaseMark } from '../node/release-mark.ts';
+import { readReleaseFile } from '../node/release-file.ts';
 import type { RunContext } from '../node/run-context.ts';
 import { HandoverConnection } from './handover-connection.ts';
 import { createPodNotices, type PodNotices } from './pod-notices.ts';
@@ -49,7 +49,7 @@ export class Succession {
     const { options, log, metrics } = this.#context;
     // After `agent release`, no agent binds containers, so there is nothing to prepare. An error in reading that file
     // is ignored here, and is reported when this agent owns the node.
-    const mark = await readReleaseMark(options.stateDirectory).catch(() => undefined);
+    const mark = await readReleaseFile(options.stateDirectory).catch(() => undefined);
     if (mark !== undefined || owned.aborted) return;
     onWait(WAITS_FOR_POLICIES);
     const policies = startPolicyPreview({ client: this.#client, options, log, failures: metrics.failures });

@@ -3,14 +3,14 @@ import { builtFiles } from '../base/built-files.ts';
 import { loadNative } from '../kernel/addon.ts';
 import { releaseNode, setOverrideOnNode } from '../kernel/load/node-control.ts';
 import { BPF_FS, isBpfFs } from '../kernel/load/node-facts.ts';
-import { removeReleaseMark, writeReleaseMark } from '../node/release-mark.ts';
+import { removeReleaseFile, writeReleaseFile } from '../node/release-file.ts';
 import { requestStatus } from '../node/status-socket.ts';
 
 /** Implements `agent release`: ends all enforcement on this node until `agent resume`. Returns the text to print. */
 export async function release(stateDirectory: string): Promise<string> {
   // First write the file that records the release, so that an agent which starts now does not enforce again. If that
   // write fails, release the node anyway.
-  const problem = await writeReleaseMark(stateDirectory).then(() => undefined, describeError);
+  const problem = await writeReleaseFile(stateDirectory).then(() => undefined, describeError);
   const removed = await releaseNode();
   const done =
     removed.length === 0
@@ -23,7 +23,7 @@ export async function release(stateDirectory: string): Promise<string> {
 
 /** Implements `agent resume`: lets agents enforce on a released node again. Returns the text to print. */
 export async function resume(stateDirectory: string): Promise<string> {
-  const wasReleased = await removeReleaseMark(stateDirectory);
+  const wasReleased = await removeReleaseFile(stateDirectory);
   if (!wasReleased) return 'this node was not released\n';
   const agent = await requestStatus(stateDirectory).catch(() => undefined);
   return agent === undefined

@@ -1,7 +1,7 @@
 import { describeError } from '@runtime-enforcer/api/base/errors';
 import { loadNative } from '../kernel/addon.ts';
 import { formatStatus, type AgentStatus } from '../node/agent-status.ts';
-import { readReleaseMark, describeRelease } from '../node/release-mark.ts';
+import { readReleaseFile, describeRelease } from '../node/release-file.ts';
 import { requestStatus } from '../node/status-socket.ts';
 import { builtFiles } from '../base/built-files.ts';
 import { inspectNode } from '../kernel/load/node-control.ts';
@@ -25,7 +25,7 @@ export async function agentStatus(stateDirectory: string, format: 'text' | 'json
 }
 
 async function readReleaseNote(stateDirectory: string): Promise<string> {
-  const mark = await readReleaseMark(stateDirectory).catch(() => undefined);
+  const mark = await readReleaseFile(stateDirectory).catch(() => undefined);
   return mark === undefined ? '' : `; ${describeRelease(mark)}`;
 }
 

@@ -20,7 +20,7 @@ import {
   type ContainerEvent,
 } from './binding-transition.ts';
 import type { ContainerSlots } from './container-slots.ts';
-import { releaseRules } from './policy-choice.ts';
+import { releaseRules } from './container-policies.ts';
 import {
   REFUSED_POLICY_ID,
   slotsOf,

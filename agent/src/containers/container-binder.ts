@@ -2,7 +2,7 @@ import type { PolicyKey } from '@runtime-enforcer/api/resources/policy-key';
 import type { NriContainer, NriPodSandbox } from '../nri/messages.ts';
 import type { BoundContainer, ContainerIdentity, IdentifiedContainer } from '../base/bound-container.ts';
 import type { SandboxedRuntimeError } from './sandboxed-runtime.ts';
-import type { ImplicitPolicies } from './policy-choice.ts';
+import type { ImplicitPolicies } from './container-policies.ts';
 import type { ProcessStart } from './first-process.ts';
 import type { RunningPrograms } from './running-programs.ts';
 

@@ -12,7 +12,7 @@ import {
 } from '../testing/agent-example.ts';
 import type { ExampleContainer } from '../testing/container-example.ts';
 import { createMemoryMaps } from '../testing/memory-maps.ts';
-import { entryCount, examplePolicy, wordOf } from '../testing/policy-example.ts';
+import { entryCount, examplePolicy, policyValueOf } from '../testing/policy-example.ts';
 
 const { OWN, ALL, CLUSTER } = examplePolicies();
 
@@ -243,7 +243,7 @@ it.each([
   await next.apply(examplePolicy('web', { app: ['/all'] }, change));
   for (const [index, each] of examples.entries()) {
     const { slot, policy = 0 } = next.inKernel(each) ?? {};
-    expect([wordOf(maps, policy)?.mode, slot === slots[index]]).toEqual(['monitor', isInPlace]);
+    expect([policyValueOf(maps, policy)?.mode, slot === slots[index]]).toEqual(['monitor', isInPlace]);
   }
   await next.settled();
   expect(await entryCount(maps)).toBe(1);

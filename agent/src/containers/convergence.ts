@@ -22,7 +22,7 @@ import { PolicyNotReadyError, type ReconcileReport } from './container-binder.ts
 import type { ContainerLocator } from './container-locator.ts';
 import { readProcessStart } from './first-process.ts';
 import type { InheritedSlots } from './inherited-slots.ts';
-import { choosePolicies, releaseRules, type ImplicitPolicies } from './policy-choice.ts';
+import { choosePolicies, releaseRules, type ImplicitPolicies } from './container-policies.ts';
 import { isProcessPresent, NotEnforceableError } from './sandboxed-runtime.ts';
 import type { Slot } from './slot-entry.ts';
 

@@ -9,7 +9,7 @@ import type { BoundPolicy } from './binding-transition.ts';
 import type { LocatorParts } from './container-locator.ts';
 import { isFirstProcessOf } from './first-process.ts';
 import { populatedCgroups } from './kubelet-discovery.ts';
-import { releaseRules, type ImplicitPolicies } from './policy-choice.ts';
+import { releaseRules, type ImplicitPolicies } from './container-policies.ts';
 import { REFUSED_POLICY_ID, slotsOf, type Slot, type WantedPolicySlot } from './slot-entry.ts';
 
 type InheritedSlotsParts = BindingTableParts & LocatorParts;

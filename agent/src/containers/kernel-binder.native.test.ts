@@ -11,7 +11,7 @@ import { EXAMPLE_FACTS, exampleLog, openExampleMaps } from '../testing/kernel-ma
 import type { PreviousCgroupState } from '../kernel/bound-cgroups.ts';
 import { CONTAINER_LAYOUT, ContainerFlag } from '../kernel/gen/abi.ts';
 import { createNodeSettings } from '../kernel/node-settings.ts';
-import { examplePolicy, isListed, wordOf } from '../testing/policy-example.ts';
+import { examplePolicy, isListed, policyValueOf } from '../testing/policy-example.ts';
 import { createPolicyTable, type PolicyTable } from '../policies/policy-table.ts';
 import { cgroupIn, openCgroupTree } from './cgroup-tree.ts';
 import { createReport, PolicyNotReadyError, type ContainerBinder } from './container-binder.ts';
@@ -80,7 +80,7 @@ describe('kernel binder', () => {
   const inKernel = (example: ExampleContainer) =>
     containerOf(opened.maps, native.cgroupId(example.directory));
   const allows = (example: ExampleContainer, path: string): boolean => {
-    const word = wordOf(opened.maps, inKernel(example)?.policy ?? 0);
+    const word = policyValueOf(opened.maps, inKernel(example)?.policy ?? 0);
     return word !== undefined && isListed(opened.maps, word.list, Buffer.from(path));
   };
   const reconcile = (agent: { binder: ContainerBinder }, ...examples: readonly ExampleContainer[]) =>
@@ -381,7 +381,7 @@ describe('kernel binder', () => {
       expect(await binder.refuse(example.pod, example.container)).toBe(true);
       expect(binder.container(example.container.id)?.state).toBe('refused');
       expect(inKernel(example)).toMatchObject({ ...REFUSED, initPid: example.pid });
-      expect(wordOf(opened.maps, REFUSED_POLICY_ID)).toBeUndefined();
+      expect(policyValueOf(opened.maps, REFUSED_POLICY_ID)).toBeUndefined();
       await expect(binder.bind(example.pod, example.container)).rejects.toThrow(PolicyNotReadyError);
       await binder.policyChanged('shop/web');
       expect(inKernel(example)).toMatchObject(REFUSED);

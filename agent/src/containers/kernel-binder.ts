@@ -37,7 +37,7 @@ import {
 } from './container-locator.ts';
 import { Convergence, type ConvergenceParts, type Phase } from './convergence.ts';
 import { InheritedSlots } from './inherited-slots.ts';
-import { createImplicitPolicies } from './policy-choice.ts';
+import { createImplicitPolicies } from './container-policies.ts';
 import { readRunningPrograms, type RunningPrograms } from './running-programs.ts';
 import type { SandboxedRuntimeError } from './sandboxed-runtime.ts';
 

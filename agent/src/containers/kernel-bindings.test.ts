@@ -4,7 +4,7 @@ import { CONTAINER_LAYOUT } from '../kernel/gen/abi.ts';
 import { createGracePeriod } from '../kernel/grace-period.ts';
 import { EXAMPLE_FACTS } from '../testing/kernel-maps-example.ts';
 import { createMemoryMaps, NO_READERS } from '../testing/memory-maps.ts';
-import { createPolicyWords } from '../policies/policy-words.ts';
+import { createPolicyValues } from '../policies/policy-values.ts';
 import { ContainerSlots } from './container-slots.ts';
 import { readKernelBindings } from './kernel-bindings.ts';
 
@@ -32,7 +32,7 @@ function key(bytes: 4 | 8, value: number | bigint): Buffer {
 }
 
 it('reports every container in the BPF maps', async () => {
-  createPolicyWords(maps).write(5, {
+  createPolicyValues(maps).write(5, {
     list: 1,
     mode: 'monitor',
     enabled: [],
@@ -105,7 +105,7 @@ it.each([
   ['monitor', 3_600_000],
   ['protect', -1_000],
 ])('reports %s mode for an opening that ends in %d ms', async (mode, leftMs) => {
-  createPolicyWords(maps).write(5, {
+  createPolicyValues(maps).write(5, {
     list: 1,
     mode: 'protect',
     enabled: [],

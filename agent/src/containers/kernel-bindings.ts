@@ -3,7 +3,7 @@ import type { BoundContainer } from '../base/bound-container.ts';
 import { pairsOf, readU32, readU64, u32 } from '../kernel/bytes.ts';
 import type { KernelMaps } from '../kernel/maps.ts';
 import type { Native } from '../kernel/native.ts';
-import { readModeInForce } from '../policies/policy-words.ts';
+import { readModeInForce } from '../policies/policy-values.ts';
 import { presentCgroupId, type CgroupTree } from './cgroup-tree.ts';
 import { readSlots, REFUSED_POLICY_ID } from './slot-entry.ts';
 

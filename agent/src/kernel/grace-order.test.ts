@@ -6,7 +6,13 @@ import { ContainerSlots } from '../containers/container-slots.ts';
 import { createAllowLists } from '../policies/allow-list.ts';
 import { createAllowedTables } from '../policies/allowed-tables.ts';
 import { createPathInterner } from '../policies/path-interner.ts';
-import { entryCount, examplePath, examplePolicy, isListed, wordOf } from '../testing/policy-example.ts';
+import {
+  entryCount,
+  examplePath,
+  examplePolicy,
+  isListed,
+  policyValueOf,
+} from '../testing/policy-example.ts';
 import { createPolicyTable } from '../policies/policy-table.ts';
 import type { RuleReference } from '../policies/rule-reference.ts';
 import type { KernelMaps } from './maps.ts';
@@ -85,11 +91,11 @@ describe('removal from the BPF maps waits for a grace period', () => {
     const table = await makeTable();
     await table.apply(examplePolicy('web', { app: ['/bin/a'] }));
     const { policyId } = await acquire(table, 'shop/web');
-    const before = wordOf(maps, policyId)?.list ?? 0;
+    const before = policyValueOf(maps, policyId)?.list ?? 0;
     const applied = table.apply(examplePolicy('web', { app: ['/bin/b'] }));
-    await expect.poll(() => wordOf(maps, policyId)?.list, { timeout: 60_000 }).not.toBe(before);
+    await expect.poll(() => policyValueOf(maps, policyId)?.list, { timeout: 60_000 }).not.toBe(before);
     await manyTurns();
-    const after = wordOf(maps, policyId)?.list ?? 0;
+    const after = policyValueOf(maps, policyId)?.list ?? 0;
     expect([lists(before, '/bin/a'), lists(after, '/bin/b')]).toEqual([true, true]);
     await readersEnd();
     await applied;
@@ -101,7 +107,7 @@ describe('removal from the BPF maps waits for a grace period', () => {
     const table = await makeTable();
     await table.apply(examplePolicy('web', { app: ['/bin/a'] }));
     const use = await acquire(table, 'shop/web');
-    const list = wordOf(maps, use.policyId)?.list ?? 0;
+    const list = policyValueOf(maps, use.policyId)?.list ?? 0;
     await table.remove('shop/web');
     use.release();
     await manyTurns();
@@ -117,7 +123,7 @@ describe('removal from the BPF maps waits for a grace period', () => {
     const first = await makeTable();
     await first.apply(examplePolicy('web', { app: ['/bin/a'] }));
     const { policyId } = await acquire(first, 'shop/web');
-    const list = wordOf(maps, policyId)?.list ?? 0;
+    const list = policyValueOf(maps, policyId)?.list ?? 0;
     const second = await makeTable();
     second.complete();
     const dropped = second.dropInherited();

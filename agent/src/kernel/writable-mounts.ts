@@ -28,7 +28,7 @@ export interface MountFacts {
 }
 
 /** The location of a file or directory within its file system, independent of where that is mounted. */
-export interface Place {
+export interface FileLocation {
   /** The identifiers of the file system: its device number and, for NFS, the server's name and address. */
   readonly systems: readonly string[];
   readonly path: string;
@@ -36,12 +36,12 @@ export interface Place {
 
 /** Returns a function that reads the {@link MountFacts} of a container, given its first process. It never throws. */
 export function createMountReader(): (pid: number, rootDevice: number) => MountFacts {
-  const stores = new Map<string, Place | undefined>();
+  const stores = new Map<string, FileLocation | undefined>();
   /**
    * Finds a container's writable overlay layer on the host. Runtimes keep these layers at `STORE/ID/NAME`, so the
    * location of `STORE` is cached, and the host's mounts are read only once for it.
    */
-  const locate = (upper: string): Place | undefined => {
+  const locate = (upper: string): FileLocation | undefined => {
     const store = posix.dirname(posix.dirname(upper));
     if (!stores.has(store)) {
       const place = findOnHost(store, readMounts(HOST_PID, HOST_BYTES_MAX) ?? [], readHostLink);
@@ -71,7 +71,7 @@ export function createMountReader(): (pid: number, rootDevice: number) => MountF
  */
 export function findWritableMounts(
   mounts: readonly Mount[],
-  locate: (path: string) => Place | undefined,
+  locate: (path: string) => FileLocation | undefined,
 ): readonly number[] | undefined {
   const top = mounts.find(
     ({ mountPoint, root, type }) => mountPoint === '/' && root === '/' && type === 'overlay',
@@ -123,7 +123,7 @@ export function findOnHost(
   path: string,
   mounts: readonly Mount[],
   readLink: (path: string) => string | undefined,
-): Place | undefined {
+): FileLocation | undefined {
   // A file belongs to the deepest mount point above it. If several mounts have that mount point, the last one wins.
   const sorted = mounts.toSorted((one, other) => one.mountPoint.length - other.mountPoint.length);
   const mountOf = (file: string): Mount | undefined =>
@@ -164,7 +164,7 @@ function readHostLink(path: string): string | undefined {
  * Returns which directory of which file system a mount shows. For NFS, only the mount's source names it: the root is
  * always `/`, and the same server gets another device number for other mount options.
  */
-function toPlace(mount: Mount): Place {
+function toPlace(mount: Mount): FileLocation {
   const [, server, path] = (mount.type.startsWith('nfs') ? /^(.+?):(\/.*)$/s.exec(mount.source) : null) ?? [];
   if (server === undefined || path === undefined) return { systems: [mount.device], path: mount.root };
   return {
@@ -173,7 +173,7 @@ function toPlace(mount: Mount): Place {
   };
 }
 
-function isOverlapping(one: Place, other: Place): boolean {
+function isOverlapping(one: FileLocation, other: FileLocation): boolean {
   if (!one.systems.some((system) => other.systems.includes(system))) return false;
   return isWithin(one.path, other.path) || isWithin(other.path, one.path);
 }

@@ -84,7 +84,7 @@ const WRITER_TIMINGS: WriterTimings = {
  * - `refused`: the path was not added, because a limit is reached.
  * - `stopped`: the proposal is promoted or marked for promotion.
  */
-export type Offer = 'listed' | 'matched' | 'pending' | 'refused' | 'stopped';
+export type PathOutcome = 'listed' | 'matched' | 'pending' | 'refused' | 'stopped';
 
 interface Proposal {
   readonly name: string;
@@ -161,7 +161,7 @@ export class ProposalWriter {
    * @param containerCreatedMs the `performance.now()` time of the container's first exec; the proposal is read again if
    * it was last read before that
    */
-  offer(name: string, workload: OwnedWorkload, path: LearnedPath, containerCreatedMs: number): Offer {
+  offer(name: string, workload: OwnedWorkload, path: LearnedPath, containerCreatedMs: number): PathOutcome {
     if (this.#options.isStopped(workload.namespace, name)) return 'stopped';
     const key = `${workload.namespace}/${name}`;
     const proposal = this.#proposalOf(key, name, workload);
@@ -172,7 +172,7 @@ export class ProposalWriter {
       proposal.refused.clear();
       this.#schedule(key, proposal);
     }
-    const cached = findCachedOffer(proposal, path);
+    const cached = findCachedOutcome(proposal, path);
     if (cached !== undefined) {
       if (proposal.readAtMs >= containerCreatedMs || this.#isStopping) return cached;
       // A user may have deleted the proposal since it was last read. Read it again before trusting the cache, because
@@ -408,7 +408,7 @@ export class ProposalWriter {
 }
 
 /** Returns what became of a path at the last read or write of the proposal, or undefined if it must be written. */
-function findCachedOffer({ listed, refused }: Proposal, path: LearnedPath): Offer | undefined {
+function findCachedOutcome({ listed, refused }: Proposal, path: LearnedPath): PathOutcome | undefined {
   const rules = listed?.get(path.containerName)?.executables;
   if (rules?.allowed.includes(path.executablePath) === true) return 'listed';
   if (isCovered(rules, path.executablePath)) return 'matched';

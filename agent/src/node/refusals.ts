@@ -3,7 +3,7 @@
 import type { AppliedPolicy, PolicyRole, Selectable } from '@runtime-enforcer/api/policy/applied-policies';
 import { readPolicyBinding } from '@runtime-enforcer/api/policy/binding';
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
-import { REFUSAL_MARK } from '@runtime-enforcer/api/resources/container-event';
+import { REFUSAL_PHRASE } from '@runtime-enforcer/api/resources/container-event';
 import type { NriContainer, NriPodSandbox } from '../nri/messages.ts';
 import { setNewest } from '@runtime-enforcer/api/base/bounded-map';
 import { shownName } from '../base/shown-name.ts';
@@ -35,7 +35,7 @@ const ROLE_WORDS = {
 
 /** Returns the error message for a refused container, which the runtime passes on to the kubelet. */
 export function describeRefusal(pod: NriPodSandbox, container: NriContainer, reason: string): string {
-  return `container ${shownName(pod.name)}/${shownName(container.name)} ${REFUSAL_MARK}: ${reason}`;
+  return `container ${shownName(pod.name)}/${shownName(container.name)} ${REFUSAL_PHRASE}: ${reason}`;
 }
 
 /**

@@ -11,10 +11,10 @@ import { ContainerSlots } from '../containers/container-slots.ts';
 import { containerOf } from '../testing/kernel-answer-example.ts';
 import { EXAMPLE_FACTS, exampleLog } from '../testing/kernel-maps-example.ts';
 import { createMemoryMaps, NO_READERS } from '../testing/memory-maps.ts';
-import { entryCount, examplePolicy, isListed, wordOf } from '../testing/policy-example.ts';
+import { entryCount, examplePolicy, isListed, policyValueOf } from '../testing/policy-example.ts';
 import { findMonitorEnd } from './exception-rules.ts';
 import { createPolicyTable, type PolicyTable } from './policy-table.ts';
-import { readModeInForce } from './policy-words.ts';
+import { readModeInForce } from './policy-values.ts';
 
 const HOUR_MS = 3_600_000;
 const START_MS = Date.parse('2026-01-31T11:00:00Z');
@@ -53,13 +53,13 @@ async function bind(...exceptions: object[]): Promise<number> {
 }
 
 function allows(id: number, path: string): boolean {
-  return isListed(maps, wordOf(maps, id)?.list ?? 0, Buffer.from(path));
+  return isListed(maps, policyValueOf(maps, id)?.list ?? 0, Buffer.from(path));
 }
 
 /** For how many hours the kernel will monitor. The wall clock of these tests stands still, so this is rounded. */
 function hoursOpen(id: number): number {
   if (readModeInForce(maps, id) !== 'monitor') return 0;
-  if (wordOf(maps, id)?.mode === 'monitor') return Infinity;
+  if (policyValueOf(maps, id)?.mode === 'monitor') return Infinity;
   return hoursInWindow(id);
 }
 
@@ -82,7 +82,7 @@ afterEach(() => {
 describe('an opening', () => {
   it('is a word in protect mode, and an end that the kernel compares', async () => {
     const id = await bind(OPENING);
-    expect([wordOf(maps, id)?.mode, hoursOpen(id), (await acquire()).mode]).toEqual([
+    expect([policyValueOf(maps, id)?.mode, hoursOpen(id), (await acquire()).mode]).toEqual([
       'protect',
       1,
       'monitor',

@@ -13,7 +13,7 @@ import { toNodeRule } from '@runtime-enforcer/api/policy/policy-digest';
 import type { WorkloadPolicySpec } from '@runtime-enforcer/api/resources/workload-policy';
 import type { AllowLists } from './allow-list.ts';
 import type { RuleVersion } from './policy-rule.ts';
-import type { KernelSettings } from './policy-words.ts';
+import type { KernelSettings } from './policy-values.ts';
 
 /**
  * Returns the rules that a policy has for a container now, including exceptions, or undefined if the policy does not

@@ -3,7 +3,7 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { KernelMaps } from '../kernel/maps.ts';
 import { exampleLog } from '../testing/kernel-maps-example.ts';
 import { createMemoryMaps, NO_READERS } from '../testing/memory-maps.ts';
-import { entryCount, examplePolicy, isListed, wordOf } from '../testing/policy-example.ts';
+import { entryCount, examplePolicy, isListed, policyValueOf } from '../testing/policy-example.ts';
 import { createPolicyTable, type PolicyTable } from './policy-table.ts';
 import type { RuleLookup, RuleReference } from './rule-reference.ts';
 
@@ -52,7 +52,7 @@ function used(answer: RuleLookup): RuleReference {
   return answer.rule;
 }
 function allows({ policyId }: RuleReference, path: string): boolean {
-  const word = wordOf(maps, policyId);
+  const word = policyValueOf(maps, policyId);
   return word !== undefined && isListed(maps, word.list, Buffer.from(path));
 }
 /** Creates more policies in one namespace than the tables hold. */
@@ -148,7 +148,7 @@ it('reports the monitor mode of a version that does not fit, because the kernel 
   const web = used(await table.acquire('shop/web', 'app'));
   const state = await table.apply(examplePolicy('web', { app: many('b', CAPACITY) }, { mode: 'monitor' }));
   expect(state).toMatchObject({ state: 'failed', mode: 'monitor', paths: 1 });
-  expect([wordOf(maps, web.policyId)?.mode, allows(web, '/a')]).toEqual(['monitor', true]);
+  expect([policyValueOf(maps, web.policyId)?.mode, allows(web, '/a')]).toEqual(['monitor', true]);
 });
 
 it('loads a version once the workload has ended whose exception did not fit', async () => {
@@ -188,7 +188,7 @@ it('starts a workload with its exception although that of an inherited workload 
   await table.apply(examplePolicy('web', { app: ['/a'] }, { exceptions }));
   table.inherit('shop/web', 'app', policyId, { workload: large });
   const started = used(await table.acquire('shop/web', 'app', { workload: small }));
-  expect([wordOf(maps, started.policyId)?.mode, table.state('shop/web')?.state]).toEqual([
+  expect([policyValueOf(maps, started.policyId)?.mode, table.state('shop/web')?.state]).toEqual([
     'monitor',
     'failed',
   ]);

@@ -24,7 +24,7 @@ import type { AllowedTables } from './allowed-tables.ts';
 import { isShapeEntry, parsePatternEntry } from './pattern-entries.ts';
 import type { PatternHints } from './pattern-hints.ts';
 import type { PolicyRule } from './policy-rule.ts';
-import type { PolicyWord, PolicyWords } from './policy-words.ts';
+import type { PolicyValue, PolicyValues } from './policy-values.ts';
 
 export interface Inheritance {
   claim(policyId: number): InheritedPolicy | undefined;
@@ -40,7 +40,7 @@ export interface Inheritance {
 }
 
 export type InheritedPolicy =
-  | { readonly kind: 'free'; readonly word: PolicyWord; readonly list: AllowList }
+  | { readonly kind: 'free'; readonly word: PolicyValue; readonly list: AllowList }
   | { readonly kind: 'claimed'; readonly rule: PolicyRule };
 
 interface Parts {
@@ -48,7 +48,7 @@ interface Parts {
   readonly writer: Pick<AllowedTables, 'restorePatterns'>;
   readonly hints: PatternHints;
   readonly lists: AllowLists;
-  readonly words: PolicyWords;
+  readonly words: PolicyValues;
   readonly grace: GracePeriod;
   readonly log: Logger;
   readonly countFailure: CountFailure;

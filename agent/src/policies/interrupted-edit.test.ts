@@ -4,7 +4,7 @@ import { runInSlices } from '@runtime-enforcer/kube/slices';
 import { expect, it, vi } from 'vitest';
 import { exampleLog } from '../testing/kernel-maps-example.ts';
 import { createMemoryMaps, NO_READERS } from '../testing/memory-maps.ts';
-import { entryCount, examplePolicy, isListed, wordOf } from '../testing/policy-example.ts';
+import { entryCount, examplePolicy, isListed, policyValueOf } from '../testing/policy-example.ts';
 import { createPolicyTable } from './policy-table.ts';
 
 vi.mock('@runtime-enforcer/kube/slices', { spy: true });
@@ -46,7 +46,7 @@ async function editWithEnd(change: 'edited' | 'created again', endingStep: numbe
   });
   const { state } = await table.apply(toPolicy('new'));
   await table.settled();
-  const list = wordOf(maps, last?.policyId ?? 0)?.list ?? 0;
+  const list = policyValueOf(maps, last?.policyId ?? 0)?.list ?? 0;
   const allowed = ['/old/last', '/new/last'].filter((path) => isListed(maps, list, Buffer.from(path)));
   return { stepCount, outcome: { state, allowed, entries: await entryCount(maps) } };
 }

@@ -18,14 +18,14 @@ import {
   findAgreedVersion,
   RuleSet,
   toDigestName,
-  toWord,
+  toPolicyValue,
   withMonitoringOf,
   type PolicyRule,
   type RuleScope,
   type RuleVersion,
 } from './policy-rule.ts';
 import { type PolicyState, PolicyStateMap } from './policy-state.ts';
-import type { PolicyWords } from './policy-words.ts';
+import type { PolicyValues } from './policy-values.ts';
 
 /**
  * What the API server or the policy directory last reported about a policy. If the latest version of the policy is not
@@ -73,7 +73,7 @@ export interface WantedRule {
 
 interface PolicyEntriesParts {
   readonly lists: AllowLists;
-  readonly words: PolicyWords;
+  readonly words: PolicyValues;
   readonly grace: GracePeriod;
   readonly log: Logger;
   readonly countFailure: CountFailure;
@@ -312,7 +312,7 @@ export class PolicyEntries {
     const id = words.allocate();
     if (id === undefined) throw new CapacityError(`all ${words.capacity} policy IDs are in use`);
     try {
-      words.write(id, toWord(current));
+      words.write(id, toPolicyValue(current));
     } catch (error) {
       words.free(id);
       throw error;
@@ -464,13 +464,13 @@ export class PolicyEntries {
   }
 
   #write(rule: PolicyRule, version: RuleVersion): void {
-    for (const id of rule.ids) this.#parts.words.write(id, toWord(version));
+    for (const id of rule.ids) this.#parts.words.write(id, toPolicyValue(version));
   }
 
   /** Writes the current version of a rule to all of its policy IDs again. Failures are logged, not thrown. */
   #restore({ ids, current }: PolicyRule): void {
     if (current === undefined) return;
-    for (const id of ids) this.#logFailure(() => this.#parts.words.write(id, toWord(current)));
+    for (const id of ids) this.#logFailure(() => this.#parts.words.write(id, toPolicyValue(current)));
   }
 
   #clear(ids: readonly number[]): void {

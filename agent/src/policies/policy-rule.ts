@@ -9,7 +9,7 @@ import type { PolicyMode } from '@runtime-enforcer/api/resources/container-rules
 import type { WorkloadPolicySpec } from '@runtime-enforcer/api/resources/workload-policy';
 import { repositoryOf } from '@runtime-enforcer/api/schema/image-reference';
 import type { AllowList } from './allow-list.ts';
-import { isSameWord, type KernelSettings, type PolicyWord } from './policy-words.ts';
+import { isSamePolicyValue, type KernelSettings, type PolicyValue } from './policy-values.ts';
 
 /**
  * Identifies a section of a policy: the rules for one container name, or those for all other containers. A rule with
@@ -207,7 +207,7 @@ function monitorsUntil({ mode, settings }: RuleVersion): number {
   return settings.openUntilMs ?? -Infinity;
 }
 
-export function toWord({ list, mode, settings }: RuleVersion): PolicyWord {
+export function toPolicyValue({ list, mode, settings }: RuleVersion): PolicyValue {
   return {
     ...settings,
     list: list.id,
@@ -220,13 +220,15 @@ export function toWord({ list, mode, settings }: RuleVersion): PolicyWord {
 export function findAgreedVersion(rules: readonly PolicyRule[]): RuleVersion | undefined {
   const first = rules[0]?.current;
   if (first === undefined) return undefined;
-  const word = toWord(first);
-  const isAgreed = rules.every(({ current }) => current !== undefined && isSameWord(toWord(current), word));
+  const word = toPolicyValue(first);
+  const isAgreed = rules.every(
+    ({ current }) => current !== undefined && isSamePolicyValue(toPolicyValue(current), word),
+  );
   return isAgreed ? first : undefined;
 }
 
 /** Converts an entry that the previous agent left in the `policies` map into a version of a rule. */
-export function toInheritedVersion(word: PolicyWord, list: AllowList): RuleVersion {
+export function toInheritedVersion(word: PolicyValue, list: AllowList): RuleVersion {
   const { list: _listId, hasPatterns: _hasPatterns, mode, ...settings } = word;
   return { list, mode, settings };
 }

@@ -3,10 +3,10 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { KernelMaps } from '../kernel/maps.ts';
 import { exampleLog } from '../testing/kernel-maps-example.ts';
 import { createMemoryMaps, NO_READERS } from '../testing/memory-maps.ts';
-import { entryCount, examplePolicy, isListed, wordOf } from '../testing/policy-example.ts';
+import { entryCount, examplePolicy, isListed, policyValueOf } from '../testing/policy-example.ts';
 import { createPolicyTable, type PolicyTable } from './policy-table.ts';
 import type { RuleLookup } from './rule-reference.ts';
-import { decodePolicyWord, type PolicyWord } from './policy-words.ts';
+import { decodePolicyValue, type PolicyValue } from './policy-values.ts';
 
 const bytes = (text: string): Uint8Array => Buffer.from(text);
 
@@ -28,7 +28,7 @@ describe('policy table', () => {
       countFailure: (place) => failures.push(place),
     });
   const allows = (policyId: number, path: string): boolean => {
-    const word = wordOf(maps, policyId);
+    const word = policyValueOf(maps, policyId);
     return word !== undefined && isListed(maps, word.list, bytes(path));
   };
 
@@ -48,7 +48,7 @@ describe('policy table', () => {
     expect(table.state('shop/web')).toEqual(state);
     const app = used(await table.acquire('shop/web', 'app'));
     const side = used(await table.acquire('shop/web', 'side'));
-    expect(wordOf(maps, app.policyId)).toMatchObject({
+    expect(policyValueOf(maps, app.policyId)).toMatchObject({
       mode: 'protect',
       enabled: [],
     });
@@ -64,7 +64,7 @@ describe('policy table', () => {
     expect(await table.acquire('shop/open', 'debugger')).toEqual({ kind: 'unrestricted' });
     const use = used(await table.acquire('shop/closed', 'debugger'));
     expect(use.listed).toBe(false);
-    expect(wordOf(maps, use.policyId)?.mode).toBe('protect');
+    expect(policyValueOf(maps, use.policyId)?.mode).toBe('protect');
     expect(allows(use.policyId, '/bin/a')).toBe(false);
     expect(await table.acquire('shop/none', 'app')).toEqual({ kind: 'unknown' });
   });
@@ -130,9 +130,9 @@ describe('policy table', () => {
   it('switches allow-list and mode atomically and unloads the previous allow-list', async () => {
     await table.apply(examplePolicy('web', { app: ['/bin/a', '/bin/b'] }));
     const { policyId } = used(await table.acquire('shop/web', 'app'));
-    const before = wordOf(maps, policyId);
+    const before = policyValueOf(maps, policyId);
     await table.apply(examplePolicy('web', { app: ['/bin/b', '/bin/c'] }, { mode: 'monitor' }));
-    const after = wordOf(maps, policyId);
+    const after = policyValueOf(maps, policyId);
     expect(after?.mode).toBe('monitor');
     expect(after?.list).not.toBe(before?.list);
     expect([allows(policyId, '/bin/a'), allows(policyId, '/bin/c')]).toEqual([false, true]);
@@ -143,7 +143,7 @@ describe('policy table', () => {
 
   it('writes no intermediate policy word during a change', async () => {
     const { policies } = maps;
-    const stored: PolicyWord[] = [];
+    const stored: PolicyValue[] = [];
     const watched = await createPolicyTable({
       native: NO_READERS,
       maps: {
@@ -152,7 +152,7 @@ describe('policy table', () => {
           ...policies,
           maxEntries: policies.maxEntries,
           update(key, value, flags) {
-            stored.push(decodePolicyWord(Buffer.from(value).readBigUInt64LE()));
+            stored.push(decodePolicyValue(Buffer.from(value).readBigUInt64LE()));
             policies.update(key, value, flags);
           },
         },
@@ -168,7 +168,7 @@ describe('policy table', () => {
     for (const version of versions) {
       await watched.apply(version);
       const use = used(await watched.acquire('shop/web', 'app'));
-      expect(stored.at(-1)).toEqual(wordOf(maps, use.policyId));
+      expect(stored.at(-1)).toEqual(policyValueOf(maps, use.policyId));
     }
     expect(stored.map(({ mode }) => mode)).toEqual(['protect', 'monitor', 'protect']);
     expect(new Set(stored.map(({ list }) => list)).size).toBe(versions.length);
@@ -178,12 +178,12 @@ describe('policy table', () => {
   it('changes only the word where only the mode or a flag changes', async () => {
     await table.apply(examplePolicy('web', { app: ['/bin/a'] }));
     const { policyId } = used(await table.acquire('shop/web', 'app'));
-    const list = wordOf(maps, policyId)?.list;
+    const list = policyValueOf(maps, policyId)?.list;
     await table.apply(examplePolicy('web', { app: ['/bin/a'] }, { mode: 'monitor' }));
-    expect(wordOf(maps, policyId)).toEqual({ list, mode: 'monitor', enabled: [] });
+    expect(policyValueOf(maps, policyId)).toEqual({ list, mode: 'monitor', enabled: [] });
     const rules = { app: { executables: { allowed: ['/bin/a'], otherMountNamespaces: 'unchecked' } } };
     await table.apply(examplePolicy('web', {}, { mode: 'monitor', rulesByContainer: rules }));
-    expect(wordOf(maps, policyId)).toEqual({
+    expect(policyValueOf(maps, policyId)).toEqual({
       list,
       mode: 'monitor',
       enabled: ['otherMountNamespaces'],
@@ -225,7 +225,7 @@ describe('policy table', () => {
     });
     await small.apply(examplePolicy('web', { app: ['/bin/a'] }));
     const web = used(await small.acquire('shop/web', 'app'));
-    const list = wordOf(maps, web.policyId)?.list ?? 0;
+    const list = policyValueOf(maps, web.policyId)?.list ?? 0;
     const gate = Promise.withResolvers<undefined>();
     readers = gate.promise.then(() => undefined);
     web.release();
@@ -272,7 +272,7 @@ describe('policy table', () => {
     expect(allows(use.policyId, '/bin/b')).toBe(true);
     use.release();
     await table.settled();
-    expect(wordOf(maps, use.policyId)).toBeUndefined();
+    expect(policyValueOf(maps, use.policyId)).toBeUndefined();
     expect(await entryCount(maps)).toBe(1);
   });
 
@@ -335,7 +335,7 @@ describe('policy table', () => {
   it('keeps bytes that are not UTF-8 as they are', async () => {
     await table.apply(examplePolicy('web', { app: [String.raw`/bin/\xff\xfe`, '/bin/ü'] }));
     const use = used(await table.acquire('shop/web', 'app'));
-    const word = wordOf(maps, use.policyId);
+    const word = policyValueOf(maps, use.policyId);
     expect(isListed(maps, word?.list ?? 0, Buffer.from([...bytes('/bin/'), 0xff, 0xfe]))).toBe(true);
     expect(allows(use.policyId, '/bin/ü')).toBe(true);
   });
@@ -509,11 +509,11 @@ describe('policy table', () => {
       const policy = examplePolicy('web', { app: ['/bin/a', '/health/..2026_03_01_08_00_00.1/ping.sh'] });
       const { digest } = await table.apply(policy);
       const { policyId } = used(await table.acquire('shop/web', 'app'));
-      const { list } = wordOf(maps, policyId) ?? { list: 0 };
+      const { list } = policyValueOf(maps, policyId) ?? { list: 0 };
       const next = await makeTable();
       const heir = next.inherit('shop/web', 'app', policyId);
       expect(await next.apply(policy)).toMatchObject({ state: 'ready', paths: 2, digest });
-      expect(wordOf(maps, policyId)?.list).toBe(list);
+      expect(policyValueOf(maps, policyId)?.list).toBe(list);
       expect(isListed(maps, list, Buffer.from('/health/ping.sh'), 'shortened')).toBe(true);
       expect(await entryCount(maps)).toBe(3);
       heir?.release();

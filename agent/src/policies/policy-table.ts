@@ -33,11 +33,11 @@ import {
   type PolicyRule,
   type RuleVersion,
   toInheritedVersion,
-  toWord,
+  toPolicyValue,
   withMonitoringOf,
 } from './policy-rule.ts';
 import type { PolicyState, PolicyStates } from './policy-state.ts';
-import { createPolicyWords, isSameWord, type PolicyWords } from './policy-words.ts';
+import { createPolicyValues, isSamePolicyValue, type PolicyValues } from './policy-values.ts';
 import {
   CountedReference,
   hasExceptions,
@@ -72,7 +72,7 @@ interface MapWriters {
   readonly paths: PathInterner;
   readonly tables: AllowedTables;
   readonly lists: AllowLists;
-  readonly words: PolicyWords;
+  readonly words: PolicyValues;
   readonly entries: PolicyEntries;
   readonly inheritance: Inheritance;
 }
@@ -88,7 +88,7 @@ export async function createPolicyTable(parts: PolicyTableParts): Promise<Policy
   const grace = createGracePeriod(parts.native);
   const hints = createPatternHints(maps.patternHints);
   const lists = createAllowLists(tables, paths, grace, hints);
-  const words = createPolicyWords(maps, fileChecks);
+  const words = createPolicyValues(maps, fileChecks);
   const common = { lists, words, grace, log, countFailure };
   const entries = new PolicyEntries(common);
   const inheritance = await createInheritance({ ...common, maps, writer: tables, hints });
@@ -100,7 +100,7 @@ export async function createPolicyTable(parts: PolicyTableParts): Promise<Policy
 export class PolicyTable {
   readonly #wanted: WantedRules;
   readonly #lists: AllowLists;
-  readonly #words: PolicyWords;
+  readonly #words: PolicyValues;
   readonly #entries: PolicyEntries;
   readonly #inheritance: Inheritance;
   readonly #loader: ListLoader;
@@ -275,7 +275,7 @@ export class PolicyTable {
     const [left, joined] = [from.rule, to.rule];
     if (left.users > 1 || joined.users > 1 || left.current === undefined || joined.current === undefined)
       return;
-    if (!isSameWord(toWord(left.current), toWord(joined.current))) return;
+    if (!isSamePolicyValue(toPolicyValue(left.current), toPolicyValue(joined.current))) return;
     joined.ids.push(...left.ids.splice(left.ids.indexOf(from.policyId), 1));
     joined.users++;
     this.#release(from);

@@ -6,8 +6,8 @@ import type { PolicyMode } from '@runtime-enforcer/api/resources/container-rules
 import { comparesWithImage, CONDITIONS } from '@runtime-enforcer/api/resources/rule-settings';
 import type { WorkloadPolicySpec } from '@runtime-enforcer/api/resources/workload-policy';
 import { commonInForce, isRetained, type PolicyEntry } from './policy-entry.ts';
-import { subjectKey, toWord, type PolicyRule, type RuleVersion } from './policy-rule.ts';
-import { isSameWord } from './policy-words.ts';
+import { subjectKey, toPolicyValue, type PolicyRule, type RuleVersion } from './policy-rule.ts';
+import { isSamePolicyValue } from './policy-values.ts';
 
 /** A container's reference to its rules in one policy. While it is held, `policyId` stays valid in the kernel. */
 export interface RuleReference {
@@ -83,7 +83,7 @@ export class CountedReference implements RuleReference {
     if (isRetained(entry)) return false;
     if (!rule.isWanted || lacksExceptions(entry, rule.wanted, subject)) return true;
     if (shared?.current === undefined || rule.current === undefined) return false;
-    return !isSameWord(toWord(shared.current), toWord(rule.current));
+    return !isSamePolicyValue(toPolicyValue(shared.current), toPolicyValue(rule.current));
   }
 
   release(): void {

@@ -11,7 +11,7 @@ import type { KernelMaps } from '../kernel/maps.ts';
 import { convertReleasedTables, fromBlockEntries } from '../kernel/shell-tables.ts';
 import { exampleLog } from '../testing/kernel-maps-example.ts';
 import { createMemoryMaps, NO_READERS } from '../testing/memory-maps.ts';
-import { entryCount, examplePolicy, wordOf } from '../testing/policy-example.ts';
+import { entryCount, examplePolicy, policyValueOf } from '../testing/policy-example.ts';
 import { createPolicyTable, type PolicyTable } from './policy-table.ts';
 
 const openTable = async (maps: KernelMaps) =>
@@ -39,7 +39,9 @@ async function bind(table: PolicyTable, policy: ReturnType<typeof policyOf>): Pr
 }
 
 async function fits(maps: KernelMaps, policyId: number, text: string): Promise<boolean> {
-  const table = fromBlockEntries(await maps.shellTables.entries()).get(wordOf(maps, policyId)?.list ?? 0);
+  const table = fromBlockEntries(await maps.shellTables.entries()).get(
+    policyValueOf(maps, policyId)?.list ?? 0,
+  );
   return table !== undefined && fitsShellTable(table, text);
 }
 
@@ -99,7 +101,7 @@ it('takes over a table of 0.4.0 with its digest, and frees its room among the pa
   const allowedShellCommands = ['ping -c1 {}', `cat '/data/{}'`];
   const policy = policyOf('web', allowedShellCommands);
   const policyId = await bind(await openTable(maps), policy);
-  const list = wordOf(maps, policyId)?.list ?? 0;
+  const list = policyValueOf(maps, policyId)?.list ?? 0;
   const entries = await entryCount(maps);
   // What a rollback leaves: blocks of another table under the same ID, and the transitions of 0.4.0.
   for (const block of [0, 1])

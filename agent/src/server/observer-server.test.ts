@@ -8,7 +8,7 @@ import { createCertificateStore } from '@runtime-enforcer/certs/certificate-stor
 import type { KeyPair } from '@runtime-enforcer/certs/key-pair';
 import { createAgentClient } from '@runtime-enforcer/rpc/agent-client';
 import type { WatchEvent, WatchOptions } from '@runtime-enforcer/rpc/agent-watch';
-import { versionTerm } from '@runtime-enforcer/rpc/policy-version';
+import { policyHash } from '@runtime-enforcer/rpc/policy-version';
 import type { NodeReport, PolicySummary } from '@runtime-enforcer/rpc/reported';
 import { testAuthority, testLog, testPair, testStore } from '@runtime-enforcer/rpc/testing/rpc-fixture';
 import { createObserverServer } from './observer-server.ts';
@@ -210,7 +210,7 @@ describe('a watch', () => {
 describe('a watch that takes summaries', () => {
   const keys = Array.from({ length: 500 }, (_, index) => `shop/policy-${index}`);
   const versionOf = (ready: readonly string[], mode: 'monitor' | 'protect'): bigint =>
-    ready.reduce((sum, key) => sum ^ versionTerm('salt', key, { mode, digest: 'd1' }), 0n);
+    ready.reduce((sum, key) => sum ^ policyHash('salt', key, { mode, digest: 'd1' }), 0n);
 
   async function startWith(accept: (summary: PolicySummary) => Promise<boolean>) {
     const { sources, watch } = await start();

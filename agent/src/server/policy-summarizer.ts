@@ -3,7 +3,7 @@
 
 import { fillPage } from '@runtime-enforcer/rpc/page-size';
 import { policyBytesAtMost } from '@runtime-enforcer/rpc/policy-codec';
-import { versionTerm } from '@runtime-enforcer/rpc/policy-version';
+import { policyHash } from '@runtime-enforcer/rpc/policy-version';
 import { NO_CURSOR, type PolicySummary, type ReportedPolicy } from '@runtime-enforcer/rpc/reported';
 import { nextTurn } from '../base/event-loop.ts';
 import { PAGE_BYTES, type PolicyRevisions } from './policy-revisions.ts';
@@ -28,11 +28,11 @@ export function createPolicySummarizer(
     for (const each of [loaded, unloaded, withoutRevision, notReady]) each.delete(key);
     if (policy === undefined) return;
     if (policy.revision !== undefined) {
-      unloaded.set(key, versionTerm(salt, key, { mode: policy.mode, digest: policy.revision }));
+      unloaded.set(key, policyHash(salt, key, { mode: policy.mode, digest: policy.revision }));
       return;
     }
     withoutRevision.set(key, policy);
-    if (policy.state === 'ready') loaded.set(key, versionTerm(salt, key, policy));
+    if (policy.state === 'ready') loaded.set(key, policyHash(salt, key, policy));
     else notReady.set(key, policy);
   }
 

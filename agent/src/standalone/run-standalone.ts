@@ -4,7 +4,7 @@ import { OwnerBusyError, type Ownership } from '../kernel/owner-lock.ts';
 import { problemOf } from '../base/bounded-file.ts';
 import type { probeSupportedNode, SupportedNode } from '../node/kernel-side.ts';
 import { ensureDirectory } from '../base/writable-directory.ts';
-import { readReleaseMark, describeRelease, waitForReleaseMark } from '../node/release-mark.ts';
+import { readReleaseFile, describeRelease, waitForReleaseFile } from '../node/release-file.ts';
 import { LineFile } from '../violations/line-file.ts';
 import { readViolationFile } from '../violations/violation-file.ts';
 import { createStandaloneAgent } from './standalone-agent.ts';
@@ -72,10 +72,10 @@ async function recover(file: string): ReturnType<typeof readViolationFile> {
 }
 
 async function waitWhileReleased({ options, log, termination }: RunContext): Promise<void> {
-  const mark = await readReleaseMark(options.stateDirectory);
+  const mark = await readReleaseFile(options.stateDirectory);
   if (mark === undefined) return;
   log.error({}, describeRelease(mark));
-  await waitForReleaseMark('removed', options.stateDirectory, termination);
+  await waitForReleaseFile('removed', options.stateDirectory, termination);
   termination.throwIfAborted();
 }
 

@@ -17,7 +17,7 @@ import { startUnprivilegedContainer, type ExampleContainer } from './container-e
 import { fakeReporting } from './fake-kernel.ts';
 import { containerOf } from './kernel-answer-example.ts';
 import { createMemoryMaps, NO_READERS } from './memory-maps.ts';
-import { isListed, wordOf } from './policy-example.ts';
+import { isListed, policyValueOf } from './policy-example.ts';
 
 const PATHS = ['/web', '/base', '/all', '/cluster'];
 
@@ -159,7 +159,7 @@ export async function createExampleAgent({
     enforced(example: ExampleContainer): string[] {
       const first = readSlot(maps, containerOf(maps, exampleCgroupId(example.directory))?.slot ?? 0);
       return (first ? slotsOf(first) : []).flatMap(({ policyId, canary }) => {
-        const list = wordOf(maps, policyId)?.list ?? 0;
+        const list = policyValueOf(maps, policyId)?.list ?? 0;
         const listed = PATHS.filter((path) => isListed(maps, list, Buffer.from(path)));
         return listed.map((path) => (canary === true ? `${path} canary` : path));
       });

@@ -11,7 +11,7 @@ import {
   type LateContainer,
 } from '../containers/container-binder.ts';
 import { SandboxedRuntimeError } from '../containers/sandboxed-runtime.ts';
-import { createImplicitPolicies } from '../containers/policy-choice.ts';
+import { createImplicitPolicies } from '../containers/container-policies.ts';
 import type { RunningProgram } from '../containers/running-programs.ts';
 import type { ExecEvent, KernelEnforcer, RecordKey, SeenEntry } from '../kernel/enforcer.ts';
 import { deliverExecEvents } from '../kernel/exec-record.ts';

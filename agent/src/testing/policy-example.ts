@@ -2,7 +2,7 @@ import { parseExecutablePath, type ExecutablePath } from '@runtime-enforcer/api/
 import { parseWorkloadPolicy, type WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { AllowedFlag } from '../kernel/gen/abi.ts';
 import type { KernelMaps } from '../kernel/maps.ts';
-import { decodePolicyWord, type PolicyWord } from '../policies/policy-words.ts';
+import { decodePolicyValue, type PolicyValue } from '../policies/policy-values.ts';
 
 /** Creates the policy `shop/<name>` from paths by container. */
 export function examplePolicy(
@@ -30,12 +30,12 @@ export function examplePath(text: string): ExecutablePath {
 }
 
 /** Reads the word of a policy ID from the map. */
-export function wordOf(maps: KernelMaps, id: number): PolicyWord | undefined {
+export function policyValueOf(maps: KernelMaps, id: number): PolicyValue | undefined {
   const key = Buffer.alloc(4);
   key.writeUInt32LE(id);
   const value = maps.policies.lookup(key);
   const word = value === undefined ? 0n : Buffer.from(value).readBigUInt64LE();
-  return word === 0n ? undefined : decodePolicyWord(word);
+  return word === 0n ? undefined : decodePolicyValue(word);
 }
 
 /** Looks up a path as bpf/decide.h does, in the smallest table that fits the key. */

@@ -10,7 +10,7 @@ import type { KnownPolicies } from './known-policies.ts';
 import { describeDeniedHandlers } from './denied-handlers.ts';
 import { createExceptionAdmission } from './exceptions.ts';
 import { describeExcludedNode, withExclusionWarning } from './excluded-node.ts';
-import { createManagedPolicyAdmission } from './managed-policy.ts';
+import { createPolicyCopyAdmission } from './policy-copy.ts';
 import { createNamespaceDefaultAdmission } from './namespace-default.ts';
 import { createOwnerReferenceAdmission } from './owner-reference.ts';
 import { createPolicyChangeAdmission, describeLabelLosses } from './policy-changes.ts';
@@ -49,7 +49,7 @@ export function createWebhooks(options: {
     ['/mutate-namespace-default', createNamespaceDefaultAdmission(implicit)],
     [
       '/mutate-managed-policy',
-      withExclusionWarning(placed, createManagedPolicyAdmission({ client, policies, exemptNamespaces })),
+      withExclusionWarning(placed, createPolicyCopyAdmission({ client, policies, exemptNamespaces })),
     ],
     ['/mutate-authors', (request) => runInSlices(recordAuthors(request, new Date()))],
     ['/validate-session', createSessionAdmission(client, options.sessions)],

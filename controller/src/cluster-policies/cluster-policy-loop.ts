@@ -9,7 +9,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { describeError } from '@runtime-enforcer/api/base/errors';
 import {
   selectClusterPolicies,
-  toManagedPolicy,
+  toPolicyCopy,
   toTrialPolicy,
 } from '@runtime-enforcer/api/policy/cluster-policy';
 import { CLUSTER_POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
@@ -42,22 +42,22 @@ import type { LeaderTask } from '../leadership/leadership.ts';
 import {
   isCopyOf,
   type KnownClusterPolicy,
-  type ManagedCopy,
+  type CachedCopy,
   readClusterAhead,
   readCopyAhead,
   toKnownClusterPolicy,
-  toManagedCopy,
+  toCachedCopy,
   validPolicies,
 } from './known-cluster-policies.ts';
 import {
   type Call,
-  createManagedPolicy,
-  deleteManagedPolicy,
+  createPolicyCopy,
+  deletePolicyCopy,
   type KnownNamespace,
   readNamespace,
   toKnownNamespace,
-  updateManagedPolicy,
-} from './managed-policies.ts';
+  updatePolicyCopy,
+} from './policy-copies.ts';
 
 const CONCURRENCY = 16;
 /**
@@ -84,8 +84,8 @@ export class ClusterPolicyLoop implements LeaderTask {
     transform: (object) => toKnownClusterPolicy(object, this.#policies.get(objectKey(object))),
   });
   readonly #namespaces = createObjectStore({ transform: toKnownNamespace });
-  readonly #copies: ObjectStore<ManagedCopy, 'namespace'> = createObjectStore<ManagedCopy, 'namespace'>({
-    transform: (object) => toManagedCopy(object, this.#copies.get(objectKey(object))),
+  readonly #copies: ObjectStore<CachedCopy, 'namespace'> = createObjectStore<CachedCopy, 'namespace'>({
+    transform: (object) => toCachedCopy(object, this.#copies.get(objectKey(object))),
     indexes: { namespace: ({ namespace }) => [namespace] },
   });
   /** The error message for each namespace whose last reconcile failed. The cluster policy's status shows it. */
@@ -196,7 +196,7 @@ export class ClusterPolicyLoop implements LeaderTask {
   /**
    * Returns the copies of cluster policies in a namespace, oldest first. If there are several, nodes apply the oldest.
    */
-  #copiesIn(namespace: string, kind: 'enforced' | 'trial' = 'enforced'): ManagedCopy[] {
+  #copiesIn(namespace: string, kind: 'enforced' | 'trial' = 'enforced'): CachedCopy[] {
     return this.#copies
       .byIndex('namespace', namespace)
       .filter(({ isTrial }) => isTrial === (kind === 'trial'))
@@ -207,7 +207,7 @@ export class ClusterPolicyLoop implements LeaderTask {
    * Returns whether a copy must be left unchanged because its cluster policy has become invalid. The previous rules
    * then stay in force, as they do on the nodes for an invalid WorkloadPolicy.
    */
-  #isFrozen(copy: ManagedCopy | undefined): boolean {
+  #isFrozen(copy: CachedCopy | undefined): boolean {
     return copy !== undefined && this.#policies.get(copy.clusterPolicy)?.problem !== undefined;
   }
 
@@ -226,12 +226,12 @@ export class ClusterPolicyLoop implements LeaderTask {
     // Copies are deleted only after these writes. When a trial is adopted, its copy thus remains until the enforced
     // copy has the trial's rules.
     const isCopyWanted =
-      winner !== undefined && (await writeCopy(call, namespace, winner, copy, toManagedPolicy));
+      winner !== undefined && (await writeCopy(call, namespace, winner, copy, toPolicyCopy));
     const isTrialWanted =
       winner !== undefined && (await writeCopy(call, namespace, winner, trial, toTrialPolicy));
     if (copy !== undefined && !isCopyWanted) surplus.push(copy);
     if (trial !== undefined && !isTrialWanted) surplus.push(trial);
-    for (const each of [...surplus, ...otherTrials]) await deleteManagedPolicy(call, each);
+    for (const each of [...surplus, ...otherTrials]) await deletePolicyCopy(call, each);
     return undefined;
   }
 
@@ -336,15 +336,15 @@ async function writeCopy(
   call: Call,
   namespace: KnownNamespace,
   source: ClusterWorkloadPolicy,
-  stored: ManagedCopy | undefined,
+  stored: CachedCopy | undefined,
   toWanted: typeof toTrialPolicy,
 ): Promise<boolean> {
   const isClean = stored !== undefined && !stored.hasDependencies && stored.isExcludedFromBackups;
   if (isClean && isCopyOf(stored, source)) return true;
   const wanted = toWanted(source, namespace.name);
   if (wanted === undefined) return false;
-  if (stored !== undefined) await updateManagedPolicy(call, source, wanted, stored);
-  else if (!namespace.isTerminating) await createManagedPolicy(call, wanted);
+  if (stored !== undefined) await updatePolicyCopy(call, source, wanted, stored);
+  else if (!namespace.isTerminating) await createPolicyCopy(call, wanted);
   return true;
 }
 
@@ -352,7 +352,7 @@ async function writeCopy(
  * Returns the state of a cluster policy in one namespace, from its copies there. A missing copy is given as undefined.
  */
 function judgeCopies(
-  copies: readonly (ManagedCopy | undefined)[],
+  copies: readonly (CachedCopy | undefined)[],
   source: ClusterWorkloadPolicy,
 ): { readonly code: 'Ready' | 'Transitioning' } | { readonly code: 'Failed'; readonly message: string } {
   const current = copies.filter((each) => each !== undefined).filter((each) => isCopyOf(each, source));

@@ -6,7 +6,7 @@ import { exceptionKey, fingerprint } from '@runtime-enforcer/api/policy/exceptio
 import {
   readClusterInSteps,
   distinctNamespaces,
-  toManagedPolicy,
+  toPolicyCopy,
   toTrialPolicy,
   WITHOUT_EXCEPTIONS,
 } from '@runtime-enforcer/api/policy/cluster-policy';
@@ -80,7 +80,7 @@ export function validPolicies(known: Iterable<KnownClusterPolicy>): ClusterWorkl
 }
 
 /** The cached fields of a WorkloadPolicy that the controller has created as a cluster policy's copy in a namespace. */
-export interface ManagedCopy {
+export interface CachedCopy {
   readonly namespace: string;
   readonly name: string;
   readonly uid: string | undefined;
@@ -111,13 +111,13 @@ export interface ManagedCopy {
 }
 
 /**
- * Parses a cluster policy's copy in short steps, so that a later {@link toManagedCopy} does not block the event loop.
+ * Parses a cluster policy's copy in short steps, so that a later {@link toCachedCopy} does not block the event loop.
  */
-export async function readCopyAhead(object: KubeObject, previous?: ManagedCopy): Promise<void> {
+export async function readCopyAhead(object: KubeObject, previous?: CachedCopy): Promise<void> {
   if (previous?.version !== versionOf(object)) await readAhead(object);
 }
 
-export function toManagedCopy(object: KubeObject, previous?: ManagedCopy): ManagedCopy {
+export function toCachedCopy(object: KubeObject, previous?: CachedCopy): CachedCopy {
   const { namespace = '', name, uid, labels, generation, finalizers, ownerReferences } = object.metadata;
   const {
     observedGeneration,
@@ -165,7 +165,7 @@ const wantedHashes = new WeakMap<ClusterWorkloadPolicy, Map<string, WantedHashes
 /**
  * Returns whether a copy is up to date: it belongs to this cluster policy, and has its current rules for the namespace.
  */
-export function isCopyOf(copy: ManagedCopy, policy: ClusterWorkloadPolicy): boolean {
+export function isCopyOf(copy: CachedCopy, policy: ClusterWorkloadPolicy): boolean {
   const byNamespace =
     wantedHashes.get(policy) ?? new Map(Array.from(distinctNamespaces(policy), (each) => [each, undefined]));
   wantedHashes.set(policy, byNamespace);
@@ -173,7 +173,7 @@ export function isCopyOf(copy: ManagedCopy, policy: ClusterWorkloadPolicy): bool
   let hashes = byNamespace.get(namespace);
   if (hashes === undefined) {
     const trial = toTrialPolicy(policy, namespace);
-    hashes = { enforced: hashWanted(toManagedPolicy(policy, namespace)), trial: trial && hashWanted(trial) };
+    hashes = { enforced: hashWanted(toPolicyCopy(policy, namespace)), trial: trial && hashWanted(trial) };
     byNamespace.set(namespace, hashes);
   }
   const wanted = hashes[copy.isTrial ? 'trial' : 'enforced'];
@@ -185,7 +185,7 @@ function versionOf({ metadata }: KubeObject): string {
   return `${metadata.uid}/${String(metadata['generation'])}/${temporary ? fingerprint(temporary) : ''}`;
 }
 
-function hashStored(object: KubeObject): Pick<ManagedCopy, 'specHash' | 'temporaryDigest'> {
+function hashStored(object: KubeObject): Pick<CachedCopy, 'specHash' | 'temporaryDigest'> {
   const policy = toPolicy(object);
   if (policy === undefined) return { specHash: '', temporaryDigest: undefined };
   return {

@@ -153,7 +153,7 @@ export async function toFileLines(policy: Stored): Promise<readonly Verbatim[]> 
     import('@runtime-enforcer/api/resources/exported-policy'),
   ]);
   // An object that the plugin has edited can have undefined fields, which the round trip through JSON removes.
-  const stored = JSON.parse(JSON.stringify(withoutMarks(policy))) as Stored;
+  const stored = JSON.parse(JSON.stringify(withoutTracking(policy))) as Stored;
   return toVerbatimLines(escapeInQuotes(yamlText(toExported(stored))));
 }
 
@@ -161,7 +161,7 @@ export async function toFileLines(policy: Stored): Promise<readonly Verbatim[]> 
  * Returns a copy of the object without the labels and annotations by which Argo CD, Flux or Helm track it. With them,
  * the tool could take the copy for one of its own objects and prune it.
  */
-export function withoutMarks<T extends Stored>(object: T): T {
+export function withoutTracking<T extends Stored>(object: T): T {
   const isOfArgo = findTool(object) === 'Argo CD';
   const isMark = ([key, value]: readonly [string, string]): boolean =>
     MARK.test(key) ||

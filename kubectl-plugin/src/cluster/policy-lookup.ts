@@ -35,9 +35,9 @@ export async function findPolicies(
     ? undefined
     : await findObject(client, POLICIES, { namespace, name });
   if (own !== undefined) return [own];
-  const [enforced, ...others] = await listManagedPolicies(client, name, namespace);
+  const [enforced, ...others] = await listPolicyCopies(client, name, namespace);
   if (enforced !== undefined) return [enforced, ...others];
-  const elsewhere = await listManagedPolicies(client, name, undefined);
+  const elsewhere = await listPolicyCopies(client, name, undefined);
   if (elsewhere.length === 0) throw notFound(POLICIES, { namespace, name });
   const namespaces = new Set(elsewhere.map(({ metadata }) => metadata.namespace ?? ''));
   throw new PluginError(
@@ -65,7 +65,7 @@ export async function findPolicyName(place: Place, operand: string): Promise<str
  * cluster policy does not select the user's current namespace. If there is no copy, the connection is unchanged.
  */
 export async function inNamespaceOf(connection: Connection, operand: string): Promise<Connection> {
-  const copies = await listManagedPolicies(connection.client, policyName(operand), undefined);
+  const copies = await listPolicyCopies(connection.client, policyName(operand), undefined);
   const namespaces = copies.flatMap(({ metadata }) => metadata.namespace ?? []);
   const [first] = namespaces;
   return first === undefined || namespaces.includes(connection.namespace)
@@ -77,7 +77,7 @@ export async function inNamespaceOf(connection: Connection, operand: string): Pr
  * Lists the copies of a cluster policy in one namespace, or in all if `namespace` is undefined. The copies for its
  * trial come last. The list is empty if the user may not list policies.
  */
-export async function listManagedPolicies(
+export async function listPolicyCopies(
   client: Place['client'],
   clusterPolicy: string,
   namespace: string | undefined,

@@ -1,10 +1,6 @@
 /** Holds each tool against the verdict of `explain`, on random policies with exceptions, trials, ends and canary pods. */
 import { summarizePolicies } from '@runtime-enforcer/api/policy/applied-policies';
-import {
-  readClusterPolicy,
-  toManagedPolicy,
-  toTrialPolicy,
-} from '@runtime-enforcer/api/policy/cluster-policy';
+import { readClusterPolicy, toPolicyCopy, toTrialPolicy } from '@runtime-enforcer/api/policy/cluster-policy';
 import { describePolicyLosses } from '@runtime-enforcer/api/policy/changes/losses';
 import type { PolicyDifference } from '@runtime-enforcer/api/policy/changes/policy-difference';
 import { API_VERSION, MODE_LABEL, POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
@@ -71,7 +67,7 @@ function createScene(seed: number) {
   const written = { own: draw.policy(), cluster: draw.clusterPolicy() };
   const cluster = valueOf(readClusterPolicy(written.cluster));
   const own = confirmed(valueOf(parseWorkloadPolicy(written.own)));
-  const managed = confirmed(toManagedPolicy(cluster, 'shop'));
+  const managed = confirmed(toPolicyCopy(cluster, 'shop'));
   const trial = toTrialPolicy(cluster, 'shop');
   const time = draw.pick(DRAWN_TIMES);
   const labels = new Map([[POLICY_LABEL, 'web']]);

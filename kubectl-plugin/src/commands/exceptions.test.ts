@@ -1,4 +1,4 @@
-import { toManagedPolicy, toTrialPolicy } from '@runtime-enforcer/api/policy/cluster-policy';
+import { toPolicyCopy, toTrialPolicy } from '@runtime-enforcer/api/policy/cluster-policy';
 import {
   workloadPolicyObject,
   workloadPolicyProposalObject,
@@ -30,7 +30,7 @@ async function protectedCluster() {
   async function run(line: string): Promise<string> {
     const { code, stdout, stderr } = await cluster.run(line);
     expect(code, stderr).toBe(0);
-    for (const managed of [toManagedPolicy(policy(), 'shop'), toTrialPolicy(policy(), 'shop')])
+    for (const managed of [toPolicyCopy(policy(), 'shop'), toTrialPolicy(policy(), 'shop')])
       if (managed) cluster.put(POLICIES, workloadPolicyObject(managed));
     return stderr + stdout;
   }

@@ -20,7 +20,7 @@ import { describeApplyLimit } from '../cluster/applied-fields.ts';
 import type { RunCommand } from '../cluster/command-context.ts';
 import type { Connection } from '../cluster/connection.ts';
 import { listAllPolicies, listOwnPolicies } from '../cluster/exported-policies.ts';
-import { findTool, withoutMarks } from '../cluster/git-managers.ts';
+import { findTool, withoutTracking } from '../cluster/git-managers.ts';
 import {
   CLUSTER_POLICIES,
   findObject,
@@ -109,7 +109,7 @@ export const exportPolicies: RunCommand = async ({ terminal, connect }, operands
       terminal.note(escapeUnprintable(`warning: ${titleOf(object)}: ${clause}`));
   }
   const files = exported
-    .map(withoutMarks)
+    .map(withoutTracking)
     .map((object) => ({ file: fileNameOf(object), text: escapeInQuotes(yamlText(toExported(object))) }))
     .sort((one, other) => compareText(one.file, other.file));
   if (directory === undefined) {

@@ -1,4 +1,4 @@
-import { toManagedPolicy } from '@runtime-enforcer/api/policy/cluster-policy';
+import { toPolicyCopy } from '@runtime-enforcer/api/policy/cluster-policy';
 import { API_VERSION, POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { workloadPolicyObject } from '@runtime-enforcer/api/resources/plain-object';
 import { ApiError } from '@runtime-enforcer/kube/api-error';
@@ -327,7 +327,7 @@ describe('protect cluster', () => {
     const cluster = clusterOfThree();
     await cluster.run('protect cluster --mode protect --no-wait');
     await cluster.run('protect namespace shop --mode protect --no-wait');
-    const managed = toManagedPolicy(
+    const managed = toPolicyCopy(
       clusterPolicyOf(clusterPolicy(cluster) ?? { metadata: { name: '' } }),
       'shop',
     );
@@ -355,7 +355,7 @@ describe('protect cluster', () => {
     ] as const;
     cluster.put(
       POLICIES,
-      workloadPolicyObject(toManagedPolicy({ ...stored, spec: { ...stored.spec, exceptions } }, 'shop')),
+      workloadPolicyObject(toPolicyCopy({ ...stored, spec: { ...stored.spec, exceptions } }, 'shop')),
     );
     putPod(cluster, 'web');
     const { code, stderr } = await cluster.run('policy set cluster-policy * denied+=/usr/bin/apt');
@@ -407,7 +407,7 @@ describe('protect cluster', () => {
   it('has managed policies that the other commands show as such', async () => {
     const cluster = clusterOfThree();
     await cluster.run('protect cluster --no-wait');
-    const managed = toManagedPolicy(
+    const managed = toPolicyCopy(
       clusterPolicyOf(clusterPolicy(cluster) ?? { metadata: { name: '' } }),
       'shop',
     );

@@ -1,5 +1,5 @@
 import { execFileSync } from 'node:child_process';
-import { toManagedPolicy, toTrialPolicy } from '@runtime-enforcer/api/policy/cluster-policy';
+import { toPolicyCopy, toTrialPolicy } from '@runtime-enforcer/api/policy/cluster-policy';
 import { rulesForRecord } from '@runtime-enforcer/api/policy/effective-rules';
 import { API_VERSION, POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import {
@@ -82,7 +82,7 @@ async function createScene() {
   let violations: readonly object[] = [];
   function reconcile(): void {
     const trial = toTrialPolicy(policy(), 'shop');
-    cluster.put(POLICIES, workloadPolicyObject(toManagedPolicy(policy(), 'shop')));
+    cluster.put(POLICIES, workloadPolicyObject(toPolicyCopy(policy(), 'shop')));
     if (trial) cluster.put(POLICIES, { ...workloadPolicyObject(trial), status: { violations } });
     else if (cluster.get(POLICIES, 'cluster-policy-trial')) cluster.remove(POLICIES, 'cluster-policy-trial');
   }
@@ -129,7 +129,7 @@ async function createScene() {
       return passed;
     },
     isRecording: (workloadName: string, nowMs = Date.now()): boolean => {
-      const managed = toTrialPolicy(policy(), 'shop') ?? toManagedPolicy(policy(), 'shop');
+      const managed = toTrialPolicy(policy(), 'shop') ?? toPolicyCopy(policy(), 'shop');
       const container = { containerName: 'app', workloadKind: 'StatefulSet', workloadName };
       return rulesForRecord(managed.spec, container, nowMs).executables?.violationArguments === 'Record';
     },

@@ -23,7 +23,7 @@ import { describeRecentlyDisplaced } from '../views/displaced-violations.ts';
 import { readViolationFilter, type ViolationFilter } from '../views/violation-filter.ts';
 import { describeNextSteps } from '../views/violation-list-steps.ts';
 import { violationColumns, type ViolationRow } from '../views/violation-table.ts';
-import { findPolicies, listManagedPolicies } from '../cluster/policy-lookup.ts';
+import { findPolicies, listPolicyCopies } from '../cluster/policy-lookup.ts';
 
 interface Wanted {
   /** The selectors that limit `--watch` to the policy that the user named, or to the copies of that cluster policy. */
@@ -150,7 +150,7 @@ async function listNamedPolicies(
 ): Promise<readonly KubeObject[]> {
   if (operand === undefined) return await listObjects(client, POLICIES, namespace);
   if (namespace !== undefined) return await findPolicies({ client, namespace }, operand);
-  const managed = await listManagedPolicies(client, policyName(operand), undefined);
+  const managed = await listPolicyCopies(client, policyName(operand), undefined);
   if (managed.length > 0) return managed;
   throw new UsageError('--policy cannot be combined with --all-namespaces, unless it names a cluster policy');
 }

@@ -2,7 +2,7 @@
 // CRDs keep such entries after a rollback, but its agent and controller then reject the whole object.
 import {
   distinctNamespaces,
-  toManagedPolicy,
+  toPolicyCopy,
   withTrialAdopted,
 } from '@runtime-enforcer/api/policy/cluster-policy';
 import { parseClusterWorkloadPolicy } from '@runtime-enforcer/api/resources/cluster-workload-policy';
@@ -94,5 +94,5 @@ function loadedPolicies(object: KubeObject): WorkloadPolicy[] {
   if (!parsed.ok) return [];
   // A trial only adds entries, so the policy with its trial adopted is the largest that must fit the limits.
   const largest = withTrialAdopted(parsed.value);
-  return Array.from(distinctNamespaces(largest), (namespace) => toManagedPolicy(largest, namespace));
+  return Array.from(distinctNamespaces(largest), (namespace) => toPolicyCopy(largest, namespace));
 }

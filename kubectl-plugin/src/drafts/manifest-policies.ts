@@ -3,7 +3,7 @@ import {
   NAMESPACE_NAME_LABEL,
   readClusterPolicy,
   selectClusterPolicies,
-  toManagedPolicy,
+  toPolicyCopy,
 } from '@runtime-enforcer/api/policy/cluster-policy';
 import {
   CLUSTER_WORKLOAD_POLICY_KIND,
@@ -125,7 +125,7 @@ function selectInNamespace(
 
 function toManifestPolicy(source: ManifestClusterPolicy, namespace: string): ManifestPolicy {
   const { status: _status, ...manifest } = source;
-  const { metadata, spec } = toManagedPolicy(source, namespace);
+  const { metadata, spec } = toPolicyCopy(source, namespace);
   // Give the copy an empty name, so that no pod label can refer to it. In a cluster, the controller likewise picks a
   // name that no other policy has.
   return { ...manifest, spec, metadata: { ...metadata, name: '', annotations: source.metadata.annotations } };

@@ -5,7 +5,7 @@ import {
   type ObjectHandle,
   policyOrOutlineOf,
 } from '../cluster/objects.ts';
-import { isCopyOf } from './managed-copies.ts';
+import { isCopyOf } from './policy-copies.ts';
 import type { Wait } from './plan.ts';
 import { type AwaitedChange, awaitPolicy, createControllerTimeout, UNDONE_REMEDY } from './waits.ts';
 

@@ -23,7 +23,7 @@ import {
 import { counted, shortList } from '../output/named.ts';
 import { fetchPodCounts, listCopies } from '../views/protection-facts.ts';
 import { areCopiesInForce, type Coverage, isInForce, listLateNodes } from './late-nodes.ts';
-import { findCurrentCopies } from './managed-copies.ts';
+import { findCurrentCopies } from './policy-copies.ts';
 import type { Wait } from './plan.ts';
 import { kubectlPrefix, pluginPrefix } from '../base/programs.ts';
 

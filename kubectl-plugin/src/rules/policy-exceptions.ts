@@ -67,7 +67,7 @@ export function adding(added: readonly PolicyException[], nowMs = clusterNowMs()
 }
 
 /** Returns the exceptions of a WorkloadPolicy, each with its `namespace` set to that of the policy. */
-export function placedExceptions({ metadata, spec }: WorkloadPolicy): PolicyException[] {
+export function namespacedExceptions({ metadata, spec }: WorkloadPolicy): PolicyException[] {
   return (spec.exceptions ?? []).map((each) => ({ namespace: metadata.namespace, ...each }));
 }
 
@@ -77,7 +77,7 @@ export function placedExceptions({ metadata, spec }: WorkloadPolicy): PolicyExce
  */
 export function editExceptions(object: KubeObject, edit: ExceptionEdit): KubeObject {
   const policy = policyOf(object);
-  const after = edit(placedExceptions(policy)).map(({ namespace: _own, ...each }) => each);
+  const after = edit(namespacedExceptions(policy)).map(({ namespace: _own, ...each }) => each);
   const edited = withExceptionsStored(object, policy.spec.exceptions ?? [], after);
   const invalid = toError('WorkloadPolicy', object);
   const { exceptionProblem } = validValue(parseWorkloadPolicy({ ...edited, status: undefined }), invalid);

@@ -3,7 +3,7 @@
 import { findNewlyDeniedCommands } from '@runtime-enforcer/api/advice/denied-commands';
 import { shellCommandOf } from '@runtime-enforcer/api/advice/suspicion';
 import { isTrial } from '@runtime-enforcer/api/policy/applied-policies';
-import { toManagedPolicy } from '@runtime-enforcer/api/policy/cluster-policy';
+import { toPolicyCopy } from '@runtime-enforcer/api/policy/cluster-policy';
 import type { ClusterWorkloadPolicy } from '@runtime-enforcer/api/resources/cluster-workload-policy';
 import { isReadable } from '@runtime-enforcer/api/resources/policy-outline';
 import type { WorkloadReference } from '@runtime-enforcer/api/resources/workload';
@@ -24,7 +24,7 @@ export function listCopyChanges(
 ): PolicyChange[] {
   return copies
     .filter((copy) => !isTrial(copy) && copy.status !== undefined)
-    .map((copy) => [copy, toManagedPolicy(next, copy.metadata.namespace).spec]);
+    .map((copy) => [copy, toPolicyCopy(next, copy.metadata.namespace).spec]);
 }
 
 /**

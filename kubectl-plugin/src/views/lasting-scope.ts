@@ -4,7 +4,7 @@
 import {
   findImageReason,
   type ImageReason,
-  type PlacedContainer,
+  type WorkloadContainer,
   type WorkloadOrigin,
 } from '@runtime-enforcer/api/policy/exceptions/narrow-scope';
 import { readController, repositoryOfRecord } from '@runtime-enforcer/api/resources/pod-workload';
@@ -31,7 +31,7 @@ export const IMAGE_REASONS: Readonly<Record<ImageReason, string>> = {
 
 type RecordedContainer = Pick<ViolationRecord, 'containerName' | 'image'>;
 type Placed = RecordedContainer & Pick<ViolationRecord, 'workloadKind' | 'workloadName'>;
-type WithReason<Exec> = Exec & Pick<PlacedContainer, 'imageReason'>;
+type WithReason<Exec> = Exec & Pick<WorkloadContainer, 'imageReason'>;
 
 /** Looks up how the workloads of one namespace are created, which shows whether their names will stay the same. */
 export class WorkloadOrigins {

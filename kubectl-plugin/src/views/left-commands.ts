@@ -53,14 +53,14 @@ export function warnOfLeftCommands(grants: readonly BulkException[], reason: str
     details.push(`Left out, because ${why}:`);
     for (const [grant, own] of Map.groupBy(equal, (each) => each.grant)) {
       const entries = own.flatMap(({ left }) => describeEntry(grant, left, reason));
-      details.push(...[describePlace(grant), ...entries.map(indentLine)].map(indentLine));
+      details.push(...[describeReach(grant), ...entries.map(indentLine)].map(indentLine));
     }
   }
   return details.length === 0 ? [] : [{ warning: WARNING, details }];
 }
 
 /** Names the containers that the exception covers. */
-export function describePlace(grant: BulkException): string {
+export function describeReach(grant: BulkException): string {
   return describeCovered(grant) + (isTrial(grant.policy) ? ' (trial)' : '');
 }
 

@@ -1,7 +1,7 @@
 // Checks which workloads are ready for protect mode, for `workloads`, `doctor` and the browser page. The question is
 // the same as in the preview of `--ready-after`: what if the policy for all pods protected every workload now?
 import { managerOf, summarizePolicies } from '@runtime-enforcer/api/policy/applied-policies';
-import { toManagedPolicy } from '@runtime-enforcer/api/policy/cluster-policy';
+import { toPolicyCopy } from '@runtime-enforcer/api/policy/cluster-policy';
 import { isUntilReady } from '@runtime-enforcer/api/policy/exceptions/until-ready';
 import type { ClusterWorkloadPolicy } from '@runtime-enforcer/api/resources/cluster-workload-policy';
 import { isReadable } from '@runtime-enforcer/api/resources/policy-outline';
@@ -100,7 +100,7 @@ function judgeUnder(
   // Switch the cluster policy and copy it again, instead of only changing the mode of its copy. An exception of the
   // cluster policy may keep this whole namespace in monitor mode.
   const switched =
-    source && toManagedPolicy({ ...source, spec: { ...source.spec, mode: 'protect' } }, facts.name);
+    source && toPolicyCopy({ ...source, spec: { ...source.spec, mode: 'protect' } }, facts.name);
   const spec = switched?.spec ?? { ...policy.spec, mode: 'protect' as const };
   const unread = [...context.forbidden];
   if (manager !== undefined && source === undefined) unread.push(`ClusterWorkloadPolicy ${manager}`);

@@ -1,7 +1,7 @@
 // Writes the two kinds of advice that follow a violation: what to do if it is an attack, and what to do if the workload
 // needs the program. `advise` in lib/api chooses the rules to suggest, and this file words them as commands.
 import { type Advice, RECORDING_COST } from '@runtime-enforcer/api/advice/adviser';
-import { findApplied, listPrinted, type Place, withoutDoubted } from '@runtime-enforcer/api/advice/places';
+import { findApplied, listPrinted, type Outlet, withoutDoubted } from '@runtime-enforcer/api/advice/outlets';
 import type { ExecutablePath } from '@runtime-enforcer/api/paths/executable-path';
 import { isTrial, managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
@@ -65,7 +65,7 @@ export function findGravest<Step extends Pick<Advice, 'suspicion' | 'exec'>>(
  * such command, because changing only the others would weaken them and still not allow the exec.
  * @param twin the path that the kernel sees if a directory is a symbolic link, such as `/usr/bin/id` for `/bin/id`
  */
-export function listAllowCommands(steps: readonly Advice[], place: Place, twin?: ExecutablePath): string[] {
+export function listAllowCommands(steps: readonly Advice[], place: Outlet, twin?: ExecutablePath): string[] {
   const commands = steps.flatMap((step) => {
     const option = listPrinted(step.options, place).find(
       ({ kind }) => kind !== 'record' && kind !== 'directory',
@@ -81,7 +81,7 @@ export function listAllowCommands(steps: readonly Advice[], place: Place, twin?:
  */
 export function adviseOnNeed(
   steps: readonly Advice[],
-  place: Place,
+  place: Outlet,
   commands: readonly string[],
 ): Paragraph[] {
   const causes = steps.flatMap(({ policy, cause }) =>
@@ -96,7 +96,7 @@ export function adviseOnNeed(
 }
 
 /** Suggests allowing a whole directory of libraries that a container wrote, as an alternative to allowing each one. */
-export function adviseOnDirectories(steps: readonly Advice[], place: Place): Paragraph[] {
+export function adviseOnDirectories(steps: readonly Advice[], place: Outlet): Paragraph[] {
   const advice = steps.flatMap((step) =>
     listPrinted(step.options, place)
       .filter(({ kind }) => kind === 'directory')
@@ -116,7 +116,7 @@ function namePolicy(policy: WorkloadPolicy): string {
 }
 
 /** Returns the commands that start recording arguments, for the violations whose arguments were not recorded. */
-export function adviseOnRecording(steps: readonly Advice[], place: Place): Paragraph[] {
+export function adviseOnRecording(steps: readonly Advice[], place: Outlet): Paragraph[] {
   const recordings = steps.flatMap((step) => {
     const option = listPrinted(step.options, place).find(({ kind }) => kind === 'record');
     return option === undefined ? [] : { ...step, option, command: optionCommand(step, option) };
@@ -138,7 +138,7 @@ export function adviseOnRecording(steps: readonly Advice[], place: Place): Parag
 export function adviseOnViolations(
   steps: readonly StoredAdvice[],
   offered: readonly StoredAdvice[],
-  place: Place,
+  place: Outlet,
 ): Paragraph[] {
   const advice: Paragraph[] = [];
   for (const [text, some] of Map.groupBy(steps, ({ hint }) => hint)) {

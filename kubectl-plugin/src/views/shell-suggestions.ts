@@ -1,7 +1,7 @@
 // Formats the shell commands that the plugin suggests allowing for a container, with when each was seen and the plugin
 // commands that allow them. Those commands spell out what they allow, so they never allow anything recorded later.
 import { type Advice, LAST_RESORT_PAGE } from '@runtime-enforcer/api/advice/adviser';
-import { listPrinted, type OptionKind, type Place } from '@runtime-enforcer/api/advice/places';
+import { listPrinted, type OptionKind, type Outlet } from '@runtime-enforcer/api/advice/outlets';
 import { managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import { rulesForRecord } from '@runtime-enforcer/api/policy/effective-rules';
 import type { RecordedExec } from '@runtime-enforcer/api/policy/recorded-exec';
@@ -101,7 +101,7 @@ export function findUnlistableCredential(execs: readonly RecordedExec[]): string
  */
 export function describeSuggestions<Offer extends ShellSuggestion>(
   offers: readonly Offer[],
-  place: Place,
+  place: Outlet,
   adviseOn: (offer: Offer) => Paragraph[] = () => [],
 ): Line[] {
   const keyOfEntry = (offer: Offer, entry: SuggestedEntry) => [
@@ -201,7 +201,11 @@ function remarksOn(entry: SuggestedEntry): readonly string[] {
   }
 }
 
-function adviseOnEntry(offer: ShellSuggestion, entry: SuggestedEntry | undefined, place: Place): Paragraph[] {
+function adviseOnEntry(
+  offer: ShellSuggestion,
+  entry: SuggestedEntry | undefined,
+  place: Outlet,
+): Paragraph[] {
   const steps = offer.steps.filter((step) => step.entry === entry);
   if (
     place === '--from-violations' &&
@@ -220,7 +224,7 @@ function adviseOnEntry(offer: ShellSuggestion, entry: SuggestedEntry | undefined
   );
 }
 
-function adviseOnTexts(offer: ShellSuggestion, place: Place): Paragraph[] {
+function adviseOnTexts(offer: ShellSuggestion, place: Outlet): Paragraph[] {
   const isPart = offer.entries.some(({ kind }) => kind === 'leftOut' || kind === 'unlistable');
   return adviseOnKind(
     offer,
@@ -233,7 +237,7 @@ function adviseOnTexts(offer: ShellSuggestion, place: Place): Paragraph[] {
 /** Returns one command that makes all suggested changes of the given kind, introduced by `text`. */
 function adviseOnKind(
   { policy, container, scope, steps, reason }: ShellSuggestion,
-  place: Place,
+  place: Outlet,
   kind: OptionKind,
   text: string,
 ): Paragraph[] {

@@ -1,7 +1,7 @@
 // Builds the advice that the command `violations` prints below its table.
 import { type AdvisedExec, findSuspicions } from '@runtime-enforcer/api/advice/adviser';
 import { isIntendedDenial } from '@runtime-enforcer/api/advice/doubts';
-import { findApplied } from '@runtime-enforcer/api/advice/places';
+import { findApplied } from '@runtime-enforcer/api/advice/outlets';
 import { isTrial, managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import { isReadable } from '@runtime-enforcer/api/resources/policy-outline';
 import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';

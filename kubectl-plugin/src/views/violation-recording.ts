@@ -1,4 +1,4 @@
-import { type CountedExec, toPlace } from '@runtime-enforcer/api/learning/simulation';
+import { type CountedExec, toRecordScope } from '@runtime-enforcer/api/learning/simulation';
 import { MAX_PATH_TEXT_CHARACTERS } from '@runtime-enforcer/api/paths/executable-path';
 import { recordedFacts, violationVariant, type Violation } from '@runtime-enforcer/api/resources/violation';
 import { formatFieldError, quote } from '@runtime-enforcer/api/schema/field-error';
@@ -56,7 +56,7 @@ export function readRecording(
       executablePath,
       occurrences,
       ...known,
-      ...toPlace({
+      ...toRecordScope({
         podName: textOf(entry.podName),
         workloadKind: textOf(entry.workloadKind),
         workloadName: textOf(entry.workloadName),

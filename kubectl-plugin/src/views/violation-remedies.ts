@@ -1,7 +1,7 @@
 // Turns the fixes that lib/api suggests for violations into changes of a policy, and into commands that make them.
 import { isDeepStrictEqual } from 'node:util';
 import { advise, type AdvisedExec, type Advice } from '@runtime-enforcer/api/advice/adviser';
-import { findApplied, type Option } from '@runtime-enforcer/api/advice/places';
+import { findApplied, type Option } from '@runtime-enforcer/api/advice/outlets';
 import type { ExecutablePath } from '@runtime-enforcer/api/paths/executable-path';
 import { isWorldWritable } from '@runtime-enforcer/api/paths/world-writable';
 import { isTrial, managerOf } from '@runtime-enforcer/api/policy/applied-policies';
@@ -14,7 +14,7 @@ import {
 import { rulesForRecord, type EffectiveRules } from '@runtime-enforcer/api/policy/effective-rules';
 import {
   type NarrowScope,
-  type PlacedContainer,
+  type WorkloadContainer,
   scopeFor,
 } from '@runtime-enforcer/api/policy/exceptions/narrow-scope';
 import type { RecordedExec } from '@runtime-enforcer/api/policy/recorded-exec';
@@ -61,7 +61,7 @@ const LISTING_OPTIONS = new Map([
 ]);
 
 /** Returns the rules of a policy that now apply to the container of an exec, including the exceptions. */
-export function rulesFor({ spec }: WorkloadPolicy, exec: RecordedExec & PlacedContainer): EffectiveRules {
+export function rulesFor({ spec }: WorkloadPolicy, exec: RecordedExec & WorkloadContainer): EffectiveRules {
   return rulesForRecord(spec, exec, clusterNowMs());
 }
 
@@ -236,7 +236,7 @@ export function optionCommand(advice: Advice, option: Option, twin?: ExecutableP
   }
   const directory = varyingDirectoryOf(exec, settings);
   if (directory === undefined || advice.isFromApplicationShell)
-    return written(withTwin(settings, exec.executablePath, twin));
+    return written(withRealPath(settings, exec.executablePath, twin));
   // Other violations may need patterns below the same wildcard directory, such as the hooks of a git repository. Allow
   // them all with one command.
   const siblings = adviseNow(policy, policies, inContainer)
@@ -256,7 +256,7 @@ function varyingDirectoryOf(exec: RecordedExec, settings: Settings): string | un
 }
 
 /** Adds the resolved path `twin`, such as `/usr/bin/id` for `/bin/id`, to each list that contains `path`. */
-function withTwin(settings: Settings, path: string, twin: ExecutablePath | undefined): Settings {
+function withRealPath(settings: Settings, path: string, twin: ExecutablePath | undefined): Settings {
   if (twin === undefined) return settings;
   const lists = LIST_NAMES.filter((name) => entriesOf(settings, name).some((entry) => entry === path));
   return joinSettings(settings, Object.fromEntries(lists.map((name) => [name, [twin]])));

@@ -1,5 +1,5 @@
 // Describes in one sentence what will be denied when an exception is removed.
-import { toManagedPolicy, WITHOUT_EXCEPTIONS } from '@runtime-enforcer/api/policy/cluster-policy';
+import { toPolicyCopy, WITHOUT_EXCEPTIONS } from '@runtime-enforcer/api/policy/cluster-policy';
 import { resolveRules } from '@runtime-enforcer/api/policy/effective-rules';
 import { settingsIn } from '@runtime-enforcer/api/policy/exceptions/exception-edits';
 import { describeScope, hasEnded } from '@runtime-enforcer/api/policy/exceptions/exceptions';
@@ -30,7 +30,7 @@ export function describeWithdrawal(
   const { spec } =
     'rulesByContainer' in after.spec
       ? (after as WorkloadPolicy)
-      : toManagedPolicy(after as ClusterWorkloadPolicy, namespace);
+      : toPolicyCopy(after as ClusterWorkloadPolicy, namespace);
   const containers =
     exception.container === undefined
       ? [OTHER_CONTAINER, ...spec.rulesByContainer.keys()]

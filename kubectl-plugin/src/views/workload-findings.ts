@@ -12,7 +12,7 @@ import { isConditionReason, type ViolationRecord } from '@runtime-enforcer/api/r
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import type { WorkloadPolicyProposal } from '@runtime-enforcer/api/resources/workload-policy-proposal';
 import { imagesOf } from '@runtime-enforcer/api/status/workloads/pod-containers';
-import type { PlacedContainer } from '@runtime-enforcer/api/policy/exceptions/narrow-scope';
+import type { WorkloadContainer } from '@runtime-enforcer/api/policy/exceptions/narrow-scope';
 import { labelsOf, type Pod } from '../base/kube-types.ts';
 import { WorkloadOrigins } from './lasting-scope.ts';
 import { findInitFilling, type InitFilling, kernelPaths, mountOf } from './pod-volumes.ts';
@@ -26,7 +26,7 @@ import {
 } from './workload-pods.ts';
 import { workloadKeyOf, workloadOfViolation } from './workload-rows.ts';
 
-type PlacedExec = RecordedExec & PlacedContainer & { readonly podName: string };
+type PlacedExec = RecordedExec & WorkloadContainer & { readonly podName: string };
 
 /** An exec that violates the policy, together with the source from which it is known. */
 export type Finding = { readonly exec: PlacedExec } & (

@@ -5,7 +5,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { Writable } from '@runtime-enforcer/api/base/writable';
 import type { ClientReadableStream } from '@grpc/grpc-js';
 import { AgentCallError, toAgentCallError } from './agent-call-error.ts';
-import { ConnectionTurns, type EndTurn } from './connection-turns.ts';
+import { ConnectionQueue, type EndAttempt } from './connection-queue.ts';
 import {
   NO_CURSOR,
   type NodeReport,
@@ -24,7 +24,7 @@ const SILENCE_MS = 90_000;
  */
 const MAX_UNREAD_MS = 5_000;
 /** Limits the concurrent attempts to connect. All watches share this limit, because they share one event loop. */
-const TURNS = new ConnectionTurns();
+const TURNS = new ConnectionQueue();
 
 export interface WatchOptions {
   /** The saved positions in the agent's reports from which to resume. By default, the watch starts at the beginning. */
@@ -44,7 +44,7 @@ export interface WatchOptions {
   /** Replaces the backoff between two attempts to connect. Only tests set it. */
   readonly delayMs?: (failures: number) => number;
   readonly silenceMs?: number;
-  readonly turns?: ConnectionTurns;
+  readonly turns?: ConnectionQueue;
 }
 
 /** A report from the agent, or the notice (`lost`) that the watch has failed and will reconnect after `retryMs`. */
@@ -94,7 +94,7 @@ export async function* watchAgent<Message>(
   let needsTurn = true;
   const isOver = (): boolean => signal.aborted;
   while (!isOver()) {
-    const endTurn: EndTurn | undefined = needsTurn ? await turns.take(signal) : undefined;
+    const endTurn: EndAttempt | undefined = needsTurn ? await turns.take(signal) : undefined;
     needsTurn = false;
     if (isOver()) {
       endTurn?.();

@@ -10,7 +10,7 @@ const VERSION_BYTES = 16;
  *
  * @param salt a secret of the controller. A tenant who knew it could write policies whose hashes cancel each other out.
  */
-export function versionTerm(
+export function policyHash(
   salt: string,
   key: string,
   { mode, digest }: Pick<ReportedPolicy, 'mode' | 'digest'>,

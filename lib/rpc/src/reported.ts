@@ -144,7 +144,7 @@ export interface ReportedPolicies {
  */
 export interface PolicySummary {
   readonly cursor: Cursor;
-  /** The XOR of the hashes of the summarized policies. `versionTerm` in policy-version.ts computes each hash. */
+  /** The XOR of the hashes of the summarized policies. `policyHash` in policy-version.ts computes each hash. */
   readonly version: bigint;
   /** The policies that `version` does not cover, keyed by `namespace/name`. */
   readonly exceptions: ReadonlyMap<string, ReportedPolicy>;

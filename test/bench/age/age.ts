@@ -7,7 +7,7 @@
 // - Not run: admission, leader election and the export to a collector.
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { MANAGED_POLICY_NAME } from '@runtime-enforcer/api/policy/cluster-policy';
+import { POLICY_COPY_NAME } from '@runtime-enforcer/api/policy/cluster-policy';
 import {
   CLUSTER_WORKLOAD_POLICIES,
   WORKLOAD_POLICIES,
@@ -173,7 +173,7 @@ function countStoredBytes(api: MemoryApi): number {
 /** Throws if forgetting a node has lost one of its reports, or has counted one twice. */
 function checkCounts({ api, history }: Scene): void {
   const { namespace, name } = DAEMON_SET;
-  const policy = api.get(objectPath({ resource: WORKLOAD_POLICIES, namespace, name: MANAGED_POLICY_NAME }));
+  const policy = api.get(objectPath({ resource: WORKLOAD_POLICIES, namespace, name: POLICY_COPY_NAME }));
   const proposal = api.get(
     objectPath({ resource: WORKLOAD_POLICY_PROPOSALS, namespace, name: `ds-${name}` }),
   );

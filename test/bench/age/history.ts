@@ -1,6 +1,6 @@
 // Plays one day after another into the API in memory and the nodes. The cluster has the same size at the end of each day.
 import { setTimeout as sleep } from 'node:timers/promises';
-import { MANAGED_POLICY_NAME } from '@runtime-enforcer/api/policy/cluster-policy';
+import { POLICY_COPY_NAME } from '@runtime-enforcer/api/policy/cluster-policy';
 import { PRODUCT } from '@runtime-enforcer/api/resources/api-names';
 import {
   CLUSTER_WORKLOAD_POLICIES,
@@ -133,7 +133,7 @@ export class History {
     );
     const deployments = this.#previews.map((name) => this.#putTeam(name));
     const pathOf = (namespace: string) =>
-      objectPath({ resource: WORKLOAD_POLICIES, namespace, name: MANAGED_POLICY_NAME });
+      objectPath({ resource: WORKLOAD_POLICIES, namespace, name: POLICY_COPY_NAME });
     await until('the previews have their policies', () =>
       this.#previews.every((name) => api.get(pathOf(name)) !== undefined),
     );

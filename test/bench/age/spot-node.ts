@@ -1,5 +1,5 @@
 import { toRevision } from '@runtime-enforcer/api/policy/policy-digest';
-import { MANAGED_POLICY_NAME } from '@runtime-enforcer/api/policy/cluster-policy';
+import { POLICY_COPY_NAME } from '@runtime-enforcer/api/policy/cluster-policy';
 import { WORKLOAD_POLICY_PROPOSALS } from '@runtime-enforcer/api/resources/api-paths';
 import type { ExecutablePath } from '@runtime-enforcer/api/paths/executable-path';
 import { type KubeObject, objectKey } from '@runtime-enforcer/kube/kube-object';
@@ -70,7 +70,7 @@ export class SpotNode {
     const { namespace = '', name: podName } = object.metadata;
     this.agent.violations.put(podName, {
       namespace,
-      policyName: MANAGED_POLICY_NAME,
+      policyName: POLICY_COPY_NAME,
       podName,
       workloadKind: workload.kind ?? '',
       workloadName: workload.metadata.name,

@@ -1,4 +1,4 @@
-import { toManagedPolicy } from '@runtime-enforcer/api/policy/cluster-policy';
+import { toPolicyCopy } from '@runtime-enforcer/api/policy/cluster-policy';
 import { API_VERSION, CHANGED_BY_ANNOTATION } from '@runtime-enforcer/api/resources/api-names';
 import {
   CLUSTER_WORKLOAD_POLICIES,
@@ -132,7 +132,7 @@ export async function addCompanyPolicy(client: ApiClient): Promise<() => Promise
   await patch(client, { ...source, subresource: 'status' }, { status: ready });
   const created: Target[] = [source];
   for (const namespace of [...COMPANY_NAMESPACES, 'shop']) {
-    const policy = toManagedPolicy(parsed.value, namespace);
+    const policy = toPolicyCopy(parsed.value, namespace);
     const target = { resource: WORKLOAD_POLICIES, namespace, name: policy.metadata.name };
     await client.request({
       method: 'POST',

@@ -1,4 +1,4 @@
-import { MANAGED_POLICY_NAME } from '@runtime-enforcer/api/policy/cluster-policy';
+import { POLICY_COPY_NAME } from '@runtime-enforcer/api/policy/cluster-policy';
 import {
   API_VERSION,
   CLUSTER_POLICY_LABEL,
@@ -127,7 +127,7 @@ describe('under the cluster policy of the quick start', () => {
   });
 
   it('lets no tenant edit or delete the managed policy', async () => {
-    const managed = `workloadpolicy ${MANAGED_POLICY_NAME}`;
+    const managed = `workloadpolicy ${POLICY_COPY_NAME}`;
     for (const change of [
       `patch ${managed} --type merge -p {"spec":{"mode":"monitor"}}`,
       `label ${managed} ${CLUSTER_POLICY_LABEL}-`,

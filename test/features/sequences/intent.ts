@@ -1,7 +1,7 @@
 // What the users have written at one moment. The managed policies are derived here, so an intent does not depend on how
 // far the controller and the agents have come.
 
-import { toManagedPolicy, toTrialPolicy } from '@runtime-enforcer/api/policy/cluster-policy';
+import { toPolicyCopy, toTrialPolicy } from '@runtime-enforcer/api/policy/cluster-policy';
 import { AFTER_ALL_ENDS } from '@runtime-enforcer/api/policy/effective-rules';
 import { CLUSTER_POLICY_LABEL, TEMPORARY_EXCEPTIONS_KEY } from '@runtime-enforcer/api/resources/api-names';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
@@ -63,7 +63,7 @@ export function parsePolicy(object: KubeObject): WorkloadPolicy {
 
 function deriveManaged(object: KubeObject): readonly WorkloadPolicy[] {
   const policy = clusterPolicyOf(object);
-  const copies = NAMESPACES.flatMap((each) => [toManagedPolicy(policy, each), toTrialPolicy(policy, each)]);
+  const copies = NAMESPACES.flatMap((each) => [toPolicyCopy(policy, each), toTrialPolicy(policy, each)]);
   return copies.filter((copy) => copy !== undefined);
 }
 

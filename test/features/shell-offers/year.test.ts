@@ -4,7 +4,7 @@ import { execFileSync } from 'node:child_process';
 import { ViolationEntries } from '@runtime-enforcer/agent/violations/violation-entries';
 import { strengthenProposal } from '@runtime-enforcer/api/learning/promotion';
 import { escapeArgument, type ExecutablePath } from '@runtime-enforcer/api/paths/executable-path';
-import { toManagedPolicy, toTrialPolicy } from '@runtime-enforcer/api/policy/cluster-policy';
+import { toPolicyCopy, toTrialPolicy } from '@runtime-enforcer/api/policy/cluster-policy';
 import {
   type EffectiveRules,
   rulesForRecord,
@@ -125,7 +125,7 @@ async function adoptTrial(starts: readonly Start[]): Promise<Adoption> {
   const run = async (line: string | readonly string[]): Promise<string> => {
     const { code, stdout, stderr } = await cluster.run(line);
     expect(code, stderr).toBe(0);
-    cluster.put(POLICIES, workloadPolicyObject(toManagedPolicy(policy(), 'shop')));
+    cluster.put(POLICIES, workloadPolicyObject(toPolicyCopy(policy(), 'shop')));
     const trial = toTrialPolicy(policy(), 'shop');
     if (trial !== undefined) {
       const violations = records.filter((each) => !isAllowedNow(each, trial.spec, Date.now()));
@@ -143,7 +143,7 @@ async function adoptTrial(starts: readonly Start[]): Promise<Adoption> {
   }
   const preview = (await run('protect cluster --mode protect --no-wait')).split('\n');
   return {
-    rules: rulesForRecord(toManagedPolicy(policy(), 'shop').spec, PLACE, Date.now()),
+    rules: rulesForRecord(toPolicyCopy(policy(), 'shop').spec, PLACE, Date.now()),
     isNamed: preview.some((each) => /StatefulSet shop\/web\b.*: container app starts /.test(each)),
     isPlainOnly: offer.includes('any other character will be denied'),
   };

@@ -1,4 +1,4 @@
-// The real agent of one node, from its policy watch to its maps. It is assembled as `ownership-term.ts` and
+// The real agent of one node, from its policy watch to its maps. It is assembled as `ownership-period.ts` and
 // `kernel-side.ts` do, on the kernel in memory.
 
 import { type AgentMetrics, startMetrics } from '@runtime-enforcer/agent/base/metrics';

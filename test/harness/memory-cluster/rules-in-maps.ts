@@ -17,10 +17,10 @@ import type { MapEntries } from '@runtime-enforcer/agent/kernel/native';
 import { createNodeSettings } from '@runtime-enforcer/agent/kernel/node-settings';
 import { fromBlockEntries } from '@runtime-enforcer/agent/kernel/shell-tables';
 import { parsePatternEntry } from '@runtime-enforcer/agent/policies/pattern-entries';
-import type { PolicyWord } from '@runtime-enforcer/agent/policies/policy-words';
+import type { PolicyValue } from '@runtime-enforcer/agent/policies/policy-values';
 import { containerOf } from '@runtime-enforcer/agent/testing/kernel-answer-example';
 import { entriesNow } from '@runtime-enforcer/agent/testing/memory-maps';
-import { wordOf } from '@runtime-enforcer/agent/testing/policy-example';
+import { policyValueOf } from '@runtime-enforcer/agent/testing/policy-example';
 import { executablePathFromBytes } from '@runtime-enforcer/api/paths/executable-path';
 import { type ExecAttempt, findShellCommand } from '@runtime-enforcer/api/policy/matcher';
 import type { AllowedCommand } from '@runtime-enforcer/api/resources/allowed-command';
@@ -36,7 +36,7 @@ const SLASH = 0x2f;
 /** One policy of a container. */
 export interface Binding extends PolicySlot {
   /** Undefined if the policy ID has no word, which denies every exec. */
-  readonly word: PolicyWord | undefined;
+  readonly word: PolicyValue | undefined;
   readonly mode: PolicyMode;
 }
 
@@ -58,7 +58,7 @@ export function readBindings(maps: KernelMaps, slotNumber: number) {
   const override = createNodeSettings(maps.settings).override();
   const slots = first.policyId === 0 || override === 'off' ? [] : slotsOf(first);
   const bindings = slots.map((slot): Binding => {
-    const word = wordOf(maps, slot.policyId);
+    const word = policyValueOf(maps, slot.policyId);
     const isMonitored = override === 'monitor' || slot.role === 'trial' || word?.mode === 'monitor';
     return { ...slot, word, mode: isMonitored || isInWindow(maps, slot) ? 'monitor' : 'protect' };
   });
@@ -78,7 +78,7 @@ function isInWindow(maps: KernelMaps, { policyId, canary }: PolicySlot): boolean
  * The rules of a word, for the matcher. The table of `allowedShellCommands` cannot be turned back into entries. So it is
  * asked about the attempt, and a text that fits becomes a listed command, which has the same effect in bpf/rules.h.
  */
-export function readRules(maps: KernelMaps, word: PolicyWord, attempt: ExecAttempt): ExecutableRules {
+export function readRules(maps: KernelMaps, word: PolicyValue, attempt: ExecAttempt): ExecutableRules {
   const entries = entriesOf(maps, word.list);
   const lists = new Map(LIST_NAMES.map((name) => [name, [] as string[]]));
   const allowedCommands: AllowedCommand[] = [];

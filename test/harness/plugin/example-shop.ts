@@ -2,7 +2,7 @@
 // a write: no controller, node or rollout follows.
 import { renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { toManagedPolicy } from '@runtime-enforcer/api/policy/cluster-policy';
+import { toPolicyCopy } from '@runtime-enforcer/api/policy/cluster-policy';
 import { API_VERSION, POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import {
   workloadPolicyObject,
@@ -111,7 +111,7 @@ export function createExampleShop(): FakeCluster {
   putPod(cluster, { apiVersion: 'argoproj.io/v1alpha1', kind: 'Rollout', name: 'checkout' }, {});
 
   cluster.put(CLUSTER_POLICIES, CLUSTER_POLICY);
-  const managed = workloadPolicyObject(toManagedPolicy(clusterPolicyOf(CLUSTER_POLICY), 'shop'));
+  const managed = workloadPolicyObject(toPolicyCopy(clusterPolicyOf(CLUSTER_POLICY), 'shop'));
   putPolicy(cluster, managed as KubeObject, 3, toViolations('reports', CLUSTER_POLICY_VIOLATIONS));
   putPolicy(cluster, WEB_POLICY, 1, toViolations('web', WEB_VIOLATIONS));
 

@@ -5,7 +5,7 @@ import { readIdentityFile } from '@runtime-enforcer/agent/cluster/identity-file'
 import { createImplicitPolicyStore } from '@runtime-enforcer/agent/cluster/implicit-policy-store';
 import { readInitRunFile } from '@runtime-enforcer/agent/cluster/init-run-file';
 import { InitHistory } from '@runtime-enforcer/agent/pods/init-history';
-import { createImplicitPolicies } from '@runtime-enforcer/agent/containers/policy-choice';
+import { createImplicitPolicies } from '@runtime-enforcer/agent/containers/container-policies';
 import { PreviousContainers } from '@runtime-enforcer/agent/node/previous-containers';
 import { createKnownPods } from '@runtime-enforcer/agent/standalone/known-pods';
 import { createPolicyStore } from '@runtime-enforcer/agent/standalone/policy-store';

@@ -21,7 +21,7 @@ import { createVolume, exceptionsOf, load, mustServe, violationsOf } from './obs
 import { callOperator, OPERATOR_PORT_VARIABLE } from './operator-protocol.ts';
 import { forwardHostPorts, type HostPorts } from '../cluster-agent/host-network.ts';
 import type { ViolationLine } from '../../harness/runtime/enforcer.ts';
-import { MANAGED_POLICY_NAME } from '@runtime-enforcer/api/policy/cluster-policy';
+import { POLICY_COPY_NAME } from '@runtime-enforcer/api/policy/cluster-policy';
 
 const LEARNING_BUDGET_MS = 180_000;
 /** The read-only volume with the library of injection.c. */
@@ -294,7 +294,7 @@ enforcedSuite(
           .filter(({ policyName }) => policyName === policy)
           .map(({ caller, action }) => `${action} ${caller}`);
       assert.deepEqual(callersFor(own), [`protect ${program}`, `protect ${RUNTIME}`]);
-      assert.deepEqual(callersFor(MANAGED_POLICY_NAME), [`protect ${program}`]);
+      assert.deepEqual(callersFor(POLICY_COPY_NAME), [`protect ${program}`]);
       await mustServe(suite, pod, application);
     }
 
@@ -311,7 +311,7 @@ enforcedSuite(
           { volume: learnsOn },
           async ({ pod, inject, hasInjectionRun }) => {
             const learned = await awaitLearned(scenario, pod);
-            seen.push(...(await drop(pod, 'learning', [MANAGED_POLICY_NAME], 'monitor')));
+            seen.push(...(await drop(pod, 'learning', [POLICY_COPY_NAME], 'monitor')));
             if (shell === undefined) return learned;
             await inject();
             await eventually('the injection works in monitor mode', () =>
@@ -327,7 +327,7 @@ enforcedSuite(
         if (unlearnedShell) document.setIn([...OWN_RULES, 'violationArguments'], 'Record');
         const monitored = String(document);
         const policy = await load(suite, monitored);
-        const both = [MANAGED_POLICY_NAME, policy];
+        const both = [POLICY_COPY_NAME, policy];
         const volumes = learnsOn ? (['empty', 'filled'] as const) : [undefined];
         for (const volume of learnsOn ? volumes : [])
           seen.push(

@@ -1,9 +1,9 @@
 import { strengthenProposal, promote } from '@runtime-enforcer/api/learning/promotion';
 import {
-  MANAGED_POLICY_NAME,
+  POLICY_COPY_NAME,
   NAMESPACE_NAME_LABEL,
   readClusterPolicy,
-  toManagedPolicy,
+  toPolicyCopy,
   toTrialPolicy,
   TRIAL_POLICY_NAME,
 } from '@runtime-enforcer/api/policy/cluster-policy';
@@ -47,10 +47,10 @@ export function createOperator(
   const apply = async (object: object) => await kubectl('apply --server-side --force-conflicts -f -', object);
 
   async function read(namespace: string, name: string): Promise<WorkloadPolicy> {
-    if (name !== MANAGED_POLICY_NAME && name !== TRIAL_POLICY_NAME)
+    if (name !== POLICY_COPY_NAME && name !== TRIAL_POLICY_NAME)
       return valueOf(parseWorkloadPolicy(await kubectl(`get wp ${name} -n ${namespace}`)));
     const source = valueOf(readClusterPolicy(await kubectl(`get clusterworkloadpolicy ${namespace}`)));
-    const toPolicy = name === TRIAL_POLICY_NAME ? toTrialPolicy : toManagedPolicy;
+    const toPolicy = name === TRIAL_POLICY_NAME ? toTrialPolicy : toPolicyCopy;
     const policy = toPolicy(source, namespace);
     if (policy === undefined) throw new Error(`the cluster policy ${namespace} has no trial`);
     return valueOf(parseWorkloadPolicy(await apply(workloadPolicyObject(policy))));
@@ -78,13 +78,13 @@ export function createOperator(
 
   async function changeCluster(verb: string, namespace: string, flags: string): Promise<string> {
     await type(`kubectl runtime-enforcer ${verb} cluster --name ${namespace} ${flags} --yes --no-wait`);
-    return toFile(await read(namespace, MANAGED_POLICY_NAME));
+    return toFile(await read(namespace, POLICY_COPY_NAME));
   }
 
   /** Stores the violations of a managed policy, and returns all that `explain` prints for the first one. */
   async function explainFirst(namespace: string, lines: readonly ViolationLine[]): Promise<string> {
     const { podName = '', executablePath = '', containerName = '' } = lines[0] ?? {};
-    await store({ namespace, name: MANAGED_POLICY_NAME }, withIds(lines));
+    await store({ namespace, name: POLICY_COPY_NAME }, withIds(lines));
     const words = ['explain', podName, executablePath, '-c', containerName, '-n', namespace];
     const { stdout, stderr } = await runner.plugin(words);
     note(stdout + stderr);
@@ -139,9 +139,9 @@ export function createOperator(
     unprotect: async (namespace, flags) => await changeCluster('unprotect', namespace, flags),
     async record(namespace) {
       await type(
-        `kubectl runtime-enforcer policy set ${MANAGED_POLICY_NAME} main violationArguments=Record -n ${namespace}`,
+        `kubectl runtime-enforcer policy set ${POLICY_COPY_NAME} main violationArguments=Record -n ${namespace}`,
       );
-      return toFile(await read(namespace, MANAGED_POLICY_NAME));
+      return toFile(await read(namespace, POLICY_COPY_NAME));
     },
     trial: async (namespace) => toFile(await read(namespace, TRIAL_POLICY_NAME)),
     async follow(namespace, lines, label) {

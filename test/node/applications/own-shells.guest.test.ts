@@ -6,7 +6,7 @@ import { existsSync } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, before, it } from 'node:test';
-import { MANAGED_POLICY_NAME, TRIAL_POLICY_NAME } from '@runtime-enforcer/api/policy/cluster-policy';
+import { POLICY_COPY_NAME, TRIAL_POLICY_NAME } from '@runtime-enforcer/api/policy/cluster-policy';
 import { eventually } from '../../harness/runner/eventually.ts';
 import { enforcedSuite } from '../../harness/runtime/enforced-suite.ts';
 import type { ViolationLine } from '../../harness/runtime/enforcer.ts';
@@ -156,7 +156,7 @@ enforcedSuite(
         }),
       );
       const denial = {
-        policyName: MANAGED_POLICY_NAME,
+        policyName: POLICY_COPY_NAME,
         action: 'protect',
         reason: 'Caller',
         caller: program,

@@ -1,5 +1,5 @@
 import type { PolicyMode } from '@runtime-enforcer/api/resources/container-rules';
-import { versionTerm } from '@runtime-enforcer/rpc/policy-version';
+import { policyHash } from '@runtime-enforcer/rpc/policy-version';
 import {
   NO_CURSOR,
   type PolicySummary,
@@ -29,7 +29,7 @@ function summarize(salt: string, states: States): PolicySummary {
   const all = [...states];
   const version = all
     .filter(([, { state }]) => state === 'ready')
-    .reduce((sum, [key, policy]) => sum ^ versionTerm(salt, key, policy), 0n);
+    .reduce((sum, [key, policy]) => sum ^ policyHash(salt, key, policy), 0n);
   return {
     cursor: NO_CURSOR,
     version,
@@ -103,7 +103,7 @@ it.each(['summary', 'pages'])(
       reports.setWanted(key, { mode: 'protect', digest, revision });
     const report = (revision: string, loadedDigest: string): void => {
       const exceptions = new Map([['shop/loaded', ready('protect', loadedDigest)]]);
-      const version = versionTerm(reports.salt, 'shop/listed', ready('protect', revision));
+      const version = policyHash(reports.salt, 'shop/listed', ready('protect', revision));
       const all = new Map(exceptions).set('shop/listed', { ...ready('protect', ''), revision });
       if (form === 'pages') reports.applyPage(node, page(all, { resync: !node.isComplete }));
       else

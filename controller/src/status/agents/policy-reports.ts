@@ -10,7 +10,7 @@
 
 import { randomUUID } from 'node:crypto';
 import type { PolicyFacts, WantedPolicy } from '@runtime-enforcer/api/status/nodes/node-status';
-import { versionTerm } from '@runtime-enforcer/rpc/policy-version';
+import { policyHash } from '@runtime-enforcer/rpc/policy-version';
 import type { PolicySummary, ReportedPolicies, ReportedPolicy } from '@runtime-enforcer/rpc/reported';
 
 /** The number of policies that are kept for one agent although the controller does not know them. It bounds memory. */
@@ -129,7 +129,7 @@ class ReportHistory implements PolicyReports {
     if (BASES.every((basis) => isSame(previous?.facts?.[basis], facts?.[basis]))) return false;
     const terms = { loaded: 0n, listed: 0n };
     for (const basis of BASES) {
-      if (facts !== undefined) terms[basis] = versionTerm(this.salt, policy, facts[basis]);
+      if (facts !== undefined) terms[basis] = policyHash(this.salt, policy, facts[basis]);
       this.#versions[basis] ^= terms[basis] ^ (previous?.terms[basis] ?? 0n);
     }
     this.#position++;

@@ -1,4 +1,4 @@
-import { readClusterPolicy, toManagedPolicy } from '@runtime-enforcer/api/policy/cluster-policy';
+import { readClusterPolicy, toPolicyCopy } from '@runtime-enforcer/api/policy/cluster-policy';
 import { API_VERSION } from '@runtime-enforcer/api/resources/api-names';
 import { workloadPolicyObject } from '@runtime-enforcer/api/resources/plain-object';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
@@ -21,8 +21,7 @@ async function seriesOf(metric: string, ...exceptions: object[]): Promise<object
   });
   if (!parsed.ok) expect.fail(JSON.stringify(parsed.errors));
   const managed = ['shop', 'blog'].flatMap(
-    (namespace) =>
-      toPolicy(workloadPolicyObject(toManagedPolicy(parsed.value, namespace)) as KubeObject) ?? [],
+    (namespace) => toPolicy(workloadPolicyObject(toPolicyCopy(parsed.value, namespace)) as KubeObject) ?? [],
   );
   expect(managed).toHaveLength(2);
   const registry = new Registry();

@@ -2,7 +2,7 @@
 // denied once the user applies the given policy files.
 import { isDeepStrictEqual } from 'node:util';
 import { isTrial } from '@runtime-enforcer/api/policy/applied-policies';
-import { selectClusterPolicies, toManagedPolicy } from '@runtime-enforcer/api/policy/cluster-policy';
+import { selectClusterPolicies, toPolicyCopy } from '@runtime-enforcer/api/policy/cluster-policy';
 import { scopeKey } from '@runtime-enforcer/api/policy/exceptions/until-ready';
 import { CLUSTER_POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import type { ClusterWorkloadPolicy } from '@runtime-enforcer/api/resources/cluster-workload-policy';
@@ -64,7 +64,7 @@ export async function previewClusterFileDenials(
     if (next === undefined) continue;
     // If the file has no trial any more, it may have adopted the trial's rules, so the trial's violations count too.
     const own = copiesIn.get(name)?.filter((copy) => !isTrial(copy) || next.spec.trial === undefined) ?? [];
-    for (const copy of own) changes.push([copy, toManagedPolicy(next, name).spec]);
+    for (const copy of own) changes.push([copy, toPolicyCopy(next, name).spec]);
   }
   return previewFileDenials(changes);
 }

@@ -2,7 +2,7 @@
 // with a privileged DaemonSet. The warning includes a command that leaves them out of the policy.
 import type { V1APIGroupList } from '@kubernetes/client-node';
 import { isProductPod } from '@runtime-enforcer/api/policy/applied-policies';
-import { NAMESPACE_NAME_LABEL, termsOf } from '@runtime-enforcer/api/policy/cluster-policy';
+import { NAMESPACE_NAME_LABEL, requirementsOf } from '@runtime-enforcer/api/policy/cluster-policy';
 import type { Requirement } from '@runtime-enforcer/api/policy/label-requirement';
 import type {
   ClusterWorkloadPolicy,
@@ -102,7 +102,7 @@ function isPrivileged(pod: Pod | undefined): boolean {
  * selector, so the value repeats the existing requirements.
  */
 function withoutNamespaces(selector: NamespaceSelector, names: readonly string[]): string {
-  const { excluding = [], others = [] } = Object.groupBy(termsOf(selector), ({ key, operator }) =>
+  const { excluding = [], others = [] } = Object.groupBy(requirementsOf(selector), ({ key, operator }) =>
     key === NAMESPACE_NAME_LABEL && operator === 'NotIn' ? 'excluding' : 'others',
   );
   const values = [...new Set([...excluding.flatMap(valuesOf), ...names])].sort();

@@ -9,7 +9,7 @@ import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { PluginError } from '../../base/plugin-error.ts';
 import { confirm } from '../../base/terminal.ts';
 import type { Connection } from '../../cluster/connection.ts';
-import { withoutMarks } from '../../cluster/git-managers.ts';
+import { withoutTracking } from '../../cluster/git-managers.ts';
 import { CLUSTER_POLICIES, POLICIES } from '../../cluster/objects.ts';
 import { hasImageFiles } from './namespace-policy.ts';
 import { pluginPrefix } from '../../base/programs.ts';
@@ -141,7 +141,7 @@ async function planWrites(
  */
 function toFile(policy: KubeObject): KubeObject {
   const { kind } = policy.metadata.namespace === undefined ? CLUSTER_POLICIES : POLICIES;
-  const stored = JSON.parse(JSON.stringify(withoutMarks(policy))) as KubeObject;
+  const stored = JSON.parse(JSON.stringify(withoutTracking(policy))) as KubeObject;
   return toExported({ ...stored, kind }) as KubeObject;
 }
 

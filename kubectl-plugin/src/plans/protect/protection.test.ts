@@ -1,4 +1,4 @@
-import { toManagedPolicy, toTrialPolicy } from '@runtime-enforcer/api/policy/cluster-policy';
+import { toPolicyCopy, toTrialPolicy } from '@runtime-enforcer/api/policy/cluster-policy';
 import { API_VERSION } from '@runtime-enforcer/api/resources/api-names';
 import {
   workloadPolicyObject,
@@ -32,7 +32,7 @@ function createScene(spec: object, { metadata = {}, violations = [] as object[] 
   put(spec);
   const policy = () =>
     clusterPolicyOf(cluster.get(CLUSTER_POLICIES, 'only-images') ?? { metadata: { name: '' } });
-  for (const copy of [toManagedPolicy(policy(), 'shop'), toTrialPolicy(policy(), 'shop')]) {
+  for (const copy of [toPolicyCopy(policy(), 'shop'), toTrialPolicy(policy(), 'shop')]) {
     if (copy === undefined) continue;
     const object = workloadPolicyObject(copy);
     cluster.put(POLICIES, {

@@ -5,7 +5,7 @@ import {
   type LabelledNamespace,
   NAMESPACE_NAME_LABEL,
   selectClusterPolicies,
-  toManagedPolicy,
+  toPolicyCopy,
   TRIAL_POLICY_NAME,
   withTrialAdopted,
 } from '@runtime-enforcer/api/policy/cluster-policy';
@@ -349,7 +349,7 @@ function toTargets(
 ): PolicyWrite['targets'] {
   return namespaces.map((state) => {
     const { clusterWide } = summarizePolicies(state.policies);
-    const managed = toManagedPolicy(policy, state.name);
+    const managed = toPolicyCopy(policy, state.name);
     return { ...state, policy: clusterWide ? { ...clusterWide, spec: managed.spec } : managed };
   });
 }

@@ -1,7 +1,7 @@
 // Turns the recording of violations' arguments on or off for a whole cluster policy. It also builds the warning that
 // arguments are still being recorded when a policy switches to protect mode.
 import { RECORDING_COST } from '@runtime-enforcer/api/advice/adviser';
-import { toManagedPolicy } from '@runtime-enforcer/api/policy/cluster-policy';
+import { toPolicyCopy } from '@runtime-enforcer/api/policy/cluster-policy';
 import { describeScope, hasEnded } from '@runtime-enforcer/api/policy/exceptions/exceptions';
 import { OTHER_CONTAINERS, writtenRules } from '@runtime-enforcer/api/policy/changes/rule-changes';
 import type { ClusterWorkloadPolicy } from '@runtime-enforcer/api/resources/cluster-workload-policy';
@@ -22,7 +22,7 @@ import {
   withSpec,
 } from '../../cluster/objects.ts';
 import { type Paragraph, formatParagraphs } from '../../output/paragraphs.ts';
-import { placedExceptions } from '../../rules/policy-exceptions.ts';
+import { namespacedExceptions } from '../../rules/policy-exceptions.ts';
 import { clusterRecordingCommand, remedyCommand } from '../../views/violation-remedies.ts';
 import { type Plan, reporting } from '../plan.ts';
 import { awaitClusterPolicy } from '../waits.ts';
@@ -65,7 +65,7 @@ export function warnOfRecordings(policies: readonly (WorkloadPolicy | ClusterWor
 function listEndsInCluster(policy: ClusterWorkloadPolicy): Paragraph[] {
   const { name } = policy.metadata;
   const ends = policy.spec.exceptions.filter(isRecording).map((exception) => {
-    const { metadata, spec } = toManagedPolicy(policy, exception.namespace ?? '');
+    const { metadata, spec } = toPolicyCopy(policy, exception.namespace ?? '');
     // Prefix the name with `cwp/` in the printed command, because the namespace may have a policy of the same name.
     return toWithdrawal({ metadata: { ...metadata, name: `cwp/${name}` }, spec }, exception);
   });
@@ -81,7 +81,7 @@ function listEnds(policy: WorkloadPolicy): Paragraph[] {
       text: `To end the recording in ${container === OTHER_CONTAINERS ? 'the default rules' : `container ${container}`} of policy ${policy.metadata.name}:`,
       commands: [remedyCommand(policy, container, { violationArguments: 'Omit' })],
     }));
-  const exceptions = placedExceptions(policy).filter(isRecording);
+  const exceptions = namespacedExceptions(policy).filter(isRecording);
   return [...ends, ...exceptions.map((each) => toWithdrawal(policy, each))];
 }
 

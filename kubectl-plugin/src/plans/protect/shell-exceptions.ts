@@ -14,7 +14,7 @@ import { isEnabled, joinSettings } from '@runtime-enforcer/api/resources/rule-se
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import type { WorkloadPolicyProposal } from '@runtime-enforcer/api/resources/workload-policy-proposal';
 import { advise, type AdvisedExec, type Advice } from '@runtime-enforcer/api/advice/adviser';
-import { findApplied } from '@runtime-enforcer/api/advice/places';
+import { findApplied } from '@runtime-enforcer/api/advice/outlets';
 import { AFTER_ALL_ENDS } from '@runtime-enforcer/api/policy/effective-rules';
 import { narrowestScope } from '@runtime-enforcer/api/policy/exceptions/narrow-scope';
 import { indentLine } from '../../base/line.ts';

@@ -7,7 +7,7 @@ import type { WorkloadPolicyProposal } from '@runtime-enforcer/api/resources/wor
 import { describeCosts } from '@runtime-enforcer/api/policy/setting-texts';
 import { scopeFor } from '@runtime-enforcer/api/policy/exceptions/narrow-scope';
 import type { Advice } from '@runtime-enforcer/api/advice/adviser';
-import { listPrinted } from '@runtime-enforcer/api/advice/places';
+import { listPrinted } from '@runtime-enforcer/api/advice/outlets';
 import { indentLine, type Line } from '../../base/line.ts';
 import type { Warning } from '../../base/terminal.ts';
 import { type Paragraph, formatParagraphs } from '../../output/paragraphs.ts';

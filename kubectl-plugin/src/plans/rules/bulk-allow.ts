@@ -30,7 +30,7 @@ import { adviseOnRecording } from '../../views/next-steps.ts';
 import { fetchWorkloadFacts } from '../../views/protection-facts.ts';
 import { adviseOnAllNamespaces } from '../../views/shared-entries.ts';
 import { adviseOnLeftAlerts } from '../../views/release-steps.ts';
-import { describePlace, warnOfLeftCommands } from '../../views/left-commands.ts';
+import { describeReach, warnOfLeftCommands } from '../../views/left-commands.ts';
 import { settingsCommand } from '../../views/violation-remedies.ts';
 import { pluginPrefix } from '../../base/programs.ts';
 import { type Plan, reporting, saying, toWarnings } from '../plan.ts';
@@ -153,7 +153,7 @@ function describeEntries(grants: readonly BulkException[]): Line[] {
     // advises.
     lines.push({ verbatim: `entry: ${toOperand(text)}` });
     for (const { grant, entry } of equal)
-      lines.push(`  seen ${entry.count === 1 ? 'once' : `${entry.count} times`} in ${describePlace(grant)}`);
+      lines.push(`  seen ${entry.count === 1 ? 'once' : `${entry.count} times`} in ${describeReach(grant)}`);
     for (const caveat of caveatsOf(equal)) {
       const count = unprinted.get(caveat)?.length ?? 0;
       unprinted.delete(caveat);

@@ -1,7 +1,7 @@
 // Finds the violations that a change will delete. A violation is deleted when the rules begin to allow it, and when its
 // policy is deleted. It can be the only evidence of an attack, so commands list it before they write.
 import { isTrial, managerOf } from '@runtime-enforcer/api/policy/applied-policies';
-import { toManagedPolicy, toTrialPolicy } from '@runtime-enforcer/api/policy/cluster-policy';
+import { toPolicyCopy, toTrialPolicy } from '@runtime-enforcer/api/policy/cluster-policy';
 import { recordsOf } from '@runtime-enforcer/api/policy/links';
 import type { ClusterWorkloadPolicy } from '@runtime-enforcer/api/resources/cluster-workload-policy';
 import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
@@ -43,7 +43,7 @@ export function findLostCopies(
     .flatMap((policy) => {
       const { namespace } = policy.metadata;
       const source = next(namespace);
-      const copy = source && (isTrial(policy) ? toTrialPolicy : toManagedPolicy)(source, namespace);
+      const copy = source && (isTrial(policy) ? toTrialPolicy : toPolicyCopy)(source, namespace);
       return findLost(policy, copy?.spec);
     });
 }

@@ -17,14 +17,14 @@ import type { ExecutablePath } from '@runtime-enforcer/api/paths/executable-path
 import { isTrial, managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import { isEnabled } from '@runtime-enforcer/api/resources/rule-settings';
 import { isWorldWritable } from '@runtime-enforcer/api/paths/world-writable';
-import type { PlacedContainer, NarrowScope } from '@runtime-enforcer/api/policy/exceptions/narrow-scope';
+import type { WorkloadContainer, NarrowScope } from '@runtime-enforcer/api/policy/exceptions/narrow-scope';
 import type { Advice } from '@runtime-enforcer/api/advice/adviser';
-import { findApplied, listPrinted, type Option, type Place } from '@runtime-enforcer/api/advice/places';
+import { findApplied, listPrinted, type Option, type Outlet } from '@runtime-enforcer/api/advice/outlets';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { PluginError } from '../../base/plugin-error.ts';
 import { policyOf, policyStatusOf } from '../../cluster/objects.ts';
-import { isOnTrial, listManagedPolicies } from '../../cluster/policy-lookup.ts';
+import { isOnTrial, listPolicyCopies } from '../../cluster/policy-lookup.ts';
 import { shellWord } from '../../output/shell-word.ts';
 import { workloadOperand } from '../../rules/policy-exceptions.ts';
 import { IMAGE_REASONS, withImageReasons } from '../../views/lasting-scope.ts';
@@ -64,7 +64,7 @@ export interface ViolationChoice {
   readonly container: string | undefined;
   readonly paths: readonly string[];
   readonly ids: readonly number[];
-  readonly place: Place;
+  readonly place: Outlet;
   readonly image?: string | undefined;
   readonly workload?: WorkloadReference | undefined;
   /** The workload or image that the new exceptions cover. By default, each gets the narrowest scope that fits. */
@@ -243,7 +243,7 @@ function adviseOnRest(outcomes: readonly Outcome[], { ids, place }: ViolationCho
  * Explains why the command has no change that it may apply for a violation. The caller puts the container and the path
  * in front of the text.
  */
-function describeMissingOption(step: StoredAdvice, place: Place): Sentence {
+function describeMissingOption(step: StoredAdvice, place: Outlet): Sentence {
   const { exec, suspicion, cause = NO_RULE, entry } = step;
   if (entry !== undefined)
     return {
@@ -303,14 +303,14 @@ async function listReachedPolicies({
 }: RequestContext): Promise<readonly KubeObject[]> {
   const manager = managerOf(policy);
   if (!isEverywhere || manager === undefined) return [object];
-  const copies = await listManagedPolicies(connection.client, manager, undefined);
+  const copies = await listPolicyCopies(connection.client, manager, undefined);
   if (copies.length === 0) return [object];
   return copies.filter((each) => isOnTrial(each) === isTrial(policy));
 }
 
 /** Returns a note for each exception that names a container's image instead of its workload, which says why. */
 function describeImageScopes(
-  execs: readonly (ViolationRecord & PlacedContainer)[],
+  execs: readonly (ViolationRecord & WorkloadContainer)[],
   changes: readonly RuleChange[],
 ): string[] {
   return execs.flatMap(({ containerName, imageReason = 'none', image = '' }) => {

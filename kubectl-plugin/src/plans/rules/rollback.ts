@@ -26,10 +26,10 @@ import {
 } from '../../doctor/rollback-check.ts';
 import { findRefusedEntries, isRefusedEntry, pruneCommand } from '../../doctor/rollback-entries.ts';
 import { counted } from '../../output/named.ts';
-import { placedExceptions, toExceptionChange } from '../../rules/policy-exceptions.ts';
+import { namespacedExceptions, toExceptionChange } from '../../rules/policy-exceptions.ts';
 import { type Plan, reporting, saying, toWarnings, type Write } from '../plan.ts';
 import { isTrial, managerOf } from '@runtime-enforcer/api/policy/applied-policies';
-import { toManagedPolicy } from '@runtime-enforcer/api/policy/cluster-policy';
+import { toPolicyCopy } from '@runtime-enforcer/api/policy/cluster-policy';
 import type { ClusterWorkloadPolicy } from '@runtime-enforcer/api/resources/cluster-workload-policy';
 import { toPolicyKey } from '@runtime-enforcer/api/resources/policy-key';
 import { isReadable } from '@runtime-enforcer/api/resources/policy-outline';
@@ -140,7 +140,7 @@ async function previewDenials(
   const results = new Map<WorkloadPolicy, WorkloadPolicy>();
   function prune(policy: WorkloadPolicy): WorkloadPolicy {
     const source = sources.get(managerOf(policy) ?? '');
-    if (source !== undefined) return toManagedPolicy(source, policy.metadata.namespace);
+    if (source !== undefined) return toPolicyCopy(source, policy.metadata.namespace);
     const object = pruned.get(toPolicyKey(policy.metadata));
     return object === undefined ? policy : policyOf(object);
   }
@@ -187,7 +187,7 @@ function findRefused(
 
 function exceptionsOf(object: KubeObject): readonly PolicyException[] {
   const isOfCluster = object.metadata.namespace === undefined;
-  return isOfCluster ? clusterPolicyOf(object).spec.exceptions : placedExceptions(policyOf(object));
+  return isOfCluster ? clusterPolicyOf(object).spec.exceptions : namespacedExceptions(policyOf(object));
 }
 
 function shellCommandsOf({ executables }: PolicyException): readonly string[] {

@@ -1,11 +1,7 @@
 // Finds the object to which a change of a policy's rules must be written. The copy of a cluster policy in a namespace
 // cannot be edited, so a change for it becomes an exception of the cluster policy.
 import { isTrial, managerOf } from '@runtime-enforcer/api/policy/applied-policies';
-import {
-  toManagedPolicy,
-  toTrialPolicy,
-  WITHOUT_EXCEPTIONS,
-} from '@runtime-enforcer/api/policy/cluster-policy';
+import { toPolicyCopy, toTrialPolicy, WITHOUT_EXCEPTIONS } from '@runtime-enforcer/api/policy/cluster-policy';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import type { Connection } from '../../cluster/connection.ts';
@@ -19,7 +15,7 @@ import {
   policyOf,
 } from '../../cluster/objects.ts';
 import { describePolicy } from '../../cluster/policy-lookup.ts';
-import { placedExceptions } from '../../rules/policy-exceptions.ts';
+import { namespacedExceptions } from '../../rules/policy-exceptions.ts';
 import type { ExceptionHolder } from '../../views/exception-coverage.ts';
 import type { ChangedPolicy } from './exception-notes.ts';
 
@@ -67,12 +63,12 @@ export function toChangedPolicy(
 ): ChangedPolicy {
   if (edited.metadata.namespace !== undefined) {
     const own = policyOf(edited);
-    return { policy: own, exceptions: placedExceptions(own) };
+    return { policy: own, exceptions: namespacedExceptions(own) };
   }
   const source = clusterPolicyOf(edited);
   const namespace = reach === 'all' ? WITHOUT_EXCEPTIONS : policy.metadata.namespace;
   const { spec } =
-    (part === 'trial' ? toTrialPolicy(source, namespace) : undefined) ?? toManagedPolicy(source, namespace);
+    (part === 'trial' ? toTrialPolicy(source, namespace) : undefined) ?? toPolicyCopy(source, namespace);
   const all = part === 'trial' ? (source.spec.trial?.exceptions ?? []) : source.spec.exceptions;
   return {
     policy: { metadata: policy.metadata, spec },

@@ -18,7 +18,11 @@ import {
   policyOf,
   anyPolicyOf,
 } from '../../cluster/objects.ts';
-import { type ExceptionEdit, placedExceptions, toExceptionChange } from '../../rules/policy-exceptions.ts';
+import {
+  type ExceptionEdit,
+  namespacedExceptions,
+  toExceptionChange,
+} from '../../rules/policy-exceptions.ts';
 import { listCopyChanges, warnOfDeniedCommands } from '../../views/denied-commands.ts';
 import { describeWithdrawal } from '../../views/withdrawal-effect.ts';
 import { type Plan, reporting } from '../plan.ts';
@@ -92,7 +96,7 @@ export async function planExceptionRemoval({ client }: Connection, named: NamedE
     exceptionKey(namespace === undefined && own !== undefined ? { namespace: own, ...others } : others);
   const part = named.trial === true ? 'trial' : 'enforced';
   let exceptions: readonly PolicyException[];
-  if (namespace !== undefined) exceptions = placedExceptions(policyOf(object));
+  if (namespace !== undefined) exceptions = namespacedExceptions(policyOf(object));
   else if (part === 'trial') exceptions = clusterPolicyOf(object).spec.trial?.exceptions ?? [];
   else ({ exceptions } = clusterPolicyOf(object).spec);
   const exception = exceptions.find((each) => keyOf(each) === key);

@@ -1,7 +1,7 @@
 // Builds the plan of `unprotect --for`, which switches a workload or a namespace to monitor mode for a limited time.
 import { isDeepStrictEqual } from 'node:util';
 import { isTrial, managerOf } from '@runtime-enforcer/api/policy/applied-policies';
-import { toManagedPolicy } from '@runtime-enforcer/api/policy/cluster-policy';
+import { toPolicyCopy } from '@runtime-enforcer/api/policy/cluster-policy';
 import {
   containsScope,
   isTemporaryMonitor,
@@ -33,7 +33,7 @@ import {
   POLICIES,
   type ObjectHandle,
 } from '../../cluster/objects.ts';
-import { placedExceptions, toTemporaryChange } from '../../rules/policy-exceptions.ts';
+import { namespacedExceptions, toTemporaryChange } from '../../rules/policy-exceptions.ts';
 import { awaitEdit } from '../exception-waits.ts';
 import { pluginPrefix } from '../../base/programs.ts';
 import { saying, toWarnings, type Plan, type Wait, type Write, SKIPPED, reporting } from '../plan.ts';
@@ -99,7 +99,7 @@ export function planTemporaryMonitor(
   const now = clusterNow();
   const isClosing = parseEnd(request.time, now) === undefined;
   const openingsOf = (policy: WorkloadPolicy) =>
-    placedExceptions(policy).filter((each) => isTemporaryMonitor(each) && !hasEnded(each, now.getTime()));
+    namespacedExceptions(policy).filter((each) => isTemporaryMonitor(each) && !hasEnded(each, now.getTime()));
   const parts: PolicyOpening[] = [];
   const notes: string[] = [];
   const closed: PolicyChange[] = [];
@@ -241,7 +241,7 @@ class PolicyOpening {
     if (this.#source === this.#own) return undefined;
     const write = async (): Promise<void> => {
       if (this.#outcome === 'unsent' || this.#outcome === 'forbidden') return;
-      const managed = toManagedPolicy(clusterPolicyOrOutlineOf(this.#outcome), this.#namespace);
+      const managed = toPolicyCopy(clusterPolicyOrOutlineOf(this.#outcome), this.#namespace);
       const stored = toStoredExceptions(managed.spec.exceptions);
       const withCopy: Change = (object) =>
         isDeepStrictEqual(storedExceptionsOf(object.metadata), stored)

@@ -96,12 +96,12 @@ export function parseAction(json: unknown): Action {
   throw new UsageError(parsed.errors.map(formatFieldError).join('; '));
 }
 
-export interface Place {
+export interface ObjectRef {
   readonly namespace: string;
   readonly name: string;
 }
 
-export interface WorkloadPlace extends Place {
+export interface WorkloadRef extends ObjectRef {
   readonly kind: string;
 }
 
@@ -112,13 +112,13 @@ export interface DiffLine {
 
 /** What the command `protect` would do with each workload that the user selected on the page. */
 export interface Plan {
-  readonly steps: readonly (WorkloadPlace & {
+  readonly steps: readonly (WorkloadRef & {
     readonly pods: number;
     readonly policy: string;
     readonly actions: readonly string[];
     readonly remarks: readonly string[];
   })[];
-  readonly leftOut: readonly (WorkloadPlace & { readonly reason: string })[];
+  readonly leftOut: readonly (WorkloadRef & { readonly reason: string })[];
   /** The number of selected workloads that need no change. */
   readonly unchanged: number;
 }

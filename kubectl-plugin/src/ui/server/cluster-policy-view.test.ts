@@ -1,7 +1,7 @@
 import { API_VERSION } from '@runtime-enforcer/api/resources/api-names';
 import { expect, it } from 'vitest';
 import { clusterPolicyOf } from '../../cluster/objects.ts';
-import { foldManaged, listClusterExceptions, type PolicyRow } from './policy-view.ts';
+import { foldCopies, listClusterExceptions, type PolicyRow } from './policy-view.ts';
 
 const source = (spec: object, status: object = { observedGeneration: 2 }) =>
   clusterPolicyOf({
@@ -38,7 +38,7 @@ it.each<[string, Partial<PolicyRow>, object | undefined, Partial<PolicyRow>]>([
   ['a status is unreadable', { violations: null }, undefined, { violations: null }],
 ])('folds managed policies into one row when %s', (_, second, status, row) => {
   const rows = [managed('mail'), managed('news', second), managed('news', { managedBy: undefined })];
-  expect(foldManaged([source({}, status)], rows)).toMatchObject([{ row: { name: 'base', ...row } }]);
+  expect(foldCopies([source({}, status)], rows)).toMatchObject([{ row: { name: 'base', ...row } }]);
 });
 
 it('lists every change of an exception', () => {
@@ -52,7 +52,7 @@ it('lists every change of an exception', () => {
     { namespace: 'other' },
   ];
   expect(
-    foldManaged([source({ exceptions })], [managed('mail')]).flatMap((each) =>
+    foldCopies([source({ exceptions })], [managed('mail')]).flatMap((each) =>
       listClusterExceptions(each, [], ''),
     ),
   ).toMatchObject([

@@ -29,7 +29,7 @@ import { containerNames } from '../../cluster/workloads.ts';
 import { counted } from '../../output/named.ts';
 import { isWholeScopeMonitor, type NamespaceModel, reportedProblems, toNodeRow } from './namespace-model.ts';
 import { toPaged } from './paging.ts';
-import type { Place } from './actions.ts';
+import type { ObjectRef } from './actions.ts';
 import { type ExceptionHolder, findCovered } from '../../views/exception-coverage.ts';
 import type { Route } from './route.ts';
 import { describeEffects, describeSwitches } from './rule-effects.ts';
@@ -46,7 +46,7 @@ function describeUnreported(): string {
  * The summary of a policy that tables and headings show. For a cluster policy, `namespace` is empty and the counts are
  * summed over its copies in the namespaces.
  */
-export interface PolicyRow extends Place {
+export interface PolicyRow extends ObjectRef {
   readonly mode: PolicyMode;
   readonly role: PolicyRole;
   readonly rollout: ReturnType<typeof rolloutOf>;
@@ -197,7 +197,7 @@ export interface FoldedPolicy {
 /**
  * Combines each cluster policy with those of `rows` that are its copies in namespaces. The result is sorted by name.
  */
-export function foldManaged(
+export function foldCopies(
   sources: readonly ClusterWorkloadPolicy[],
   rows: readonly PolicyRow[],
 ): readonly FoldedPolicy[] {

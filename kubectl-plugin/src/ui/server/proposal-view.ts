@@ -24,7 +24,7 @@ import { describeCoverage } from '../../views/proposal-findings.ts';
 import type { NamespaceModel } from './namespace-model.ts';
 import { workloadKeyOf } from '../../views/workload-rows.ts';
 import { summarizeProposal } from '../../views/proposal-summary.ts';
-import type { Place } from './actions.ts';
+import type { ObjectRef } from './actions.ts';
 import { matching, toPaged } from './paging.ts';
 import type { Route } from './route.ts';
 import { memoize } from '../../base/memoize.ts';
@@ -161,7 +161,7 @@ export function toProposalsView(models: readonly NamespaceModel[], route: Route)
  * Returns the first proposal of the filtered list that sorts after the route's namespace and name. The route need not
  * name a listed proposal, so this also works after that proposal was promoted.
  */
-export function findNextProposal(models: readonly NamespaceModel[], route: Route): Place | undefined {
+export function findNextProposal(models: readonly NamespaceModel[], route: Route): ObjectRef | undefined {
   const next = findProposals(models, route.search).find(
     (row) => comparePlaces(row, route) > 0 && (route.only !== 'review' || needsLook(row)),
   );
@@ -204,6 +204,6 @@ function needsLook({ concerns }: ProposalRow): boolean {
   return concerns.length > 0;
 }
 
-function comparePlaces(one: Place, other: Place): number {
+function comparePlaces(one: ObjectRef, other: ObjectRef): number {
   return compareText(one.namespace, other.namespace) || compareText(one.name, other.name);
 }

@@ -34,7 +34,7 @@ import {
 import { findStep } from '../../plans/protect/workload-steps.ts';
 import { planExceptionRemoval } from '../../plans/rules/withdrawal.ts';
 import { parseChange } from '../../rules/setting-text.ts';
-import { type Action, type Outcome, parseAction, type Progress, type WorkloadPlace } from './actions.ts';
+import { type Action, type Outcome, parseAction, type Progress, type WorkloadRef } from './actions.ts';
 import { WriteGuard, type ActionPhase } from './confirmed-writes.ts';
 import { listOf, textOf, unchecked } from '../../base/kube-types.ts';
 import type { LocalServerOptions } from './local-server.ts';
@@ -210,7 +210,7 @@ async function planSelection(
   { note }: Terminal,
 ): Promise<PagePlan> {
   const found: Candidate[] = [];
-  const missing: (WorkloadPlace & { reason: string })[] = [];
+  const missing: (WorkloadRef & { reason: string })[] = [];
   for (const [namespace, places] of Map.groupBy(selected, (place) => place.namespace)) {
     const all = await listCandidates(connection, namespace, note);
     for (const place of places) {

@@ -1,5 +1,5 @@
 import { API_VERSION } from '@runtime-enforcer/api/resources/api-names';
-import { toManagedPolicy, toTrialPolicy } from '@runtime-enforcer/api/policy/cluster-policy';
+import { toPolicyCopy, toTrialPolicy } from '@runtime-enforcer/api/policy/cluster-policy';
 import { workloadPolicyObject } from '@runtime-enforcer/api/resources/plain-object';
 import { objectPath } from '@runtime-enforcer/kube/resource-path';
 import { createMemoryApi } from '@runtime-enforcer/kube/testing/memory-api';
@@ -85,7 +85,7 @@ it('shows what a cluster policy does, whom its exceptions cover, and the violati
     const path = objectPath({ resource: POLICIES, namespace: 'shop', name: policy.metadata.name });
     api.put(path, { ...workloadPolicyObject(policy), status: { violations: [record] } });
   };
-  putPolicy(toManagedPolicy(clusterPolicyOf(source), 'shop'), '/tmp/miner');
+  putPolicy(toPolicyCopy(clusterPolicyOf(source), 'shop'), '/tmp/miner');
   const trial = toTrialPolicy(clusterPolicyOf(source), 'shop');
   if (trial !== undefined) putPolicy(trial, '/usr/bin/dash');
   api.put(objectPath({ resource: PODS, ...WEB }), {

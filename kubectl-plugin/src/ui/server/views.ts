@@ -10,7 +10,7 @@ import { ALLOW_LIST_STAGES, ROLLOUT_NAMES, SCOPE_NAMES } from '../../output/word
 import type { ClusterSnapshot } from './cluster-cache.ts';
 import { isParsed } from '../../views/protection-facts.ts';
 import {
-  foldManaged,
+  foldCopies,
   listClusterExceptions,
   type PolicyRow,
   toClusterPolicyView,
@@ -23,7 +23,7 @@ import { findNextProposal, toProposalsView, toProposalView } from './proposal-vi
 import type { Route } from './route.ts';
 import { selectWorst } from './violation-groups.ts';
 import { countViolations, reportingOf, toViolationPage, toViolationsView } from './violation-view.ts';
-import type { Place } from './actions.ts';
+import type { ObjectRef } from './actions.ts';
 import { groupByWorkload } from '../../views/workload-pods.ts';
 import { judgeInNamespace } from '../../views/workload-rows.ts';
 import { formatCsv } from '../../output/csv.ts';
@@ -99,7 +99,7 @@ function noticesOfDisplaced(models: readonly NamespaceModel[]): string[] {
   return notices;
 }
 
-function missing(message: string, promotedTo?: Place) {
+function missing(message: string, promotedTo?: ObjectRef) {
   return { kind: 'missing' as const, message, promotedTo };
 }
 
@@ -124,7 +124,7 @@ function toView(snapshot: ClusterSnapshot, route: Route, scope: string) {
     case 'policies':
       return toPolicyList(models, clusterPolicies, route, scope);
     case 'cluster': {
-      const folded = foldManaged(clusterPolicies, policyRows(models)).find(
+      const folded = foldCopies(clusterPolicies, policyRows(models)).find(
         ({ row }) => row.name === route.name,
       );
       if (folded === undefined) return notFound(`Cluster policy ${route.name}`);
@@ -151,7 +151,7 @@ function toCommonPolicies(
   clusterPolicies: readonly ClusterWorkloadPolicy[],
 ) {
   const common = model?.implicit.map((policy) => toPolicyRow(policy, model)) ?? [];
-  const exceptions = foldManaged(clusterPolicies, common)
+  const exceptions = foldCopies(clusterPolicies, common)
     .filter(({ managed }) => managed.length > 0)
     .flatMap((each) => listClusterExceptions(each, models, model?.name ?? ''));
   return { common, exceptions };
@@ -168,7 +168,7 @@ function toPolicyList(
 ) {
   const stored = policyRows(models);
   const all = [
-    ...foldManaged(clusterPolicies, stored).map(({ row }) => row),
+    ...foldCopies(clusterPolicies, stored).map(({ row }) => row),
     ...stored.filter(({ managedBy }) => managedBy === undefined),
   ];
   const rows = matching(all, route.search, (row) => [

@@ -17,7 +17,7 @@ import { compareViolations, findAlarmSigns } from '@runtime-enforcer/api/status/
 import { withRecordedArguments } from '@runtime-enforcer/api/status/violations/violation-rows';
 import { NamespaceEvidence } from '@runtime-enforcer/api/status/violations/violation-evidence';
 import type { Advice } from '@runtime-enforcer/api/advice/adviser';
-import { findApplied } from '@runtime-enforcer/api/advice/places';
+import { findApplied } from '@runtime-enforcer/api/advice/outlets';
 import type { NamespacePods } from '../../views/attack-response.ts';
 import { describeNearby } from '../../views/violation-evidence.ts';
 import { distinctViolations, workloadOfViolation } from '../../views/workload-rows.ts';

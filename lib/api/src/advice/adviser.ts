@@ -1,6 +1,6 @@
 // Works out what a user can do about a violation: its cause, whether it looks like an attack, and the changes of the
 // policy that would resolve it. Those changes are called "options", and the narrowest comes first. Commands and the
-// browser page only format this answer. places.ts says which options each of them may show or apply.
+// browser page only format this answer. outlets.ts says which options each of them may show or apply.
 import { type ShellStart, toReportedStart } from '../learning/shell-starts.ts';
 import { isTrial, managerOf } from '../policy/applied-policies.ts';
 import { rulesForRecord } from '../policy/effective-rules.ts';
@@ -16,7 +16,7 @@ import { hasShellName, isLauncher, isShell } from '../shell/known-programs.ts';
 import { type AdvisedExec, type Case, isSameExec, type Question, toCase } from './case.ts';
 import { describeCondition, describeUnrestricted } from './condition-remedy.ts';
 import { findDoubtsOnCommand, findDoubtsOnFile, isDeniedToday } from './doubts.ts';
-import type { Option, OptionKind } from './places.ts';
+import type { Option, OptionKind } from './outlets.ts';
 import { describeRemedy, describeWritable, findHint, findDirectoryRemedy, findRemedy } from './remedy.ts';
 import { suggestShellRules, isAllowedBy, type SuggestedEntry, passes } from './shell-suggestion.ts';
 import {

@@ -19,7 +19,7 @@ import { findCoveredAttack } from './doubts.ts';
 import { addsToAny, hasOperator } from './possible-injections.ts';
 import { listKnownExecs } from './suspected-attacks.ts';
 import { hasLostCommands } from './lost-commands.ts';
-import { findApplied, listPrinted, type Option } from './places.ts';
+import { findApplied, listPrinted, type Option } from './outlets.ts';
 import { isAllowedBy, type SuggestedEntry } from './shell-suggestion.ts';
 import { suggestWithoutTokens, type TokenSuggestion } from './token-suggestion.ts';
 

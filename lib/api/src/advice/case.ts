@@ -1,7 +1,7 @@
 // Defines the input of `advise`, the function that suggests how to resolve violations. It also looks up the rules that
 // a policy has for the container of each exec.
 import { type EffectiveRules, rulesForRecord, withSettings } from '../policy/effective-rules.ts';
-import { type NarrowScope, type PlacedContainer, scopeFor } from '../policy/exceptions/narrow-scope.ts';
+import { type NarrowScope, type WorkloadContainer, scopeFor } from '../policy/exceptions/narrow-scope.ts';
 import { asViolation, decideRecorded } from '../policy/recorded-exec.ts';
 import { isEnabled, type Settings, toMarked } from '../resources/rule-settings.ts';
 import type { ViolationRecord } from '../resources/violation.ts';
@@ -14,7 +14,7 @@ import type { SuspectedExec } from './suspicion.ts';
 
 /** An exec on which advice is wanted: a violation, an exec that learning saw, or an exec that a user asks about. */
 export type AdvisedExec = SuspectedExec &
-  PlacedContainer &
+  WorkloadContainer &
   Partial<Pick<ViolationRecord, 'id'>> & {
     readonly isLearned?: true;
     /** Set if the pod's spec itself starts this file. */

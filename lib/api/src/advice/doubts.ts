@@ -1,5 +1,5 @@
 // Finds the reasons against suggesting a change of a policy, such as an attack on the workload. They are called
-// "doubts". places.ts says which commands then hold the change back.
+// "doubts". outlets.ts says which commands then hold the change back.
 import { isImplicit, isTrial } from '../policy/applied-policies.ts';
 import { rulesForRecord } from '../policy/effective-rules.ts';
 import { isInScope } from '../policy/exceptions/narrow-scope.ts';
@@ -11,7 +11,7 @@ import type { WorkloadPolicy } from '../resources/workload-policy.ts';
 import { outcomeOf } from '../status/violations/violation-alerts.ts';
 import { type AdvisedExec, type Case, isSameExec, type Question } from './case.ts';
 import { findSuspectedAttacks, isUsualFile } from './suspected-attacks.ts';
-import type { Doubt } from './places.ts';
+import type { Doubt } from './outlets.ts';
 import { isAllowedBy, passes } from './shell-suggestion.ts';
 import type { Suspicion } from './suspicion.ts';
 

@@ -2,7 +2,7 @@
 // anywhere in an exec's arguments. Searching one variable can take milliseconds, so the search begins only when a
 // record needs it, and can pause after each variable.
 import { credentialKindOf } from '../shell/credential-names.ts';
-import { mayHoldCredential } from './credential-places.ts';
+import { mayHoldCredential } from './credential-forms.ts';
 import { secretPartOf, type Span } from './credential-values.ts';
 import { findCredentialsIn, type KnownValues } from './redaction.ts';
 

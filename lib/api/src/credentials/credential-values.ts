@@ -10,7 +10,7 @@ export interface Span {
 /**
  * A way to pass a credential on a command line. The manual lists the name and the example, and a test runs the example.
  */
-export interface CredentialPlace {
+export interface CredentialForm {
   readonly name: string;
   /** A shell command, in which `VALUE` stands for the credential. */
   readonly example: string;

@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { hasMark, parseRecordedArgument, replaceMarks } from '../shell/redaction-mark.ts';
 import { ContainerCredentials } from './container-credentials.ts';
 import { CredentialCandidates } from './credential-candidates.ts';
-import { CREDENTIAL_PLACES } from './credential-places.ts';
+import { CREDENTIAL_FORMS } from './credential-forms.ts';
 import { describeListedCredentials } from './listed-credentials.ts';
 import { redactArguments } from './redaction.ts';
 
@@ -35,7 +35,7 @@ function expectHidden(example: string | readonly string[], options?: Parameters<
 }
 
 describe('a credential by its place', () => {
-  it.each(CREDENTIAL_PLACES)('is hidden in $name, and found there in a variable', ({ example }) => {
+  it.each(CREDENTIAL_FORMS)('is hidden in $name, and found there in a variable', ({ example }) => {
     expectHidden(example.replace('VALUE', `«${LONG_TOKEN}»`));
     expectHidden(`notify «${LONG_TOKEN}»`, { known: toKnown(`JOB=${example.replace('VALUE', LONG_TOKEN)}`) });
   });

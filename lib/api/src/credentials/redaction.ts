@@ -8,11 +8,11 @@ import { PLACEHOLDER, type Quoting } from '../shell/placeholders.ts';
 import { findProgramWords, isMultiCall, isShell, namesShell } from '../shell/known-programs.ts';
 import { operandUseOf } from '../shell/operand-use.ts';
 import { hasMark, toMark, toRecordedArgument } from '../shell/redaction-mark.ts';
-import { findInCommand, mayHoldCredential } from './credential-places.ts';
+import { findInCommand, mayHoldCredential } from './credential-forms.ts';
 import type { Span } from './credential-values.ts';
 import { EXPANSION, type LiteralRun, readLiteralWords } from './literal-words.ts';
 import { findPipedCommands, findPipedText, type PipedText } from './piped-text.ts';
-import { findInWord } from './word-places.ts';
+import { findInWord } from './word-forms.ts';
 
 declare const redacted: unique symbol;
 

@@ -105,7 +105,7 @@ export function execsOfViolations(violations: readonly ViolationRecord[]): Count
     // as if it were an ordinary one.
     if (record.fileState !== undefined) exec.fileState = record.fileState;
     if (record.loadedAs !== undefined) exec.loadedAs = record.loadedAs;
-    return { ...exec, ...toFileFacts(record), ...toRecordedCall(record), ...toPlace(record) };
+    return { ...exec, ...toFileFacts(record), ...toRecordedCall(record), ...toRecordScope(record) };
   });
 }
 
@@ -115,7 +115,7 @@ type Place = Omit<RecordedContainer, 'containerName'>;
  * Returns the workload, pod name and image of a record, by which exceptions are matched. The pod's name is included
  * because a second name of the workload can be derived from it.
  */
-export function toPlace({ podName, workloadKind, workloadName, image }: Place): Place {
+export function toRecordScope({ podName, workloadKind, workloadName, image }: Place): Place {
   const place: Writable<Place> = {};
   if (workloadKind && workloadName) {
     place.workloadKind = workloadKind;

@@ -14,7 +14,7 @@ import {
   editedNamespaces,
   readClusterPolicy,
   selectClusterPolicies,
-  toManagedPolicy,
+  toPolicyCopy,
   toTrialPolicy,
   withTrialAdopted,
 } from './cluster-policy.ts';
@@ -38,7 +38,7 @@ function valueOf<T>(parsed: Parsed<T>): T {
 
 const policyOf = (spec: object, name?: string) => valueOf(readClusterPolicy(objectOf(spec, name)));
 const managedSpec = (policy: ClusterWorkloadPolicy, namespace: string) =>
-  workloadPolicyObject(toManagedPolicy(policy, namespace))['spec'];
+  workloadPolicyObject(toPolicyCopy(policy, namespace))['spec'];
 const selecting = (key: string, operator: string, values?: string[]) => ({
   namespaceSelector: { matchExpressions: [{ key, operator, ...(values && { values }) }] },
 });
@@ -140,7 +140,7 @@ describe('the managed policy', () => {
   });
 
   it('applies to all pods, and names its cluster policy', () => {
-    expect(toManagedPolicy(policy, 'shop').metadata.labels.get(CLUSTER_POLICY_LABEL)).toBe('images');
+    expect(toPolicyCopy(policy, 'shop').metadata.labels.get(CLUSTER_POLICY_LABEL)).toBe('images');
     expect(managedSpec(policy, 'shop')).toEqual({
       mode: 'protect',
       binding: { autoBind: false, allPods: true },
@@ -191,7 +191,7 @@ describe('a trial', () => {
   });
 
   it('reports exactly what will be denied after its adoption, and denies nothing', () => {
-    const { spec } = toManagedPolicy(withTrialAdopted(policy), 'shop');
+    const { spec } = toPolicyCopy(withTrialAdopted(policy), 'shop');
     const { mode: _mode, ...db } = spec.rulesByContainer.get('db') ?? {};
     expect(spec.defaultRules?.executables).toMatchObject({
       shells: 'Deny',

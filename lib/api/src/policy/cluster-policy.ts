@@ -1,5 +1,5 @@
-// A cluster policy is enforced through a copy, which is a WorkloadPolicy in each namespace that it selects. Identifiers
-// call that copy a "managed policy". This file selects the namespaces, and builds and validates the copies.
+// A cluster policy is enforced through a copy, which is a WorkloadPolicy in each namespace that it selects. This file
+// selects the namespaces, and builds and validates the copies.
 import { finishSteps, type Steps } from '../base/steps.ts';
 import { isDeepStrictEqual } from 'node:util';
 import { CLUSTER_POLICY_LABEL } from '../resources/api-names.ts';
@@ -26,7 +26,7 @@ import type { Writable } from '../base/writable.ts';
  * The usual name of a cluster policy's copy in a namespace. The copy gets another name if a user's policy already has
  * this one, so always identify a copy by its label.
  */
-export const MANAGED_POLICY_NAME = 'cluster-policy';
+export const POLICY_COPY_NAME = 'cluster-policy';
 export const TRIAL_POLICY_NAME = 'cluster-policy-trial';
 
 /** The label that holds a namespace's name. The API server sets it on every namespace, and it cannot be changed. */
@@ -53,7 +53,7 @@ export function selectClusterPolicies(
   const valueOf = (key: string) => (key === NAMESPACE_NAME_LABEL ? name : labels.get(key));
   return policies
     .filter(({ spec }) => {
-      const terms = termsOf(spec.namespaceSelector);
+      const terms = requirementsOf(spec.namespaceSelector);
       const isNamed = terms.some(({ key, operator }) => key === NAMESPACE_NAME_LABEL && operator === 'In');
       return (isNamed || !isExempt) && terms.every((term) => meetsRequirement(term, valueOf(term.key)));
     })
@@ -64,7 +64,10 @@ export function selectClusterPolicies(
 }
 
 /** Converts `matchLabels` and `matchExpressions` into one list of requirements, all of which must hold. */
-export function termsOf({ matchLabels = {}, matchExpressions = [] }: NamespaceSelector): Requirement[] {
+export function requirementsOf({
+  matchLabels = {},
+  matchExpressions = [],
+}: NamespaceSelector): Requirement[] {
   return [
     ...Object.entries(matchLabels).map(([key, value]) => ({ key, operator: 'In', values: [value] }) as const),
     ...matchExpressions.map(({ key, operator, values = [] }) => ({ key, operator, values })),
@@ -77,10 +80,7 @@ export function termsOf({ matchLabels = {}, matchExpressions = [] }: NamespaceSe
  * - Those that also name a container are merged into that container's entry in `rulesByContainer`.
  * - Those with a workload, an image or an end time stay exceptions, which `resolveRules` applies last.
  */
-export function toManagedPolicy(
-  { metadata, spec }: ClusterWorkloadPolicy,
-  namespace: string,
-): WorkloadPolicy {
+export function toPolicyCopy({ metadata, spec }: ClusterWorkloadPolicy, namespace: string): WorkloadPolicy {
   const { exceptions = [], kept = [] } = Object.groupBy(
     spec.exceptions.filter((each) => (each.namespace ?? namespace) === namespace),
     ({ workload, image, until }) => ((workload ?? image ?? until) === undefined ? 'exceptions' : 'kept'),
@@ -104,7 +104,7 @@ export function toManagedPolicy(
   if (kept.length > 0) managed.exceptions = kept.map(({ namespace: _own, ...exception }) => exception);
   return {
     metadata: {
-      name: MANAGED_POLICY_NAME,
+      name: POLICY_COPY_NAME,
       namespace,
       labels: new Map([[CLUSTER_POLICY_LABEL, metadata.name]]),
       annotations: new Map(),
@@ -135,7 +135,7 @@ export function toTrialPolicy(policy: ClusterWorkloadPolicy, namespace: string):
   const exceptions = spec.exceptions
     .filter((each) => each.executables)
     .map(({ mode: _mode, ...each }) => each);
-  const managed = toManagedPolicy({ ...policy, spec: { ...spec, mode: 'monitor', exceptions } }, namespace);
+  const managed = toPolicyCopy({ ...policy, spec: { ...spec, mode: 'monitor', exceptions } }, namespace);
   return {
     metadata: { ...managed.metadata, name: TRIAL_POLICY_NAME },
     spec: { ...managed.spec, binding: { ...managed.spec.binding, trial: true } },
@@ -221,7 +221,7 @@ export function findTemporaryProblem(policy: ClusterWorkloadPolicy): string | un
   if (adding.length === 0) return undefined;
   const isEverywhere = adding.some(({ namespace }) => namespace === undefined);
   for (const namespace of isEverywhere ? distinctNamespaces(policy) : adding.map((each) => each.namespace)) {
-    const managed = parseWorkloadPolicy(workloadPolicyObject(toManagedPolicy(policy, namespace ?? '')));
+    const managed = parseWorkloadPolicy(workloadPolicyObject(toPolicyCopy(policy, namespace ?? '')));
     if (managed.ok && managed.value.exceptionProblem !== undefined) return managed.value.exceptionProblem;
   }
   return undefined;
@@ -229,8 +229,8 @@ export function findTemporaryProblem(policy: ClusterWorkloadPolicy): string | un
 
 function* limitError(policy: ClusterWorkloadPolicy, namespace: string): Steps<FieldError | undefined> {
   yield;
-  const object = workloadPolicyObject(toManagedPolicy(policy, namespace));
-  const managed = yield* parsePolicyInSteps({ ...object, metadata: { name: MANAGED_POLICY_NAME } });
+  const object = workloadPolicyObject(toPolicyCopy(policy, namespace));
+  const managed = yield* parsePolicyInSteps({ ...object, metadata: { name: POLICY_COPY_NAME } });
   const [error] = managed.ok ? [] : managed.errors;
   if (error === undefined) return undefined;
   if (namespace === WITHOUT_EXCEPTIONS)

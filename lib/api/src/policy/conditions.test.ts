@@ -8,7 +8,7 @@ import { toListEntries } from '../resources/rule-settings.ts';
 import { formatFieldError } from '../schema/field-error.ts';
 import { parseWith } from '../schema/validators.ts';
 import { policyWith, rulesIn } from '../testing/rules-example.ts';
-import { readClusterPolicy, toManagedPolicy } from './cluster-policy.ts';
+import { readClusterPolicy, toPolicyCopy } from './cluster-policy.ts';
 import { describePolicyLosses } from './changes/losses.ts';
 import { decide, decidePath, toAttempt, type AttemptFacts } from './matcher.ts';
 import { pathWarnings } from './changes/path-warnings.ts';
@@ -124,7 +124,7 @@ describe('conditions that are added to others', () => {
       metadata: { name: 'all' },
       spec,
     });
-    return toManagedPolicy(read.ok ? read.value : expect.fail(), 'shop').spec;
+    return toPolicyCopy(read.ok ? read.value : expect.fail(), 'shop').spec;
   };
 
   it.each([

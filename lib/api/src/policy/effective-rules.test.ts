@@ -13,7 +13,7 @@ import {
   PolicyDraw,
 } from '../testing/drawn-policies.ts';
 import { policyWith } from '../testing/rules-example.ts';
-import { readClusterPolicy, toManagedPolicy, toTrialPolicy } from './cluster-policy.ts';
+import { readClusterPolicy, toPolicyCopy, toTrialPolicy } from './cluster-policy.ts';
 import { AFTER_ALL_ENDS, resolveRules } from './effective-rules.ts';
 import { decidePath } from './matcher.ts';
 import { policyDigest } from './policy-digest.ts';
@@ -36,7 +36,7 @@ describe('the order of exceptions', () => {
       metadata: { name: 'base' },
       spec: { mode: 'protect', executables: { imageFiles: 'All' }, exceptions },
     };
-    const { spec } = toManagedPolicy(valueOf(readClusterPolicy(object)), namespace);
+    const { spec } = toPolicyCopy(valueOf(readClusterPolicy(object)), namespace);
     return resolveRules(spec, { container: 'pay', image: 'pay:1' }, 0).mode;
   };
   const groups = [{ namespace }, { namespace, container: 'pay' }, { namespace, until: NOON }];
@@ -94,7 +94,7 @@ describe('the policies that release 0.3.0 accepts', () => {
       const draw = new PolicyDraw(seed);
       const own = valueOf(parseWorkloadPolicy(draw.policy()));
       const cluster = valueOf(readClusterPolicy(draw.clusterPolicy()));
-      for (const policy of [own, toManagedPolicy(cluster, 'shop'), toTrialPolicy(cluster, 'shop')])
+      for (const policy of [own, toPolicyCopy(cluster, 'shop'), toTrialPolicy(cluster, 'shop')])
         if (policy !== undefined) all.update([...describeDecisions(policy.spec, draw)].join());
     }
     // Computed with the matcher, the exceptions and the managed policies of that release.

@@ -23,7 +23,7 @@ import type { WorkloadPolicySpec } from '../resources/workload-policy.ts';
 import { resolveRules, type EffectiveRules } from './effective-rules.ts';
 import { describePodScope } from './changes/compared-scopes.ts';
 import { describeException } from './setting-texts.ts';
-import { toManagedPolicy, WITHOUT_EXCEPTIONS } from './cluster-policy.ts';
+import { toPolicyCopy, WITHOUT_EXCEPTIONS } from './cluster-policy.ts';
 import type { ClusterWorkloadPolicy } from '../resources/cluster-workload-policy.ts';
 import { timestamp } from '../schema/timestamp.ts';
 import { MAX_IMAGE_CHARACTERS } from '../resources/limits.ts';
@@ -147,7 +147,7 @@ export function runPolicyTest(test: PolicyTest, policy: TestedPolicy, nowMs: num
   const specs = new Map<string, WorkloadPolicySpec>();
   const specIn = (namespace = WITHOUT_EXCEPTIONS): WorkloadPolicySpec => {
     if (policy.kind === 'namespaced') return policy.spec;
-    const spec = specs.get(namespace) ?? toManagedPolicy(policy.policy, namespace).spec;
+    const spec = specs.get(namespace) ?? toPolicyCopy(policy.policy, namespace).spec;
     specs.set(namespace, spec);
     return spec;
   };

@@ -18,7 +18,7 @@ export const CONTAINER_EVENT = {
  * Every error with which an agent refuses a container contains this text. Other programs recognise a refusal by it,
  * because the container runtime passes on only the error's text.
  */
-export const REFUSAL_MARK = 'was prevented from starting by runtime-enforcer';
+export const REFUSAL_PHRASE = 'was prevented from starting by runtime-enforcer';
 
 /** The `fieldPath` of a container in an Event about its pod. */
 export function containerFieldPath(containerName: string): string {

@@ -11,7 +11,7 @@ import { namesShell, parseWrapperCall } from './known-programs.ts';
 import { codeUseOf, operandUseOf, toSet, toUsualName } from './operand-use.ts';
 
 /** Describes how the values of placeholders can reach one command of an entry. */
-export interface CommandPlace {
+export interface CommandInputs {
   /** True if an earlier command, or an assignment or a redirection of this command, has a placeholder. */
   readonly followsPlaceholder: boolean;
   /** The `REACH` of the most permissive placeholder whose value can get to the command's arguments, input or files. */
@@ -97,10 +97,10 @@ export class CommandReview {
   readonly files: string[] = [];
   /** Set to the command's program or script if that has a relative path, and so depends on the working directory. */
   relativeFile: string | undefined;
-  private readonly place: CommandPlace;
+  private readonly place: CommandInputs;
   private readonly findings: PlaceholderFindings;
 
-  constructor(place: CommandPlace, findings: PlaceholderFindings) {
+  constructor(place: CommandInputs, findings: PlaceholderFindings) {
     this.place = place;
     this.findings = findings;
   }

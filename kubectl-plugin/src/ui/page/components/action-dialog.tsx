@@ -1,6 +1,6 @@
 import type { ComponentChildren } from 'preact';
 import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
-import type { Action, DiffLine, Outcome, Plan, WorkloadPlace } from '../../server/actions.ts';
+import type { Action, DiffLine, Outcome, Plan, WorkloadRef } from '../../server/actions.ts';
 import { sendAction, stopRun, useProgress } from '../plugin-client.ts';
 import { Badges, Failure, toSentence, Warnings } from './elements.tsx';
 import { counted } from '../../../output/named.ts';
@@ -224,7 +224,7 @@ function PlanTables({ plan: { steps, leftOut, unchanged } }: { plan: Plan }) {
   );
 }
 
-function PlanList<Row extends WorkloadPlace>(props: {
+function PlanList<Row extends WorkloadRef>(props: {
   title: string;
   rows: readonly Row[];
   describe: (row: Row) => ComponentChildren;

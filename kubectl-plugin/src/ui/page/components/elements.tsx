@@ -1,7 +1,7 @@
 import type { ComponentChildren } from 'preact';
 import { useEffect, useId } from 'preact/hooks';
 import { formatAge } from '../../../base/duration.ts';
-import type { Place } from '../../server/actions.ts';
+import type { ObjectRef } from '../../server/actions.ts';
 import { toHref } from '../routing.ts';
 import { clusterNowMs } from '../../../base/cluster-clock.ts';
 
@@ -164,7 +164,7 @@ export function WorkloadLink(props: { namespace: string; workload: string; child
 /**
  * Renders a link to a policy. For a cluster policy's copy in a namespace, links to the cluster policy (`managedBy`).
  */
-export function PolicyLink({ namespace, name, managedBy }: Place & { managedBy?: string | undefined }) {
+export function PolicyLink({ namespace, name, managedBy }: ObjectRef & { managedBy?: string | undefined }) {
   const route = managedBy
     ? ({ view: 'cluster', name: managedBy } as const)
     : ({ view: 'policy', namespace, name } as const);

@@ -62,7 +62,7 @@ export function ViolationTable({ paged, reporting, isOfOneWorkload = false }: Vi
         selection={selection}
         details={(group) => <Details group={group} />}
         columns={{
-          Action: ({ record }) => <Verdict action={record.action} />,
+          Action: ({ record }) => <ActionBadge action={record.action} />,
           Count: ({ record }) => record.occurrences.toLocaleString('en'),
           Executable: (group, disclosure) => <Executable group={group} disclosure={disclosure} />,
           ...place,
@@ -80,7 +80,7 @@ export function ViolationTable({ paged, reporting, isOfOneWorkload = false }: Vi
   );
 }
 
-export function Verdict({ action, count }: { action: ViolationRecord['action']; count?: number }) {
+export function ActionBadge({ action, count }: { action: ViolationRecord['action']; count?: number }) {
   return (
     <Badge tone={action === 'protect' ? 'red' : 'blue'}>
       {capitalize(ACTION_NAMES[action])}
@@ -220,7 +220,7 @@ function Acknowledge(props: { groups: readonly ViolationGroup[]; subject: string
           <ul class="chosen">
             {groups.map(({ key, executable, workload, namespace, record }) => (
               <li key={key}>
-                <Verdict action={record.action} count={record.occurrences} /> <Path path={executable} />{' '}
+                <ActionBadge action={record.action} count={record.occurrences} /> <Path path={executable} />{' '}
                 <span class="muted">
                   {workload} in {namespace}
                 </span>

@@ -5,7 +5,7 @@ import { formatRelative } from '../../../base/duration.ts';
 import { counted } from '../../../output/named.ts';
 import { describeReadiness } from '../../../output/readiness.ts';
 import { SCOPE_NAMES } from '../../../output/words.ts';
-import type { WorkloadPlace } from '../../server/actions.ts';
+import type { WorkloadRef } from '../../server/actions.ts';
 import type { Paged } from '../../server/paging.ts';
 import type { TemporaryMonitor, ShownWorkload } from '../../server/namespace-model.ts';
 import type { WorkloadList } from '../../server/views.ts';
@@ -40,7 +40,7 @@ const STAGE_TONES: Readonly<Record<ShownWorkload['allowList'], Tone>> = {
 
 const VERDICT_TONES = { ready: 'green', needsChange: 'amber', cannotBeJudged: 'gray' } as const;
 
-export function describeWorkload({ namespace, kind, name }: WorkloadPlace): string {
+export function describeWorkload({ namespace, kind, name }: WorkloadRef): string {
   return `${kind}/${name} in ${namespace}`;
 }
 
@@ -203,7 +203,7 @@ export function AllowList({ namespace, state, policies, proposal, unboundPolicy,
 }
 
 /** Renders two buttons that run `protect workloads` for the given workloads: in monitor mode, and in protect mode. */
-export function ProtectWorkloads({ workloads: rows }: { workloads: readonly WorkloadPlace[] }) {
+export function ProtectWorkloads({ workloads: rows }: { workloads: readonly WorkloadRef[] }) {
   const workloads = rows.map(({ namespace, kind, name }) => ({ namespace, kind, name }));
   const [first] = workloads;
   const subject =

@@ -6,7 +6,7 @@ import { CommonPolicy, NodeProblems, SuggestedPolicy } from '../components/polic
 import { capitalize, Card, Heading, NamespaceLink, Path } from '../components/elements.tsx';
 import { Filters, More } from '../components/lists.tsx';
 import { describeCounts, StateBar, StateTiles, totalOf } from '../components/states.tsx';
-import { NoViolations, Signs, Verdict } from '../components/violation-table.tsx';
+import { NoViolations, Signs, ActionBadge } from '../components/violation-table.tsx';
 import { WorkloadCard } from '../components/workloads.tsx';
 import { toHref } from '../routing.ts';
 import { Exceptions } from './policies.tsx';
@@ -163,7 +163,7 @@ function Timeline({ groups }: { groups: readonly ViolationGroup[] }) {
                 {workload} in {namespace}
               </small>
             </div>
-            <Verdict action={record.action} count={record.occurrences} />
+            <ActionBadge action={record.action} count={record.occurrences} />
             <div class="track" role="img" aria-label={label} title={label}>
               <span
                 class={record.action === 'protect' ? 'red' : 'blue'}

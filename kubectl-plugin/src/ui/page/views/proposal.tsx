@@ -1,6 +1,6 @@
 import type { ProgramNode } from '@runtime-enforcer/api/learning/program-tree';
 import { counted } from '../../../output/named.ts';
-import type { Action, Place } from '../../server/actions.ts';
+import type { Action, ObjectRef } from '../../server/actions.ts';
 import type { LearnedContainer, LearnedEntry, ProposalRow } from '../../server/proposal-view.ts';
 import { ActionButton } from '../components/action-button.tsx';
 import {
@@ -83,7 +83,7 @@ export function Proposal({ view }: { view: ViewOf<'proposal'> }) {
   );
 }
 
-function Container({ proposal, container }: { proposal: Place; container: LearnedContainer }) {
+function Container({ proposal, container }: { proposal: ObjectRef; container: LearnedContainer }) {
   const { name, coverage, gaps, entries, groups, isEditable } = container;
   const edit: Edit = {
     kind: 'editProposal',
@@ -280,7 +280,7 @@ export function Proposals({ view: { proposals, total, toReview } }: { view: View
 }
 
 /** Renders a link to the next proposal of the list, if there is one, so that the user can review proposals in a row. */
-export function NextProposal({ next }: { next: Place | undefined }) {
+export function NextProposal({ next }: { next: ObjectRef | undefined }) {
   return next === undefined ? null : (
     <a class="button" href={toProposalHref(next)}>
       Next proposal
@@ -289,7 +289,7 @@ export function NextProposal({ next }: { next: Place | undefined }) {
 }
 
 /** Returns the link to a proposal. The link keeps the list's filters, because they determine which proposal is next. */
-function toProposalHref({ namespace, name }: Place): string {
+function toProposalHref({ namespace, name }: ObjectRef): string {
   const { only, search } = currentRoute();
   return toHref({ view: 'proposal', namespace, name, only, search });
 }

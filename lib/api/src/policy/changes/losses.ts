@@ -29,7 +29,7 @@ import {
   listScopes,
   type PodScope,
 } from './compared-scopes.ts';
-import { toManagedPolicy, WITHOUT_EXCEPTIONS } from '../cluster-policy.ts';
+import { toPolicyCopy, WITHOUT_EXCEPTIONS } from '../cluster-policy.ts';
 import { isRunOfSwitch } from '../exceptions/until-ready.ts';
 import { listExceptionKeys } from '../exceptions/exceptions.ts';
 import type { ClusterWorkloadPolicy } from '../../resources/cluster-workload-policy.ts';
@@ -143,11 +143,7 @@ export function* findClusterLosses(
   if (yield* isRunOfSwitch(before.spec, after.spec)) return [];
   const finder = new LossFinder(nowMs);
   const lossesIn = (namespace: string) =>
-    describeRuleLosses(
-      toManagedPolicy(before, namespace).spec,
-      toManagedPolicy(after, namespace).spec,
-      finder,
-    );
+    describeRuleLosses(toPolicyCopy(before, namespace).spec, toPolicyCopy(after, namespace).spec, finder);
   const general = yield* lossesIn(WITHOUT_EXCEPTIONS);
   const losses: ClusterLoss[] = general.map((loss) => ({ namespace: undefined, loss }));
   yield* listExceptionKeys([...before.spec.exceptions, ...after.spec.exceptions].filter(canChangeProtection));

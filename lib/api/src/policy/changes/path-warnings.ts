@@ -1,7 +1,7 @@
 import { finishSteps, type Steps } from '../../base/steps.ts';
 import { quote } from '../../schema/field-error.ts';
 import { rulesOf } from '../binding.ts';
-import { distinctNamespaces, toManagedPolicy, withTrialAdopted } from '../cluster-policy.ts';
+import { distinctNamespaces, toPolicyCopy, withTrialAdopted } from '../cluster-policy.ts';
 import { conditionWarnings, shellCommandWarnings } from './condition-warnings.ts';
 import { writtenRules, OTHER_CONTAINERS } from './rule-changes.ts';
 import type { ClusterWorkloadPolicy } from '../../resources/cluster-workload-policy.ts';
@@ -89,7 +89,7 @@ export function* findClusterWarnings(
   const adopted = withTrialAdopted(policy);
   const warnings = new Set<string>();
   for (const namespace of namespaces) {
-    const { spec } = toManagedPolicy(adopted, namespace);
+    const { spec } = toPolicyCopy(adopted, namespace);
     for (const warning of yield* findPathWarnings(spec, Infinity)) warnings.add(warning);
   }
   return [...warnings];

@@ -14,7 +14,7 @@ import { rulesOf } from '../binding.ts';
 /** The workload or the image that an exception names, in addition to the container's name. */
 export type NarrowScope = Pick<PolicyException, 'workload' | 'image'>;
 
-export type PlacedContainer = Pick<ViolationRecord, 'workloadKind' | 'workloadName' | 'image'> & {
+export type WorkloadContainer = Pick<ViolationRecord, 'workloadKind' | 'workloadName' | 'image'> & {
   /** The result of {@link findImageReason}. If it is absent, the workload's kind decides whether the image is named. */
   readonly imageReason?: ImageReason | 'none' | undefined;
 };
@@ -56,7 +56,7 @@ export function namingOf({ kind, isControlled = false, runsOnce }: WorkloadOrigi
  * Returns the reason why an exception for a container should name its image, or `none` if it can name the workload.
  * Returns undefined for a Job or a bare pod, because their kind already shows the reason.
  */
-export function findImageReason(origin: WorkloadOrigin, container: string): PlacedContainer['imageReason'] {
+export function findImageReason(origin: WorkloadOrigin, container: string): WorkloadContainer['imageReason'] {
   const naming = namingOf(origin);
   if (naming === 'revision') return naming;
   if (origin.containers?.includes(container) === false) return 'injected';
@@ -68,7 +68,7 @@ export function findImageReason(origin: WorkloadOrigin, container: string): Plac
  * Returns the narrowest scope for an exception that still covers the container's next pod: the workload, or else the
  * image. Returns undefined if no suitable workload or image is known.
  */
-export function narrowestScope(container: PlacedContainer): NarrowScope | undefined {
+export function narrowestScope(container: WorkloadContainer): NarrowScope | undefined {
   const { workloadKind = '', imageReason } = container;
   const image = repositoryOfRecord(container);
   const ofImage = image === undefined ? undefined : { image };
@@ -80,7 +80,7 @@ export function narrowestScope(container: PlacedContainer): NarrowScope | undefi
 function toWorkloadScope({
   workloadKind: kind = '',
   workloadName: name,
-}: PlacedContainer): NarrowScope | undefined {
+}: WorkloadContainer): NarrowScope | undefined {
   return name && KIND_NAME.test(kind) ? { workload: toExceptedWorkload({ kind, name }) } : undefined;
 }
 
@@ -91,14 +91,14 @@ function toWorkloadScope({
  */
 export function scopeFor(
   policy: WorkloadPolicy,
-  exec: PlacedContainer & { readonly containerName: string },
+  exec: WorkloadContainer & { readonly containerName: string },
 ): NarrowScope | undefined {
   const deniesShells =
     isImplicit(policy) && isEnabled(rulesOf(policy.spec, exec.containerName)?.executables, 'shells');
   return managerOf(policy) !== undefined || deniesShells ? narrowestScope(exec) : undefined;
 }
 
-export function isInScope(container: PlacedContainer, scope: NarrowScope | undefined): boolean {
+export function isInScope(container: WorkloadContainer, scope: NarrowScope | undefined): boolean {
   if (scope?.image !== undefined) return repositoryOfRecord(container) === scope.image;
   return scope === undefined || isDeepStrictEqual(toWorkloadScope(container), scope);
 }

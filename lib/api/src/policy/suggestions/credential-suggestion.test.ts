@@ -2,7 +2,7 @@ import { execFileSync } from 'node:child_process';
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { ContainerCredentials } from '../../credentials/container-credentials.ts';
-import { CREDENTIAL_PLACES } from '../../credentials/credential-places.ts';
+import { CREDENTIAL_FORMS } from '../../credentials/credential-forms.ts';
 import { redactArguments } from '../../credentials/redaction.ts';
 import { escapeArgument, unescapeArgument } from '../../paths/executable-path.ts';
 import type { Settings } from '../../resources/rule-settings.ts';
@@ -324,7 +324,7 @@ describe('for any form, quoting and secret', () => {
   });
 
   it('a token in any place of the table reaches neither record nor entry, and hides no injection', () => {
-    const places = fc.constantFrom(...CREDENTIAL_PLACES);
+    const places = fc.constantFrom(...CREDENTIAL_FORMS);
     const tokens = fc.stringMatching(/^[QZ7][QZ7_-]{12,40}Q7Z$/);
     const property = fc.property(places, tokens, fc.option(quotings), ({ example }, token, outer) => {
       const inner = example.replace('VALUE', token);

@@ -1,5 +1,5 @@
 import { isDeepStrictEqual } from 'node:util';
-import { MANAGED_POLICY_NAME, TRIAL_POLICY_NAME } from '../../policy/cluster-policy.ts';
+import { POLICY_COPY_NAME, TRIAL_POLICY_NAME } from '../../policy/cluster-policy.ts';
 import { isConditionReason, type ViolationRecord } from '../../resources/violation.ts';
 
 /** A violation in the status of one policy. */
@@ -61,7 +61,7 @@ function rankOf({ policy, record }: PolicyViolation): number {
  * later or may record arguments.
  */
 function isTrialOf({ policy, record }: PolicyViolation, trial: PolicyViolation): boolean {
-  if (policy !== MANAGED_POLICY_NAME || trial.policy !== TRIAL_POLICY_NAME) return false;
+  if (policy !== POLICY_COPY_NAME || trial.policy !== TRIAL_POLICY_NAME) return false;
   const other = trial.record;
   if (record.reason !== other.reason) return false;
   // With rules on callers and arguments, one call of a program can be denied while another runs, so the callers and the

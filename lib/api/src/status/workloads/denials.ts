@@ -2,7 +2,7 @@
 // whether a workload is ready for protect mode (see readiness.ts).
 import { isDeepStrictEqual } from 'node:util';
 import { AFTER_ALL_ENDS, rulesForRecord, type WrittenRules } from '../../policy/effective-rules.ts';
-import type { PlacedContainer } from '../../policy/exceptions/narrow-scope.ts';
+import type { WorkloadContainer } from '../../policy/exceptions/narrow-scope.ts';
 import {
   asViolation,
   decideRecorded,
@@ -33,7 +33,7 @@ export interface RuleChange extends Monitoring {
 export interface KnownExec {
   readonly source: 'spec' | 'host' | 'violation' | 'learning';
   readonly exec: RecordedExec &
-    PlacedContainer &
+    WorkloadContainer &
     Partial<Pick<ViolationRecord, 'occurrences' | 'matchedUsers' | 'lastObservedTimestamp'>> & {
       readonly lastSeen?: string;
     };

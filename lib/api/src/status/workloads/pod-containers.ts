@@ -2,7 +2,7 @@ import {
   CONTAINER_EVENT,
   containerFieldPath,
   parseUncheckedStart,
-  REFUSAL_MARK,
+  REFUSAL_PHRASE,
 } from '../../resources/container-event.ts';
 import { MAX_IMAGE_CHARACTERS } from '../../resources/limits.ts';
 import { repositoryOf } from '../../schema/image-reference.ts';
@@ -81,7 +81,7 @@ export function toPodContainers({ spec = {}, status = {} }: PodWithContainers): 
   const ended = namesOf(ephemeralContainerStatuses.filter(({ state }) => state?.terminated !== undefined));
   const [refusal] = statuses.flatMap(({ name, state }) => {
     const message = state?.waiting?.message ?? state?.terminated?.message ?? '';
-    return message.includes(REFUSAL_MARK) ? [`container ${name} was refused: ${message}`] : [];
+    return message.includes(REFUSAL_PHRASE) ? [`container ${name} was refused: ${message}`] : [];
   });
   return {
     active: namesOf([...initContainers, ...containers, ...ephemeralContainers]).filter(

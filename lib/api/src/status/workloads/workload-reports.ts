@@ -10,7 +10,7 @@ import type { WorkloadReference } from '../../resources/workload.ts';
 import type { WorkloadType } from '../../resources/workload-type.ts';
 import { statusMessage } from '../status-message.ts';
 import { withinBytes } from '../violations/violation-status.ts';
-import type { Verdict } from './workload-state.ts';
+import type { ExplainedState } from './workload-state.ts';
 
 const HASH_CHARACTERS = 16;
 const NAME_CHARACTERS = 46;
@@ -55,7 +55,7 @@ interface Finding extends ViolationRecord {
 }
 
 /** A workload with running pods. */
-export interface JudgedWorkload extends WorkloadReference, Verdict {
+export interface JudgedWorkload extends WorkloadReference, ExplainedState {
   /** The names of the policies that apply to its pods. */
   readonly policies: ReadonlySet<string>;
   /** The UID of its oldest pod. */

@@ -53,13 +53,13 @@ export interface PodPolicy extends Pick<AppliedPolicy, 'role' | 'policy'> {
   readonly mode: PolicyMode | 'mixed';
 }
 
-export interface Verdict<State = PodState> {
+export interface ExplainedState<State = PodState> {
   readonly state: State;
   /** An explanation of the state for the user, or an empty string. */
   readonly note: string;
 }
 
-export interface PodVerdict extends Verdict {
+export interface PodVerdict extends ExplainedState {
   /** The policies that apply to at least one of the pod's containers. */
   readonly policies: readonly PodPolicy[];
   /**
@@ -167,7 +167,7 @@ function listPoliciesToConfirm(
 }
 
 /** Returns the state that the rules give a pod, assuming that its node has confirmed all of them. */
-function judgeRules(containers: readonly JudgedContainer[]): Verdict {
+function judgeRules(containers: readonly JudgedContainer[]): ExplainedState {
   const namesOf = (some: readonly { readonly name: string }[]) => some.map(({ name }) => name).join(', ');
   const unrestricted = containers.filter(({ enforced }) => enforced.length === 0);
   if (unrestricted.length > 0)
@@ -214,8 +214,8 @@ function coversEveryDirectory(entries: readonly string[] = []): boolean {
 }
 
 /** Returns the least protected of the pods' states. Among equal states, the one with the longest note is chosen. */
-export function leastProtected(verdicts: readonly Verdict[]): Verdict | undefined {
-  const rank = ({ state }: Verdict) => POD_STATES.indexOf(state);
+export function leastProtected(verdicts: readonly ExplainedState[]): ExplainedState | undefined {
+  const rank = ({ state }: ExplainedState) => POD_STATES.indexOf(state);
   return verdicts.toSorted((one, other) => rank(one) - rank(other) || other.note.length - one.note.length)[0];
 }
 

@@ -2,7 +2,7 @@
 import { isTrial } from '@runtime-enforcer/api/policy/applied-policies';
 import {
   selectClusterPolicies,
-  toManagedPolicy,
+  toPolicyCopy,
   toTrialPolicy,
 } from '@runtime-enforcer/api/policy/cluster-policy';
 import { policyDigest } from '@runtime-enforcer/api/policy/policy-digest';
@@ -14,14 +14,14 @@ import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { NAMESPACES } from '@runtime-enforcer/kube/resource-path';
 import { labelsOf } from '../base/kube-types.ts';
 import { ignoreForbidden, listObjects, policyOrOutlineOf } from '../cluster/objects.ts';
-import { listManagedPolicies } from '../cluster/policy-lookup.ts';
+import { listPolicyCopies } from '../cluster/policy-lookup.ts';
 
 /**
  * Returns whether the WorkloadPolicy `managed` is an up-to-date copy of the cluster policy `source`. If the plugin
  * cannot parse one of the two, only their temporary exceptions are compared.
  */
 export function isCopyOf(managed: WorkloadPolicy, source: ClusterWorkloadPolicy): boolean {
-  const toCopy = isTrial(managed) ? toTrialPolicy : toManagedPolicy;
+  const toCopy = isTrial(managed) ? toTrialPolicy : toPolicyCopy;
   const wanted = toCopy(source, managed.metadata.namespace);
   if (!isReadable(source) || !isReadable(managed))
     return temporaryDigestOf(wanted?.spec ?? {}) === temporaryDigestOf(managed.spec);
@@ -39,7 +39,7 @@ export async function findCurrentCopies(
   namespaceCount: number,
 ): Promise<readonly WorkloadPolicy[] | undefined> {
   const [objects, namespaces = []] = await Promise.all([
-    listManagedPolicies(client, source.metadata.name, undefined),
+    listPolicyCopies(client, source.metadata.name, undefined),
     listObjects(client, NAMESPACES, undefined).catch(ignoreForbidden),
   ]);
   // Count only the copies in namespaces that are still selected. Otherwise a copy that is about to be deleted could

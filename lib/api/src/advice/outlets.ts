@@ -1,6 +1,6 @@
-// Lists which suggested changes of a policy ("options") each command and the browser page may print or apply. The code
-// calls such a command or page a "place". This table is what keeps risky changes from being applied, so safety does not
-// depend on guessing who caused a violation.
+// Lists which suggested changes of a policy ("options") each command and the browser page may print or apply. Such a
+// command or page is an outlet for advice. This table is what keeps risky changes from being applied, so safety does
+// not depend on guessing who caused a violation.
 import type { Settings } from '../resources/rule-settings.ts';
 
 /**
@@ -65,7 +65,7 @@ interface Row {
  * The kinds of changes that each command or page may print and apply. `applies` is in order of preference.
  * `--from-violations` and `--allow-learned` may allow arbitrary shell commands, as they did in earlier releases.
  */
-export const PLACES = {
+export const OUTLETS = {
   explain: { prints: EXPLAINED, applies: [] },
   violations: { prints: ['record', 'program', ...OF_TEXTS], applies: [], withholds: ['intendedDenial'] },
   'policy show': { prints: ['record', 'program'], applies: [], withholds: ['intendedDenial'] },
@@ -96,22 +96,22 @@ export const PLACES = {
   },
 } as const satisfies Record<string, Row>;
 
-export type Place = keyof typeof PLACES;
+export type Outlet = keyof typeof OUTLETS;
 
 /** Returns the suggested changes that the given command or page may print, the narrowest first. */
-export function listPrinted(options: readonly Option[], place: Place): Option[] {
-  const kinds: readonly OptionKind[] = PLACES[place].prints;
+export function listPrinted(options: readonly Option[], place: Outlet): Option[] {
+  const kinds: readonly OptionKind[] = OUTLETS[place].prints;
   return withoutDoubted(options, place).filter(({ kind }) => kinds.includes(kind));
 }
 
 /** Returns the one suggested change that the given command or page applies, if it may apply any. */
-export function findApplied(options: readonly Option[], place: Place): Option | undefined {
+export function findApplied(options: readonly Option[], place: Outlet): Option | undefined {
   const usable = withoutDoubted(options, place);
-  return PLACES[place].applies.flatMap((wanted) => usable.filter(({ kind }) => kind === wanted))[0];
+  return OUTLETS[place].applies.flatMap((wanted) => usable.filter(({ kind }) => kind === wanted))[0];
 }
 
 /** Returns the suggested changes without those that the given command or page holds back because of their `doubts`. */
-export function withoutDoubted(options: readonly Option[], place: Place): Option[] {
-  const { withholds = [] }: Row = PLACES[place];
+export function withoutDoubted(options: readonly Option[], place: Outlet): Option[] {
+  const { withholds = [] }: Row = OUTLETS[place];
   return options.filter(({ doubts = [] }) => !doubts.some((doubt) => withholds.includes(doubt)));
 }

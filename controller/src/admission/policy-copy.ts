@@ -1,11 +1,11 @@
-import { selectClusterPolicies, toManagedPolicy } from '@runtime-enforcer/api/policy/cluster-policy';
+import { selectClusterPolicies, toPolicyCopy } from '@runtime-enforcer/api/policy/cluster-policy';
 import { MANAGED_POLICY_ANNOTATION } from '@runtime-enforcer/api/resources/api-names';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
-import { createManagedPolicy, readNamespace } from '../cluster-policies/managed-policies.ts';
+import { createPolicyCopy, readNamespace } from '../cluster-policies/policy-copies.ts';
 import { type AdmissionRequest, type Admit, ALLOWED, annotated } from './admission-review.ts';
 import type { KnownPolicies } from './known-policies.ts';
 
-export interface ManagedPolicyOptions {
+export interface PolicyCopyOptions {
   readonly client: ApiClient;
   readonly policies: Pick<KnownPolicies, 'clusterPolicies' | 'managedPolicyOf'>;
   readonly exemptNamespaces: readonly string[];
@@ -16,7 +16,7 @@ export interface ManagedPolicyOptions {
  * have copied the cluster policy into the namespace yet, so the webhook does that before the pod is stored. It also
  * names the copy in an annotation of the pod, because the agent's watch may not have delivered the copy yet.
  */
-export function createManagedPolicyAdmission(options: ManagedPolicyOptions): Admit {
+export function createPolicyCopyAdmission(options: PolicyCopyOptions): Admit {
   const { client, policies, exemptNamespaces } = options;
 
   async function ensureManagedPolicy(
@@ -30,7 +30,7 @@ export function createManagedPolicyAdmission(options: ManagedPolicyOptions): Adm
     const namespace = await readNamespace(call, name);
     if (namespace === undefined || namespace.isTerminating) return undefined;
     const [winner] = selectClusterPolicies(clusterPolicies, namespace, exemptNamespaces);
-    return winner && (await createManagedPolicy(call, toManagedPolicy(winner, name))).name;
+    return winner && (await createPolicyCopy(call, toPolicyCopy(winner, name))).name;
   }
 
   return async (request, signal) => {

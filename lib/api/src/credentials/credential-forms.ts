@@ -1,6 +1,6 @@
-// Finds credentials by their position in a command. Each such position is called a "place". This file has the places
-// that depend on other words, such as the word after `--api-key`. word-places.ts has those that a single word shows.
-// Shell quoting has already been removed from the words.
+// Finds credentials by their position in a command. This file has the forms that depend on other words, such as the
+// word after `--api-key`. word-forms.ts has those that a single word shows. Shell quoting has already been removed from
+// the words.
 import { fileNameOf } from '../paths/executable-path.ts';
 import {
   CREDENTIAL_HINT,
@@ -8,10 +8,10 @@ import {
   credentialKindOf,
   isCredentialName,
 } from '../shell/credential-names.ts';
-import { type CredentialPlace, isTokenAsUser, secretPartOf, type Span } from './credential-values.ts';
+import { type CredentialForm, isTokenAsUser, secretPartOf, type Span } from './credential-values.ts';
 import { type Client, CLIENT_NAMES, findClients } from './password-clients.ts';
 import type { PipedText } from './piped-text.ts';
-import { skipScheme, WORD_PLACES } from './word-places.ts';
+import { skipScheme, WORD_FORMS } from './word-forms.ts';
 
 /** One word of a command, with the context that is needed to decide whether it is a credential. */
 interface WordInCommand {
@@ -27,7 +27,7 @@ interface WordInCommand {
   readonly isReadAsCredential: boolean;
 }
 
-interface CommandPlace extends CredentialPlace {
+interface CommandPlace extends CredentialForm {
   readonly find: (at: WordInCommand) => Span | undefined;
 }
 
@@ -115,7 +115,7 @@ const COMMAND_PLACES: readonly CommandPlace[] = [
   },
 ];
 
-export const CREDENTIAL_PLACES: readonly CredentialPlace[] = [...WORD_PLACES, ...COMMAND_PLACES];
+export const CREDENTIAL_FORMS: readonly CredentialForm[] = [...WORD_FORMS, ...COMMAND_PLACES];
 
 /**
  * A quick test whether a string may have a credential in a known position. Most commands fail it, and skip the search.

@@ -1,12 +1,12 @@
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
-import { RequestTurns, type Urgency } from './request-turns.ts';
+import { RequestScheduler, type Urgency } from './request-scheduler.ts';
 
-let turns: RequestTurns;
+let turns: RequestScheduler;
 /** The requests that were sent, each with the function that ends it. */
 let sent: Map<string, () => void>;
 beforeEach(() => {
   vi.useFakeTimers();
-  turns = new RequestTurns();
+  turns = new RequestScheduler();
   sent = new Map();
 });
 afterEach(() => void vi.useRealTimers());

@@ -1,4 +1,4 @@
-// Creates, updates and deletes the copies of cluster policies in namespaces, which the code calls managed policies.
+// Creates, updates and deletes the copies of cluster policies in namespaces.
 
 import { isTrial } from '@runtime-enforcer/api/policy/applied-policies';
 import { CLUSTER_POLICY_LABEL, TEMPORARY_EXCEPTIONS_KEY } from '@runtime-enforcer/api/resources/api-names';
@@ -17,10 +17,10 @@ import { listAllPages } from '@runtime-enforcer/kube/paged-list';
 import { collectionPath, NAMESPACES, objectPath } from '@runtime-enforcer/kube/resource-path';
 import {
   isCopyOf,
-  type ManagedCopy,
+  type CachedCopy,
   NO_BACKUP_LABEL,
   readCopyAhead,
-  toManagedCopy,
+  toCachedCopy,
 } from './known-cluster-policies.ts';
 
 /** What a request to the API server needs. Each function that takes it can throw ApiError or ConnectionError. */
@@ -53,7 +53,7 @@ export async function readNamespace(call: Call, name: string): Promise<KnownName
  * user's policy already has the usual name, the copy gets a generated name, so that no tenant can keep a cluster policy
  * out by taking its name.
  */
-export async function createManagedPolicy(call: Call, managed: WorkloadPolicy): Promise<ManagedCopy> {
+export async function createPolicyCopy(call: Call, managed: WorkloadPolicy): Promise<CachedCopy> {
   const wanted = toStoredPolicy(managed);
   const path = collectionPath(WORKLOAD_POLICIES, wanted.metadata.namespace);
   const body = workloadPolicyObject(wanted);
@@ -64,7 +64,7 @@ export async function createManagedPolicy(call: Call, managed: WorkloadPolicy): 
   }
   const query = { labelSelector: CLUSTER_POLICY_LABEL };
   const { objects } = await listAllPages(call.client, { path, query, signal: call.signal });
-  const existing = objects.find((each) => toManagedCopy(each).isTrial === isTrial(wanted));
+  const existing = objects.find((each) => toCachedCopy(each).isTrial === isTrial(wanted));
   const metadata = { generateName: `${wanted.metadata.name}-`, ...labelsAndAnnotations(wanted) };
   return await readCopy(
     existing ?? (await send(call, { method: 'POST', path, body: { ...body, metadata } })),
@@ -75,11 +75,11 @@ export async function createManagedPolicy(call: Call, managed: WorkloadPolicy): 
  * Updates a cluster policy's copy in a single write, so that agents see either the old rules or the new ones, and the
  * namespace is never without a policy.
  */
-export async function updateManagedPolicy(
+export async function updatePolicyCopy(
   call: Call,
   policy: ClusterWorkloadPolicy,
   managed: WorkloadPolicy,
-  copy: ManagedCopy,
+  copy: CachedCopy,
 ): Promise<void> {
   const { namespace, name, uid } = copy;
   const wanted = toStoredPolicy(managed);
@@ -104,9 +104,9 @@ export async function updateManagedPolicy(
   );
 }
 
-async function readCopy(object: KubeObject): Promise<ManagedCopy> {
+async function readCopy(object: KubeObject): Promise<CachedCopy> {
   await readCopyAhead(object);
-  return toManagedCopy(object);
+  return toCachedCopy(object);
 }
 
 function labelsAndAnnotations({ metadata, spec }: WorkloadPolicy) {
@@ -119,7 +119,7 @@ function labelsAndAnnotations({ metadata, spec }: WorkloadPolicy) {
  * normally kept, because users acknowledge violations through them.
  */
 function patchAnnotation(
-  { annotationKeys, isCrowded }: ManagedCopy,
+  { annotationKeys, isCrowded }: CachedCopy,
   text: string | undefined,
 ): readonly object[] {
   const replacement = {
@@ -136,7 +136,7 @@ function patchAnnotation(
   return [replacement];
 }
 
-export async function deleteManagedPolicy(call: Call, copy: ManagedCopy): Promise<void> {
+export async function deletePolicyCopy(call: Call, copy: CachedCopy): Promise<void> {
   const { client, signal } = call;
   const { namespace, name, uid, hasDependencies } = copy;
   const path = objectPath({ resource: WORKLOAD_POLICIES, namespace, name });

@@ -16,7 +16,7 @@ const POLL_MS = 1_000;
 const FALLBACK_MS = 60_000;
 
 /** The file that disables enforcement on a node from `agent release` until `agent resume`. */
-export interface ReleaseMark {
+export interface ReleaseFile {
   /** When enforcement was disabled, as an RFC 3339 time. It is empty if the file does not say. */
   readonly since: string;
 }
@@ -24,7 +24,7 @@ export interface ReleaseMark {
 /**
  * Reads the file that `agent release` creates. Returns undefined if it does not exist, and rejects for other errors.
  */
-export async function readReleaseMark(stateDirectory: string): Promise<ReleaseMark | undefined> {
+export async function readReleaseFile(stateDirectory: string): Promise<ReleaseFile | undefined> {
   let text: string;
   try {
     text = await readFile(join(stateDirectory, NAME), 'utf8');
@@ -37,19 +37,19 @@ export async function readReleaseMark(stateDirectory: string): Promise<ReleaseMa
   return { since: Number.isNaN(since) ? '' : new Date(since).toISOString() };
 }
 
-export async function writeReleaseMark(stateDirectory: string): Promise<void> {
+export async function writeReleaseFile(stateDirectory: string): Promise<void> {
   await ensureDirectory(stateDirectory, '--state-dir', 0o700);
   await writeFileAtomically(join(stateDirectory, NAME), `${new Date().toISOString()}\n`);
 }
 
 /** Removes the file that `agent release` creates, and returns whether it existed. */
-export async function removeReleaseMark(stateDirectory: string): Promise<boolean> {
-  const isMarked = (await readReleaseMark(stateDirectory)) !== undefined;
+export async function removeReleaseFile(stateDirectory: string): Promise<boolean> {
+  const isMarked = (await readReleaseFile(stateDirectory)) !== undefined;
   await rm(join(stateDirectory, NAME), { force: true });
   return isMarked;
 }
 
-export function describeRelease({ since }: ReleaseMark): string {
+export function describeRelease({ since }: ReleaseFile): string {
   return `enforcement was removed from this node by agent release${since === '' ? '' : ` at ${since}`}; agent resume restores it`;
 }
 
@@ -57,13 +57,13 @@ export function describeRelease({ since }: ReleaseMark): string {
  * Waits until the file of `agent release` exists or is absent, as `is` says, or until `signal` aborts. If the file
  * cannot be read, it keeps waiting. Never rejects.
  */
-export async function waitForReleaseMark(
+export async function waitForReleaseFile(
   is: 'set' | 'removed',
   stateDirectory: string,
   signal: AbortSignal,
-): Promise<ReleaseMark | undefined> {
+): Promise<ReleaseFile | undefined> {
   if (signal.aborted) return undefined;
-  const found = Promise.withResolvers<ReleaseMark | undefined>();
+  const found = Promise.withResolvers<ReleaseFile | undefined>();
   const watch = createDirectoryWatch(stateDirectory, (name = NAME) => {
     if (name === NAME) task.schedule(0);
   });
@@ -71,7 +71,7 @@ export async function waitForReleaseMark(
     intervalMs: POLL_MS,
     async run() {
       const isWatched = await watch.follow();
-      const mark = await readReleaseMark(stateDirectory);
+      const mark = await readReleaseFile(stateDirectory);
       if ((mark !== undefined) === (is === 'set')) found.resolve(mark);
       return isWatched ? FALLBACK_MS : POLL_MS;
     },

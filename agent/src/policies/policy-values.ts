@@ -30,14 +30,14 @@ export interface KernelSettings extends RuleSettings {
 }
 
 /** A decoded value of the `policies` map, together with its end time from the `monitor_windows` map. */
-export interface PolicyWord extends Omit<KernelSettings, 'ownMode'> {
+export interface PolicyValue extends Omit<KernelSettings, 'ownMode'> {
   readonly list: number;
   readonly mode: PolicyMode;
   readonly hasPatterns?: boolean;
 }
 
 /** Allocates policy IDs, and writes their values in the `policies` map. A value of zero denies every exec. */
-export interface PolicyWords {
+export interface PolicyValues {
   /** Reserves a free policy ID. Returns undefined if all IDs are in use. */
   allocate(): number | undefined;
   /**
@@ -46,13 +46,13 @@ export interface PolicyWords {
    */
   prepare(rule: object, settings: RuleSettings | undefined): void;
   /** Sets the allow-list, mode and flags of a policy ID in one atomic write. Throws a NativeError. */
-  write(id: number, word: PolicyWord): void;
+  write(id: number, word: PolicyValue): void;
   /** Sets the value of a policy ID to zero, without freeing the ID. Throws a NativeError. */
   clear(id: number): void;
   /** Makes a policy ID available again. No container may still use the ID. */
   free(id: number): void;
   /** Returns the values that the previous agent left in the map, by policy ID, and marks those IDs as allocated. */
-  adopt(): Promise<Map<number, PolicyWord>>;
+  adopt(): Promise<Map<number, PolicyValue>>;
   /**
    * Rewrites the end times of temporary monitor mode, if the wall clock has been changed. Returns whether any such end
    * time exists. Throws a NativeError.
@@ -62,13 +62,13 @@ export interface PolicyWords {
 }
 
 /** Creates the writer of the `policies` map. It reports to `fileChecks` which BPF programs each written value needs. */
-export function createPolicyWords(
+export function createPolicyValues(
   maps: Pick<KernelMaps, 'policies' | 'monitorWindows'>,
   fileChecks?: FileChecks,
-): PolicyWords {
+): PolicyValues {
   const map = maps.policies;
   /** The values that this agent wrote with an end time, by policy ID. They stay here after the time has passed. */
-  const timed = new Map<number, PolicyWord>();
+  const timed = new Map<number, PolicyValue>();
   let bootedAtMs = readBootTime();
   const preparedWindows = new Set<object>();
   const taken = new Set<number>();
@@ -96,7 +96,7 @@ export function createPolicyWords(
    * Writes a value and its end time, which are in two maps. The writes are ordered so that an exec between them is
    * decided either by the old rules or by the new rules.
    */
-  const storeWithEnd = (id: number, wanted: PolicyWord): void => {
+  const storeWithEnd = (id: number, wanted: PolicyValue): void => {
     // Do not write an end time that has passed. It would end the monitor mode of the old value while that is still in
     // use.
     const word = withoutEnded(wanted);
@@ -106,7 +106,7 @@ export function createPolicyWords(
     // before writing the new time, or all containers would stay in monitor mode until that time.
     if (word.openUntilMs === undefined && hasFlag(previous, PolicyFlag.POLICY_HAS_OPENING)) {
       const isOpen = readEnd(id) > Date.now();
-      store(id, encodePolicyWord(isOpen ? word : decodePolicyWord(previous)));
+      store(id, encodePolicyWord(isOpen ? word : decodePolicyValue(previous)));
     }
     if (untilMs !== undefined) storeEnd(id, untilMs);
     store(id, encodePolicyWord(word));
@@ -156,14 +156,14 @@ export function createPolicyWords(
     },
     async adopt() {
       const { keys, values } = await map.entries();
-      const found = new Map<number, PolicyWord>();
+      const found = new Map<number, PolicyValue>();
       const allKeys = viewOf(keys);
       const allValues = viewOf(values);
       for (const i of usedIndexes(values, 8)) {
         const id = allKeys.getUint32(i * 4, true);
         const word = allValues.getBigUint64(i * 8, true);
         if (id === 0) continue;
-        let decoded = decodePolicyWord(word);
+        let decoded = decodePolicyValue(word);
         if (hasFlag(word, PolicyFlag.POLICY_HAS_MONITOR_WINDOW))
           decoded = { ...decoded, monitorUntilMs: readEnd(id) };
         if (hasFlag(word, PolicyFlag.POLICY_HAS_OPENING)) decoded = { ...decoded, openUntilMs: readEnd(id) };
@@ -188,24 +188,24 @@ export function readModeInForce(
   if (word === 0n) return undefined;
   const isOpen =
     hasFlag(word, PolicyFlag.POLICY_HAS_OPENING) && uptime() * 1_000 < readBootMs(monitorWindows, id);
-  return isOpen ? 'monitor' : decodePolicyWord(word).mode;
+  return isOpen ? 'monitor' : decodePolicyValue(word).mode;
 }
 
 /**
  * Returns whether two values of the `policies` map make the kernel decide the same way. Their end times may differ by
  * less than a second, because a time that was read back from the kernel is not exact.
  */
-export function isSameWord(one: PolicyWord, other: PolicyWord): boolean {
+export function isSamePolicyValue(one: PolicyValue, other: PolicyValue): boolean {
   const [first, second] = [withoutEnded(one), withoutEnded(other)];
   const distanceMs = Math.abs((endOf(first) ?? 0) - (endOf(second) ?? 0));
   return encodePolicyWord(first) === encodePolicyWord(second) && distanceMs < CLOCK_STEP_MS;
 }
 
-function endOf({ openUntilMs, monitorUntilMs }: PolicyWord): number | undefined {
+function endOf({ openUntilMs, monitorUntilMs }: PolicyValue): number | undefined {
   return openUntilMs ?? monitorUntilMs;
 }
 
-function withoutEnded(word: PolicyWord): PolicyWord {
+function withoutEnded(word: PolicyValue): PolicyValue {
   if (endOf(word) === undefined) return word;
   const { openUntilMs = 0, monitorUntilMs = 0, ...lasting } = word;
   const nowMs = Date.now();
@@ -229,7 +229,7 @@ function hasFlag(word: bigint, flag: number): boolean {
   return (Number(word >> BigInt(POLICY_FLAGS_SHIFT)) & flag) !== 0;
 }
 
-function encodePolicyWord({ list, mode, ...word }: PolicyWord): bigint {
+function encodePolicyWord({ list, mode, ...word }: PolicyValue): bigint {
   const code = mode === 'monitor' ? Mode.MODE_MONITOR : Mode.MODE_PROTECT;
   let flags = 0;
   for (const name of word.enabled) flags |= PolicyFlag[SETTINGS[name].flag];
@@ -244,9 +244,9 @@ function encodePolicyWord({ list, mode, ...word }: PolicyWord): bigint {
 }
 
 /** Decodes a value of the `policies` map. Like the BPF program, it treats every mode except `monitor` as `protect`. */
-export function decodePolicyWord(word: bigint): PolicyWord {
+export function decodePolicyValue(word: bigint): PolicyValue {
   const code = Number((word >> BigInt(POLICY_MODE_SHIFT)) & 255n);
-  const decoded: Writable<PolicyWord> = {
+  const decoded: Writable<PolicyValue> = {
     list: Number(word & 0xffff_ffffn),
     mode: code === Mode.MODE_MONITOR ? 'monitor' : 'protect',
     enabled: FLAG_SETTINGS.filter((name) => hasFlag(word, PolicyFlag[SETTINGS[name].flag])),

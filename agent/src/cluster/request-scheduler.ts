@@ -32,7 +32,7 @@ interface Lane {
   readonly open: Record<Urgency, number>;
 }
 
-export class RequestTurns {
+export class RequestScheduler {
   /** The waiting and the open requests of each namespace. The first namespace in the map is served next. */
   readonly #lanes = new Map<string, Lane>();
   /** The namespaces that have an open background request which is not slow yet. */

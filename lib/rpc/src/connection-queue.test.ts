@@ -2,7 +2,7 @@ import { PassThrough, Readable } from 'node:stream';
 import type { ClientReadableStream } from '@grpc/grpc-js';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { watchAgent } from './agent-watch.ts';
-import { ConnectionTurns } from './connection-turns.ts';
+import { ConnectionQueue } from './connection-queue.ts';
 import type { NodeReport } from './reported.ts';
 
 /** Watches 200 agents, none of which answers by itself. */
@@ -10,7 +10,7 @@ function startWatches() {
   vi.useFakeTimers();
   const ended = new AbortController();
   const eventLoop = { idleMs: 0 };
-  const turns = new ConnectionTurns(() => eventLoop.idleMs);
+  const turns = new ConnectionQueue(() => eventLoop.idleMs);
   const calls: PassThrough[] = [];
   const source = {
     agent: 'agent',

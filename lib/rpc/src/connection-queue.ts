@@ -16,14 +16,14 @@ const SPARE_MS = 250;
 /**
  * Lets the next attempt to connect begin. Call it when your attempt has succeeded or failed. Later calls do nothing.
  */
-export type EndTurn = () => void;
+export type EndAttempt = () => void;
 
-export class ConnectionTurns {
+export class ConnectionQueue {
   readonly #idleMs: () => number;
   /** The attempts in progress, each with the total idle time that the event loop had when the attempt began. */
-  readonly #open = new Map<EndTurn, number>();
+  readonly #open = new Map<EndAttempt, number>();
   /** The callbacks of the attempts that wait to begin, oldest first. */
-  readonly #waiting = new Set<(endTurn: EndTurn) => void>();
+  readonly #waiting = new Set<(endTurn: EndAttempt) => void>();
   #timer: NodeJS.Timeout | undefined;
 
   /** @param idleMs returns the total idle time of the event loop. Only tests replace it. */
@@ -32,8 +32,8 @@ export class ConnectionTurns {
   }
 
   /** Resolves when an attempt may begin, or at once when the signal is aborted. */
-  async take(signal: AbortSignal): Promise<EndTurn> {
-    const { promise, resolve } = Promise.withResolvers<EndTurn>();
+  async take(signal: AbortSignal): Promise<EndAttempt> {
+    const { promise, resolve } = Promise.withResolvers<EndAttempt>();
     const leave = (): void => {
       this.#waiting.delete(resolve);
       resolve(() => undefined);

@@ -1,8 +1,8 @@
 // Finds the credentials that a single word reveals by its form, such as `PASSWORD=VALUE`, a header, a URL, JSON or SQL.
-// Each such form is called a "place". Shell quoting has already been removed from the word.
+// Shell quoting has already been removed from the word.
 import { credentialKindOf } from '../shell/credential-names.ts';
 import {
-  type CredentialPlace,
+  type CredentialForm,
   isCredentialValue,
   isTokenAsUser,
   secretPartOf,
@@ -19,13 +19,13 @@ interface NameInWord {
   readonly rest: string;
 }
 
-interface NamedPlace extends CredentialPlace {
+interface NamedPlace extends CredentialForm {
   readonly matches: (found: NameInWord) => boolean;
   /** Returns the range of `rest` that holds the value. */
   readonly measure: (found: NameInWord) => Span;
 }
 
-interface PatternPlace extends CredentialPlace {
+interface PatternPlace extends CredentialForm {
   /** Matches the credential with its context. The first capture group is the credential itself. */
   readonly pattern: RegExp;
   /** Matches the credential at the end of a word that the kernel has truncated, where the rest is missing. */
@@ -137,9 +137,9 @@ const PATTERN_PLACES: readonly PatternPlace[] = [
   },
 ];
 
-export const WORD_PLACES: readonly CredentialPlace[] = [...NAMED_PLACES, ...PATTERN_PLACES];
+export const WORD_FORMS: readonly CredentialForm[] = [...NAMED_PLACES, ...PATTERN_PLACES];
 
-/** Returns the ranges of a word that hold a credential in one of the {@link WORD_PLACES}. The ranges can overlap. */
+/** Returns the ranges of a word that hold a credential in one of the {@link WORD_FORMS}. The ranges can overlap. */
 export function findInWord(word: string, { isCut }: { readonly isCut: boolean }): Span[] {
   const spans = findNamedValues(word);
   if (!isCut && !PATTERN_HINT.test(word)) return spans;

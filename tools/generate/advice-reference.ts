@@ -1,9 +1,9 @@
 // Generates the manual's tables of which remedies for a violation each command may print or apply. They come from
-// `PLACES`, the same table that the plugin follows.
+// `OUTLETS`, the same table that the plugin follows.
 
-import { type Doubt, type OptionKind, type Place, PLACES } from '@runtime-enforcer/api/advice/places';
+import { type Doubt, type OptionKind, type Outlet, OUTLETS } from '@runtime-enforcer/api/advice/outlets';
 
-const PLACE_TITLES: Readonly<Record<Place, string>> = {
+const PLACE_TITLES: Readonly<Record<Outlet, string>> = {
   explain: '`explain`',
   violations: '`violations`',
   'policy show': '`policy show`',
@@ -44,19 +44,19 @@ const DOUBT_TITLES: Readonly<Record<Doubt, string>> = {
   suspectFile: 'A suspicious file, unless it is a library or a plugin that the agents saw during learning',
 };
 
-function describeUse(place: Place, kind: string): string {
-  const { prints, applies } = PLACES[place];
+function describeUse(place: Outlet, kind: string): string {
+  const { prints, applies } = OUTLETS[place];
   if (applies.some((each) => each === kind)) return 'writes';
   return prints.some((each) => each === kind) ? 'prints' : '';
 }
 
-function isWithheld(place: Place, doubt: string): boolean {
-  const row = PLACES[place];
+function isWithheld(place: Outlet, doubt: string): boolean {
+  const row = OUTLETS[place];
   return 'withholds' in row && row.withholds.some((each) => each === doubt);
 }
 
 /** Returns a Markdown table of the remedies that the given commands print or apply. Unused remedies get no row. */
-function toTable(places: readonly Place[]): string {
+function toTable(places: readonly Outlet[]): string {
   const titles = ['remedy', ...places.map((place) => PLACE_TITLES[place])];
   const rows = [titles, titles.map(() => '-')];
   for (const [kind, title] of Object.entries(KIND_TITLES)) {
@@ -67,17 +67,17 @@ function toTable(places: readonly Place[]): string {
 }
 
 /** Returns the generated section of docs/reference/remedies.md. */
-export function placeReference(): string {
-  const places = Object.keys(PLACES) as Place[];
+export function adviceReference(): string {
+  const places = Object.keys(OUTLETS) as Outlet[];
   const doubts = Object.entries(DOUBT_TITLES).map(([doubt, title]) => {
     const names = places.filter((place) => isWithheld(place, doubt)).map((place) => PLACE_TITLES[place]);
     return `- ${title}. No remedy comes from: ${names.join(', ')}.`;
   });
   return [
     'The following commands never apply a remedy themselves. "prints" means that they can print a command for you to run:',
-    toTable(places.filter((place) => PLACES[place].applies.length === 0)),
+    toTable(places.filter((place) => OUTLETS[place].applies.length === 0)),
     'The following can also apply a remedy. "writes" means that they can add it to the policy themselves:',
-    toTable(places.filter((place) => PLACES[place].applies.length > 0)),
+    toTable(places.filter((place) => OUTLETS[place].applies.length > 0)),
     'In some cases, a command neither prints nor applies a remedy, although the tables list one:',
     doubts.join('\n'),
   ].join('\n\n');

@@ -2,7 +2,7 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
-import { removeReleaseMark, waitForReleaseMark, writeReleaseMark } from './release-mark.ts';
+import { removeReleaseFile, waitForReleaseFile, writeReleaseFile } from './release-file.ts';
 
 let directory: string;
 beforeEach(async () => {
@@ -21,20 +21,20 @@ async function untilRead(): Promise<void> {
 
 it('is notified when the mark is set and when it is removed', async () => {
   const { signal } = new AbortController();
-  const set = waitForReleaseMark('set', directory, signal);
+  const set = waitForReleaseFile('set', directory, signal);
   await untilRead();
-  await writeReleaseMark(directory);
+  await writeReleaseFile(directory);
   expect((await set)?.since).toMatch(/^\d{4}-/);
 
-  const removed = waitForReleaseMark('removed', directory, signal);
+  const removed = waitForReleaseFile('removed', directory, signal);
   await untilRead();
-  await removeReleaseMark(directory);
+  await removeReleaseFile(directory);
   expect(await removed).toBeUndefined();
 });
 
 it('leaves no timer when it is aborted', async () => {
   const abort = new AbortController();
-  const set = waitForReleaseMark('set', directory, abort.signal);
+  const set = waitForReleaseFile('set', directory, abort.signal);
   await untilRead();
   abort.abort();
   expect(await set).toBeUndefined();

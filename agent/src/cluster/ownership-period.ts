@@ -13,7 +13,7 @@ import { startStatusSocket, type RunContext } from '../node/run-context.ts';
 import { createCumulativeLog } from '../violations/log/cumulative-log.ts';
 import { openLogStore } from '../violations/log/log-store.ts';
 import type { SupportedNode } from '../node/kernel-side.ts';
-import { describeRelease, waitForReleaseMark, type ReleaseMark } from '../node/release-mark.ts';
+import { describeRelease, waitForReleaseFile, type ReleaseFile } from '../node/release-file.ts';
 import { PolicyStateMap } from '../policies/policy-state.ts';
 import { LineFile } from '../violations/line-file.ts';
 import { parseNodeViolation, type NodeViolation } from '../violations/node-violation.ts';
@@ -21,12 +21,12 @@ import { ViolationExporter } from '../violations/violation-export.ts';
 import { toViolationLine } from '../violations/violation-file.ts';
 import { type ClusterAgent, createClusterAgent } from './cluster-agent.ts';
 import type { HealthSubjects } from './node-health.ts';
-import type { NodeTerm } from './ownership-loop.ts';
+import type { OwnerPeriod } from './ownership-loop.ts';
 import { serveObservers } from './serve-observers.ts';
 import type { Succession } from './succession.ts';
 
 /**
- * The time that each component gets to stop. `TERM_STOP_MS` must cover all of them, and also the gRPC server's timeout
+ * The time that each component gets to stop. `OWNER_STOP_MS` must cover all of them, and also the gRPC server's timeout
  * and the reserve in `ownership-loop.ts`.
  */
 const AGENT_STOP_MS = 2_000;
@@ -39,7 +39,7 @@ const FILE_STOP_MS = 500;
 const KERNEL_STOP_MS = 15_000;
 const METRICS_STOP_MS = 100;
 /** The time for stopping all components together. It must stay below the pod's `terminationGracePeriodSeconds`. */
-export const TERM_STOP_MS = 50_000;
+export const OWNER_STOP_MS = 50_000;
 
 /** The components that live as long as the process, whether or not the agent owns the node. */
 export interface OwnerDependencies {
@@ -59,7 +59,7 @@ export interface OwnerDependencies {
  * Takes over the previous agent's BPF maps and violation log, and enforces the policies. Resolves after `agent
  * release`, or when the agent gives up the node.
  */
-export async function enforce(term: NodeTerm, parts: OwnerDependencies): Promise<void> {
+export async function enforce(term: OwnerPeriod, parts: OwnerDependencies): Promise<void> {
   const { stops, signal } = term;
   const { context, cluster, client, certificates, exporter, node, health } = parts;
   const { options, log, metrics, termination } = context;
@@ -113,12 +113,12 @@ export async function enforce(term: NodeTerm, parts: OwnerDependencies): Promise
   await agent.start();
   observers?.setServing(true);
   context.onReady();
-  const mark = await waitForReleaseMark('set', options.stateDirectory, signal);
+  const mark = await waitForReleaseFile('set', options.stateDirectory, signal);
   // Set this now, so that the readiness probe reports the release while the components are still stopping.
   if (mark !== undefined) health.released = describeRelease(mark);
 }
 
-async function openViolationStore({ stops }: NodeTerm, { context, journalDirectory }: OwnerDependencies) {
+async function openViolationStore({ stops }: OwnerPeriod, { context, journalDirectory }: OwnerDependencies) {
   const { log, metrics } = context;
   const store = await openLogStore<NodeViolation>({
     directory: journalDirectory,
@@ -135,7 +135,7 @@ async function openViolationStore({ stops }: NodeTerm, { context, journalDirecto
  * Opens the violations file, which only the agent that owns the node may write. A failure is logged, and must not stop
  * enforcement.
  */
-async function openViolationsFile({ stops }: NodeTerm, { options, log, metrics }: RunContext) {
+async function openViolationsFile({ stops }: OwnerPeriod, { options, log, metrics }: RunContext) {
   if (options.violationsFile === undefined) return undefined;
   const file = new LineFile({ file: options.violationsFile, log, counters: metrics.counters });
   await file
@@ -150,8 +150,8 @@ async function openViolationsFile({ stops }: NodeTerm, { options, log, metrics }
  * resume`.
  */
 export async function waitReleased(
-  term: NodeTerm,
-  mark: ReleaseMark,
+  term: OwnerPeriod,
+  mark: ReleaseFile,
   parts: OwnerDependencies,
 ): Promise<void> {
   const { stops, signal } = term;
@@ -193,6 +193,6 @@ export async function waitReleased(
       observations,
     }));
   observers?.setServing(true);
-  await waitForReleaseMark('removed', options.stateDirectory, signal);
+  await waitForReleaseFile('removed', options.stateDirectory, signal);
   log.info({}, 'enforcement on this node is resumed');
 }
