@@ -9,7 +9,7 @@ import { describe, expect, it } from 'vitest';
 import { parse } from 'yaml';
 import { policyOf } from '../../kubectl-plugin/src/cluster/objects.ts';
 import { groupViolations } from '../../kubectl-plugin/src/ui/server/violation-groups.ts';
-import { adviseNow } from '../../kubectl-plugin/src/views/violation-remedies.ts';
+import { adviseNow } from '../../kubectl-plugin/src/views/advice/violation-remedies.ts';
 import { REPOSITORY } from '../../tools/host/repository.ts';
 import { documentBlocks } from '../harness/checks/document-blocks.ts';
 import { type MemoryCluster, startCluster } from '../harness/memory-cluster/cluster.ts';

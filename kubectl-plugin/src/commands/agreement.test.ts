@@ -30,8 +30,8 @@ import {
   writeManifests,
   writeTestFile,
 } from '../testing/image-example.ts';
-import { listAllowCommands } from '../views/next-steps.ts';
-import { adviseNow } from '../views/violation-remedies.ts';
+import { listAllowCommands } from '../views/advice/next-steps.ts';
+import { adviseNow } from '../views/advice/violation-remedies.ts';
 
 const SEEDS = Number(process.env['SEEDS'] ?? 25);
 const NODE = { name: 'node-1', hasReadyAgent: true };

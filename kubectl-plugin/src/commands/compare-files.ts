@@ -34,7 +34,7 @@ import {
   storedExceptionsOf,
 } from '@runtime-enforcer/api/resources/temporary-exceptions';
 import { previewClusterFileDenials, previewFileDenials } from '../plans/protect/file-denials.ts';
-import { diffTemporaryExceptions } from '../views/applied-exceptions.ts';
+import { diffTemporaryExceptions } from '../views/exceptions/applied-exceptions.ts';
 
 interface FileComparison {
   readonly path: string;

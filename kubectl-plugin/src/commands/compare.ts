@@ -28,7 +28,7 @@ import { findPolicy } from '../cluster/policy-lookup.ts';
 import { previewFileDenials } from '../plans/protect/file-denials.ts';
 import { diffFiles, warnOfSecondOwner } from './compare-files.ts';
 import { DOES_NOT_BELONG_IN_FILES } from '@runtime-enforcer/api/policy/changes/temporary-changes';
-import { diffTemporaryExceptions } from '../views/applied-exceptions.ts';
+import { diffTemporaryExceptions } from '../views/exceptions/applied-exceptions.ts';
 
 /** Implements `policy diff POLICY [PROPOSAL]`, which shows what a proposal or a file would change in a policy. */
 export const diffPolicy: RunCommand = async (context, [operand = '', other], options) => {

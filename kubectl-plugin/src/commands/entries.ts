@@ -18,7 +18,7 @@ import { planBulkAllow } from '../plans/rules/bulk-allow.ts';
 import type { RuleChange } from '../rules/rule-edits.ts';
 import { parseChange, parseSetting } from '../rules/setting-text.ts';
 import { parseEnd, toTimestamp } from '../base/duration.ts';
-import { resolveWorkloadOption } from '../views/workload-names.ts';
+import { resolveWorkloadOption } from '../views/workloads/workload-names.ts';
 import { pluginPrefix } from '../base/programs.ts';
 
 /**

@@ -49,24 +49,34 @@ import {
 } from '../cluster/objects.ts';
 import { containerNames, findBuiltInWorkload, splitTypeAndName } from '../cluster/workloads.ts';
 import { isDataFormat, parseOutputFormat, printData } from '../output/print.ts';
-import { findSelectedExclusion, uncheckedReason } from '../views/pod-protection.ts';
-import { findInitFilling, mountOf } from '../views/pod-volumes.ts';
-import { findAgents, findContainerEvents, listPodsByName, listPolicies } from '../views/protection-facts.ts';
+import { findSelectedExclusion, uncheckedReason } from '../views/pods/pod-protection.ts';
+import { findInitFilling, mountOf } from '../views/pods/pod-volumes.ts';
+import {
+  findAgents,
+  findContainerEvents,
+  listPodsByName,
+  listPolicies,
+} from '../views/pods/protection-facts.ts';
 import { formatParagraphs, formatBranches, type Paragraph } from '../output/paragraphs.ts';
-import type { NamespacePods } from '../views/attack-response.ts';
-import { describeFoundRunning, describeGaps } from '../views/undenied-runs.ts';
-import { formatEvidence } from '../views/violation-evidence.ts';
-import { adviseOnNeed, listAllowCommands, type StoredAdvice, toBranches } from '../views/next-steps.ts';
-import { describeDebugAccess, adviseNow } from '../views/violation-remedies.ts';
-import { findWorkloadPod } from '../views/workload-names.ts';
+import type { NamespacePods } from '../views/advice/attack-response.ts';
+import { describeFoundRunning, describeGaps } from '../views/violations/undenied-runs.ts';
+import { formatEvidence } from '../views/violations/violation-evidence.ts';
+import {
+  adviseOnNeed,
+  listAllowCommands,
+  type StoredAdvice,
+  toBranches,
+} from '../views/advice/next-steps.ts';
+import { describeDebugAccess, adviseNow } from '../views/advice/violation-remedies.ts';
+import { findWorkloadPod } from '../views/workloads/workload-names.ts';
 import { findWorkloadOf, readPodOwners } from '../cluster/pod-owners.ts';
-import { withImageReasons } from '../views/lasting-scope.ts';
+import { withImageReasons } from '../views/exceptions/lasting-scope.ts';
 import { printLine, type Terminal } from '../base/terminal.ts';
 import { isReadable, mayBindAnyPod } from '@runtime-enforcer/api/resources/policy-outline';
 import type { Advice } from '@runtime-enforcer/api/advice/adviser';
-import { describeRecentlyDisplaced } from '../views/displaced-violations.ts';
+import { describeRecentlyDisplaced } from '../views/violations/displaced-violations.ts';
 import { pluginPrefix } from '../base/programs.ts';
-import { adviseOnReleases, withoutRecording } from '../views/release-steps.ts';
+import { adviseOnReleases, withoutRecording } from '../views/advice/release-steps.ts';
 
 /**
  * Matches the paths of memory files and deleted files, such as `/memfd:x` and `/tmp/x (deleted)`. A violation can have

@@ -32,7 +32,7 @@ import {
 import { isClusterPolicyOperand, policyName } from '../cluster/resource-names.ts';
 import { counted, named } from '../output/named.ts';
 import { preparePromotion, type Promotion } from '../plans/proposals/promotion.ts';
-import { describeCommit } from '../views/binding-step.ts';
+import { describeCommit } from '../views/workloads/binding-step.ts';
 import { readPromotion } from './promote.ts';
 
 /** The options that `export --proposals` shares with `promote`. They affect how a proposal becomes a policy. */

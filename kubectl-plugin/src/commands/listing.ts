@@ -29,10 +29,10 @@ import {
 import { policyName, proposalName } from '../cluster/resource-names.ts';
 import { parseOutputFormat, printObjects, printRows } from '../output/print.ts';
 import type { Column } from '../output/table.ts';
-import { summarizeProposal } from '../views/proposal-summary.ts';
-import { fetchPodCounts } from '../views/protection-facts.ts';
-import { listWorkloadObjects } from '../views/workload-pods.ts';
-import { workloadKeyOf } from '../views/workload-rows.ts';
+import { summarizeProposal } from '../views/proposals/proposal-summary.ts';
+import { fetchPodCounts } from '../views/pods/protection-facts.ts';
+import { listWorkloadObjects } from '../views/workloads/workload-pods.ts';
+import { workloadKeyOf } from '../views/workloads/workload-rows.ts';
 import { findPolicy } from '../cluster/policy-lookup.ts';
 
 interface Listing {

@@ -23,7 +23,7 @@ import { withoutFutileWaits } from '../plans/unprotect/break-glass.ts';
 import { pluginPrefix } from '../base/programs.ts';
 import { describeNext, NOTHING_DENIED } from '../plans/protect/protection-writes.ts';
 import { type CheckedWorkload, previewFirstStarts, previewRestarts } from '../plans/protect/unseen-starts.ts';
-import { rulesSinceOf } from '../views/workload-readiness.ts';
+import { rulesSinceOf } from '../views/workloads/workload-readiness.ts';
 import { describeDenying } from '../plans/unprotect/unprotection.ts';
 import {
   type Candidate,
@@ -42,10 +42,10 @@ import {
   operandOf,
   type WorkloadStep,
 } from '../plans/protect/workload-steps.ts';
-import type { WorkloadDetails } from '../views/workload-rows.ts';
+import type { WorkloadDetails } from '../views/workloads/workload-rows.ts';
 import { planTemporaryMonitor, readMonitorRequest } from '../plans/unprotect/temporary-monitor.ts';
-import { findNamedPods, resolveWorkload, workloadNotFound } from '../views/workload-names.ts';
-import { listWorkloads } from '../views/workload-pods.ts';
+import { findNamedPods, resolveWorkload, workloadNotFound } from '../views/workloads/workload-names.ts';
+import { listWorkloads } from '../views/workloads/workload-pods.ts';
 import type { Note } from '../base/terminal.ts';
 
 interface ProtectRequest {

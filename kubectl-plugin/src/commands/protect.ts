@@ -24,7 +24,7 @@ import { planNamespaceMonitoring, planNamespaceRelease } from '../plans/unprotec
 import { planTemporaryMonitor, readMonitorRequest } from '../plans/unprotect/temporary-monitor.ts';
 import { parseSetting } from '../rules/setting-text.ts';
 import { planClusterEasing, planClusterRelease } from '../plans/unprotect/cluster-unprotection.ts';
-import { listPolicies } from '../views/protection-facts.ts';
+import { listPolicies } from '../views/pods/protection-facts.ts';
 
 export const protectCluster = createWriteCommand(PROTECTING, async (context, _operands, options) => {
   const protection = readProtection(context, options);

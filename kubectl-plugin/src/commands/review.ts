@@ -31,9 +31,14 @@ import { counted } from '../output/named.ts';
 import { isDataFormat, parseOutputFormat, printData } from '../output/print.ts';
 import { formatTable, type Column } from '../output/table.ts';
 import { compareWithDraft } from '../plans/proposals/proposal-draft.ts';
-import { toExportCommand } from '../views/binding-step.ts';
-import { treeNotes, restrictionNotes } from '../views/proposal-conditions.ts';
-import { coverageNotes, dangerNotes, hasVaried, planAmendments } from '../views/proposal-findings.ts';
+import { toExportCommand } from '../views/workloads/binding-step.ts';
+import { treeNotes, restrictionNotes } from '../views/proposals/proposal-conditions.ts';
+import {
+  coverageNotes,
+  dangerNotes,
+  hasVaried,
+  planAmendments,
+} from '../views/proposals/proposal-findings.ts';
 import type { PodSpec } from '../base/kube-types.ts';
 import { escapeLine } from '../base/line.ts';
 import { shellWord } from '../output/shell-word.ts';

@@ -41,10 +41,10 @@ import { counted } from '../output/named.ts';
 import { isDataFormat, parseOutputFormat, printData, type OutputFormat } from '../output/print.ts';
 import { formatTable, type Column } from '../output/table.ts';
 import { ACTION_NAMES } from '../output/words.ts';
-import { readRecording } from '../views/violation-recording.ts';
-import { argumentColumns, callerColumns, describeExecutable } from '../views/violation-table.ts';
+import { readRecording } from '../views/violations/violation-recording.ts';
+import { argumentColumns, callerColumns, describeExecutable } from '../views/violations/violation-table.ts';
 import { findPolicy } from '../cluster/policy-lookup.ts';
-import { describeDisplaced } from '../views/displaced-violations.ts';
+import { describeDisplaced } from '../views/violations/displaced-violations.ts';
 
 interface PolicySimulation extends Simulation {
   readonly policy: string;

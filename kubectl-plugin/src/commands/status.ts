@@ -18,8 +18,8 @@ import { counted, inNamespace, shortList } from '../output/named.ts';
 import { isDataFormat, parseOutputFormat, printData, printRows } from '../output/print.ts';
 import type { Column } from '../output/table.ts';
 import { STATE_NAMES } from '../output/workload-row.ts';
-import { type JudgedPod, judgePods, policyNamesOf } from '../views/pod-protection.ts';
-import { fetchProtectionFacts } from '../views/protection-facts.ts';
+import { type JudgedPod, judgePods, policyNamesOf } from '../views/pods/pod-protection.ts';
+import { fetchProtectionFacts } from '../views/pods/protection-facts.ts';
 import { pluginPrefix } from '../base/programs.ts';
 
 const POD_STATES = [

@@ -18,11 +18,11 @@ import { inNamespace } from '../output/named.ts';
 import { isDataFormat, parseOutputFormat, printData, printRows } from '../output/print.ts';
 import { formatTable } from '../output/table.ts';
 import { ACTION_NAMES } from '../output/words.ts';
-import { findAgents, parsePolicies } from '../views/protection-facts.ts';
-import { describeRecentlyDisplaced } from '../views/displaced-violations.ts';
-import { readViolationFilter, type ViolationFilter } from '../views/violation-filter.ts';
-import { describeNextSteps } from '../views/violation-list-steps.ts';
-import { violationColumns, type ViolationRow } from '../views/violation-table.ts';
+import { findAgents, parsePolicies } from '../views/pods/protection-facts.ts';
+import { describeRecentlyDisplaced } from '../views/violations/displaced-violations.ts';
+import { readViolationFilter, type ViolationFilter } from '../views/violations/violation-filter.ts';
+import { describeNextSteps } from '../views/advice/violation-list-steps.ts';
+import { violationColumns, type ViolationRow } from '../views/violations/violation-table.ts';
 import { findPolicies, listPolicyCopies } from '../cluster/policy-lookup.ts';
 
 interface Wanted {

@@ -20,11 +20,15 @@ import {
 import { fitWorkloadTable } from '../output/workload-table.ts';
 import { listWorkloadSteps } from '../plans/next-commands.ts';
 import { withSteps } from '../plans/protect/readiness-steps.ts';
-import { describeAbsentWorkloads, fetchClusterPolicies, listReadiness } from '../views/listed-readiness.ts';
-import { fetchWorkloadFacts } from '../views/protection-facts.ts';
-import { UNCHECKED_NOTE } from '../views/workload-rows.ts';
-import { UNLISTABLE_NOTE, withUnlistableNotes } from '../views/unlistable-workloads.ts';
-import { describeRecentlyDisplaced } from '../views/displaced-violations.ts';
+import {
+  describeAbsentWorkloads,
+  fetchClusterPolicies,
+  listReadiness,
+} from '../views/workloads/listed-readiness.ts';
+import { fetchWorkloadFacts } from '../views/pods/protection-facts.ts';
+import { UNCHECKED_NOTE } from '../views/workloads/workload-rows.ts';
+import { UNLISTABLE_NOTE, withUnlistableNotes } from '../views/workloads/unlistable-workloads.ts';
+import { describeRecentlyDisplaced } from '../views/violations/displaced-violations.ts';
 
 /** Implements `workloads`, which lists every workload with its state, the least protected first. */
 export const workloads: RunCommand = async ({ terminal, connect, now }, _operands, options) => {

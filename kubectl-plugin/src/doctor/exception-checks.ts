@@ -14,9 +14,13 @@ import { describeEnd } from '../base/duration.ts';
 import { isNamespaced, clusterPolicyOf } from '../cluster/objects.ts';
 import { counted, shortList } from '../output/named.ts';
 import { workloadOperand } from '../rules/policy-exceptions.ts';
-import { monitorCommand } from '../views/release-steps.ts';
-import { type CheckedContainers, findCovered, listCheckedContainers } from '../views/exception-coverage.ts';
-import { isParsed, orError } from '../views/protection-facts.ts';
+import { monitorCommand } from '../views/advice/release-steps.ts';
+import {
+  type CheckedContainers,
+  findCovered,
+  listCheckedContainers,
+} from '../views/exceptions/exception-coverage.ts';
+import { isParsed, orError } from '../views/pods/protection-facts.ts';
 import { shellWord } from '../output/shell-word.ts';
 import { type ClusterFacts, type Finding, itemsOf, targetOf } from './facts.ts';
 import { kubectlPrefix, pluginPrefix } from '../base/programs.ts';

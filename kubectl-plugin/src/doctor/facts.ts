@@ -8,9 +8,9 @@ import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-po
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import type { Event, Node, Pod, Stored, Workload } from '../base/kube-types.ts';
 import type { WorkloadResource } from '../cluster/workloads.ts';
-import type { LeftoverExceptions } from '../views/deleted-namespaces.ts';
-import type { NamedReadiness } from '../views/listed-readiness.ts';
-import type { JudgedPod } from '../views/pod-protection.ts';
+import type { LeftoverExceptions } from '../views/exceptions/deleted-namespaces.ts';
+import type { NamedReadiness } from '../views/workloads/listed-readiness.ts';
+import type { JudgedPod } from '../views/pods/pod-protection.ts';
 import type { PodOwners } from '../cluster/pod-owners.ts';
 
 export type CustomResource = Stored<Partial<V1CustomResourceDefinition>>;

@@ -35,12 +35,12 @@ import {
   findContainerEvents,
   parsePolicies,
   toAgentFacts,
-} from '../views/protection-facts.ts';
+} from '../views/pods/protection-facts.ts';
 import { WORKLOADS } from '../cluster/workloads.ts';
 import { reportError } from '../base/error-text.ts';
 import { mapInParallel } from '@runtime-enforcer/api/base/parallel';
 import type { Event, Pod, Stored } from '../base/kube-types.ts';
-import { podProtections } from '../views/pod-protection.ts';
+import { podProtections } from '../views/pods/pod-protection.ts';
 import { separateExcludedNodes } from './excluded-nodes.ts';
 import {
   type ClusterFacts,

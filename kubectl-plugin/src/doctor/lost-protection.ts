@@ -16,7 +16,7 @@ import { pluginPrefix } from '../base/programs.ts';
 import { findTool } from '../cluster/git-managers.ts';
 import { listObjects } from '../cluster/objects.ts';
 import { CONTROLLER_REVISIONS, templatePolicy } from '../cluster/workloads.ts';
-import { findBindingStep } from '../views/binding-step.ts';
+import { findBindingStep } from '../views/workloads/binding-step.ts';
 import { type ClusterFacts, type Finding, itemsOf, type KnownWorkload } from './facts.ts';
 
 /** Lists the ReplicaSets and ControllerRevisions with a policy label, which show the earlier pod templates of workloads. */

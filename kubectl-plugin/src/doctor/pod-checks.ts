@@ -8,8 +8,8 @@ import { isFinished, type Pod, textsOf } from '../base/kube-types.ts';
 import { findTool } from '../cluster/git-managers.ts';
 import { findWorkloadOf } from '../cluster/pod-owners.ts';
 import { templatePolicy } from '../cluster/workloads.ts';
-import { toExportCommand } from '../views/binding-step.ts';
-import type { JudgedPod } from '../views/pod-protection.ts';
+import { toExportCommand } from '../views/workloads/binding-step.ts';
+import type { JudgedPod } from '../views/pods/pod-protection.ts';
 import { type ClusterFacts, type Finding, itemsOf, type Problem } from './facts.ts';
 import { kubectlPrefix, pluginPrefix } from '../base/programs.ts';
 

@@ -8,14 +8,14 @@ import { pluginPrefix } from '../base/programs.ts';
 import { clusterPolicyOf, listObjects } from '../cluster/objects.ts';
 import { counted, shortList } from '../output/named.ts';
 import { CAUSE_NAMES } from '../output/readiness.ts';
-import { findLeftoverExceptions, type LeftoverExceptions } from '../views/deleted-namespaces.ts';
+import { findLeftoverExceptions, type LeftoverExceptions } from '../views/exceptions/deleted-namespaces.ts';
 import {
   fetchClusterPolicies,
   hasUntilReady,
   listReadiness,
   type NamedReadiness,
-} from '../views/listed-readiness.ts';
-import { fetchWorkloadFacts, isParsed, orError } from '../views/protection-facts.ts';
+} from '../views/workloads/listed-readiness.ts';
+import { fetchWorkloadFacts, isParsed, orError } from '../views/pods/protection-facts.ts';
 import { type ClusterFacts, describeUnreadable, type Finding, itemsOf } from './facts.ts';
 
 const LISTING = 'workloads -A -o wide';

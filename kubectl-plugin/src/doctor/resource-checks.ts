@@ -12,8 +12,8 @@ import { activeCondition, labelsOf } from '../base/kube-types.ts';
 import { toHandoverCommand } from '../cluster/applied-fields.ts';
 import { findTool } from '../cluster/git-managers.ts';
 import { describeHeldFields, findHeldFields } from '../cluster/second-owners.ts';
-import { findBindingStep } from '../views/binding-step.ts';
-import { describeCoverage } from '../views/proposal-findings.ts';
+import { findBindingStep } from '../views/workloads/binding-step.ts';
+import { describeCoverage } from '../views/proposals/proposal-findings.ts';
 import {
   type Cause,
   type ClusterFacts,
@@ -24,7 +24,7 @@ import {
   toSentence,
 } from './facts.ts';
 import { findLostProtection } from './lost-protection.ts';
-import type { JudgedPod } from '../views/pod-protection.ts';
+import type { JudgedPod } from '../views/pods/pod-protection.ts';
 import { aboutPolicy, checkClusterPolicies } from './rollout-checks.ts';
 import { checkPods, checkRequiredPlugins } from './pod-checks.ts';
 import { checkAutoBinding, checkTemplatePolicies, isActiveAndUnowned } from './template-checks.ts';

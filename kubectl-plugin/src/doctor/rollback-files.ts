@@ -26,7 +26,7 @@ import { PROPOSALS } from '../cluster/objects.ts';
 import { shortList } from '../output/named.ts';
 import { shellWord } from '../output/shell-word.ts';
 import { workloadOperand } from '../rules/policy-exceptions.ts';
-import { type CheckedContainer, fetchCheckedContainers } from '../views/exception-coverage.ts';
+import { type CheckedContainer, fetchCheckedContainers } from '../views/exceptions/exception-coverage.ts';
 import type { Finding } from './facts.ts';
 import { valuesAt } from './field-paths.ts';
 import { FIELD_VERSIONS } from './gen/field-versions.ts';

@@ -11,8 +11,8 @@ import { findWorkloadOf } from '../cluster/pod-owners.ts';
 import { templatePolicy } from '../cluster/workloads.ts';
 import { counted } from '../output/named.ts';
 import { formatClusterCommand } from '../output/shell-word.ts';
-import { findReplacement, OPERATOR_LABEL_DANGER } from '../views/binding-step.ts';
-import { toWorkloadObject } from '../views/workload-pods.ts';
+import { findReplacement, OPERATOR_LABEL_DANGER } from '../views/workloads/binding-step.ts';
+import { toWorkloadObject } from '../views/workloads/workload-pods.ts';
 import { type Cause, type ClusterFacts, type Finding, itemsOf, type KnownWorkload } from './facts.ts';
 import { pluginPrefix } from '../base/programs.ts';
 

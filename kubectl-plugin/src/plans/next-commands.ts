@@ -8,15 +8,15 @@ import { statusErrorOf } from '../cluster/objects.ts';
 import { withoutPluginName } from '../base/programs.ts';
 import { formatClusterCommand } from '../output/shell-word.ts';
 import type { ListedWorkload } from '../output/workload-row.ts';
-import { describeCommit, findReplacement } from '../views/binding-step.ts';
-import type { NamedReadiness } from '../views/listed-readiness.ts';
+import { describeCommit, findReplacement } from '../views/workloads/binding-step.ts';
+import type { NamedReadiness } from '../views/workloads/listed-readiness.ts';
 import {
   describeWorkloads,
   distinctViolations,
   type WorkloadDetails,
   type WorkloadFacts,
   workloadOfViolation,
-} from '../views/workload-rows.ts';
+} from '../views/workloads/workload-rows.ts';
 import { toReadyAfterWords } from './protect/readiness-steps.ts';
 import {
   commandFor,

@@ -17,7 +17,7 @@ import { rulesForRecord } from '@runtime-enforcer/api/policy/effective-rules';
 import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
 import { isStartedByApplicationShell } from '@runtime-enforcer/api/advice/suspicion';
 import { isShell } from '@runtime-enforcer/api/shell/known-programs';
-import { policyOperand } from '../../../kubectl-plugin/src/views/violation-remedies.ts';
+import { policyOperand } from '../../../kubectl-plugin/src/views/advice/violation-remedies.ts';
 import { shellWord } from '@runtime-enforcer/kubectl-plugin/output/shell-word';
 import { parse } from 'yaml';
 import { violationStatus } from '../../harness/plugin/cluster-contents.ts';

@@ -52,8 +52,8 @@ import {
 import { readProposalWorkload } from '../../cluster/proposal-workload.ts';
 import { counted, named } from '../../output/named.ts';
 import { shellWord } from '../../output/shell-word.ts';
-import { findBindingStep, OPERATOR_LABEL_DANGER } from '../../views/binding-step.ts';
-import { type Amendments, coverageNotes, hasVaried } from '../../views/proposal-findings.ts';
+import { findBindingStep, OPERATOR_LABEL_DANGER } from '../../views/workloads/binding-step.ts';
+import { type Amendments, coverageNotes, hasVaried } from '../../views/proposals/proposal-findings.ts';
 import { type Plan, saying, toWarnings, type Wait } from '../plan.ts';
 import type { Note } from '../../base/terminal.ts';
 import { kubectlPrefix, pluginPrefix } from '../../base/programs.ts';

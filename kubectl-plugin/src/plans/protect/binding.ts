@@ -24,12 +24,16 @@ import {
   type WorkloadResource,
   WORKLOADS,
 } from '../../cluster/workloads.ts';
-import { OPERATOR_LABEL_DANGER } from '../../views/binding-step.ts';
-import { warnOfDeniedCommands } from '../../views/denied-commands.ts';
-import { listPolicies } from '../../views/protection-facts.ts';
-import { breaksSelector, findRolloutBlocker, waitsForReadyPods } from '../../views/rollout-progress.ts';
-import { warnOfUnreadyPods } from '../../views/stalled-rollout.ts';
-import { findKeeper } from '../../views/workload-pods.ts';
+import { OPERATOR_LABEL_DANGER } from '../../views/workloads/binding-step.ts';
+import { warnOfDeniedCommands } from '../../views/advice/denied-commands.ts';
+import { listPolicies } from '../../views/pods/protection-facts.ts';
+import {
+  breaksSelector,
+  findRolloutBlocker,
+  waitsForReadyPods,
+} from '../../views/workloads/rollout-progress.ts';
+import { warnOfUnreadyPods } from '../../views/workloads/stalled-rollout.ts';
+import { findKeeper } from '../../views/workloads/workload-pods.ts';
 import { CONTINUE, type PlanStep, type Plan, saying, toWarnings } from '../plan.ts';
 import { awaitPods, listOwnPods } from '../rollout-wait.ts';
 import { isReadable } from '@runtime-enforcer/api/resources/policy-outline';

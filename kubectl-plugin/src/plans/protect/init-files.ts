@@ -12,7 +12,7 @@ import type { Note } from '../../base/terminal.ts';
 import { findComponents } from '../../cluster/components.ts';
 import { ignoreForbidden, POLICIES } from '../../cluster/objects.ts';
 import { formatCompactParagraphs } from '../../output/paragraphs.ts';
-import { remedyCommand } from '../../views/violation-remedies.ts';
+import { remedyCommand } from '../../views/advice/violation-remedies.ts';
 import { clusterScope, hasImageFiles, IMAGE_SETTINGS } from './namespace-policy.ts';
 import { pluginPrefix } from '../../base/programs.ts';
 

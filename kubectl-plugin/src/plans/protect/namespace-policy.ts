@@ -15,8 +15,8 @@ import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { type NamespacedName, policyOf, withSpec } from '../../cluster/objects.ts';
 import { editPolicy, type RuleChange } from '../../rules/rule-edits.ts';
-import { isWithin, kernelPaths, volumeMounts } from '../../views/pod-volumes.ts';
-import type { NamespaceWorkloads } from '../../views/workload-pods.ts';
+import { isWithin, kernelPaths, volumeMounts } from '../../views/pods/pod-volumes.ts';
+import type { NamespaceWorkloads } from '../../views/workloads/workload-pods.ts';
 
 /** The name of the policy that `protect-namespace` creates. */
 export const NAMESPACE_POLICY = 'namespace-default';

@@ -13,16 +13,16 @@ import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { labelsOf, type Pod } from '../../base/kube-types.ts';
 import { counted } from '../../output/named.ts';
 import { ignoreForbidden, listObjects, proposalOf, PROPOSALS, statusErrorOf } from '../../cluster/objects.ts';
-import { type VolumeMount, volumeMounts } from '../../views/pod-volumes.ts';
-import { findUnlistable } from '../../views/shell-suggestions.ts';
-import { errorsOf, isParsed, orError } from '../../views/protection-facts.ts';
-import { ownersIn, groupByWorkload, type NamespaceWorkloads } from '../../views/workload-pods.ts';
+import { type VolumeMount, volumeMounts } from '../../views/pods/pod-volumes.ts';
+import { findUnlistable } from '../../views/advice/shell-suggestions.ts';
+import { errorsOf, isParsed, orError } from '../../views/pods/protection-facts.ts';
+import { ownersIn, groupByWorkload, type NamespaceWorkloads } from '../../views/workloads/workload-pods.ts';
 import { findWorkloadOf } from '../../cluster/pod-owners.ts';
-import { workloadKeyOf, workloadOfViolation } from '../../views/workload-rows.ts';
+import { workloadKeyOf, workloadOfViolation } from '../../views/workloads/workload-rows.ts';
 import type { Note, Warning } from '../../base/terminal.ts';
-import { warnOfDeniedCommands } from '../../views/denied-commands.ts';
-import { describeDisplaced } from '../../views/displaced-violations.ts';
-import { isChrootIntoHost } from '../../views/spec-starts.ts';
+import { warnOfDeniedCommands } from '../../views/advice/denied-commands.ts';
+import { describeDisplaced } from '../../views/violations/displaced-violations.ts';
+import { isChrootIntoHost } from '../../views/pods/spec-starts.ts';
 
 /** Matches a path or an image name that ends in Node.js or a launcher of it, such as `/usr/bin/npm` or `node:22`. */
 const NODE_NAME =

@@ -7,9 +7,9 @@ import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import type { Note } from '../../base/terminal.ts';
 import { describeApplyLimit } from '../../cluster/applied-fields.ts';
 import { anyPolicyOf, PROPOSALS } from '../../cluster/objects.ts';
-import { type PolicyChange, warnOfDeniedCommands } from '../../views/denied-commands.ts';
-import { errorsOf, findAgents, findContainerEvents } from '../../views/protection-facts.ts';
-import { checkWorkloads, withoutUntilReady } from '../../views/workload-readiness.ts';
+import { type PolicyChange, warnOfDeniedCommands } from '../../views/advice/denied-commands.ts';
+import { errorsOf, findAgents, findContainerEvents } from '../../views/pods/protection-facts.ts';
+import { checkWorkloads, withoutUntilReady } from '../../views/workloads/workload-readiness.ts';
 import { describeObstacle, type InitFilesObstacle, suggestInitFiles } from './init-files.ts';
 import { CONTINUE, type Plan, toWarnings } from '../plan.ts';
 import {

@@ -14,7 +14,7 @@ import {
   policyOrOutlineOf,
 } from '../../cluster/objects.ts';
 import type { ClusterRequest } from '../../rules/cluster-trial.ts';
-import { listWorkloads, type NamespaceWorkloads } from '../../views/workload-pods.ts';
+import { listWorkloads, type NamespaceWorkloads } from '../../views/workloads/workload-pods.ts';
 import type { InitFilesObstacle } from './init-files.ts';
 import { pluginPrefix } from '../../base/programs.ts';
 import { reporting, type Wait, type Write } from '../plan.ts';

@@ -70,8 +70,8 @@ import {
   type ProtectionDraft,
   readNamespaces,
 } from './protection-writes.ts';
-import { rulesSinceOf } from '../../views/workload-readiness.ts';
-import { findLeftoverExceptions } from '../../views/deleted-namespaces.ts';
+import { rulesSinceOf } from '../../views/workloads/workload-readiness.ts';
+import { findLeftoverExceptions } from '../../views/exceptions/deleted-namespaces.ts';
 import { planDraft } from './protection-plan.ts';
 import { toGradualEdit, toGradualRefusal } from './gradual-protection.ts';
 import { awaitClusterPolicy } from '../waits.ts';

@@ -9,12 +9,12 @@ import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-po
 import { hasShellName } from '@runtime-enforcer/api/shell/known-programs';
 import { pluginPrefix } from '../../base/programs.ts';
 import { joinEqualParagraphs, type Paragraph } from '../../output/paragraphs.ts';
-import { adviseOnToken } from '../../views/left-commands.ts';
-import { listBulkExceptions } from '../../views/bulk-exceptions.ts';
-import { WorkloadOrigins } from '../../views/lasting-scope.ts';
-import { adviseOnRecording } from '../../views/next-steps.ts';
-import { adviseNow, settingsCommand } from '../../views/violation-remedies.ts';
-import type { JudgedWorkload } from '../../views/workload-readiness.ts';
+import { adviseOnToken } from '../../views/exceptions/left-commands.ts';
+import { listBulkExceptions } from '../../views/exceptions/bulk-exceptions.ts';
+import { WorkloadOrigins } from '../../views/exceptions/lasting-scope.ts';
+import { adviseOnRecording } from '../../views/advice/next-steps.ts';
+import { adviseNow, settingsCommand } from '../../views/advice/violation-remedies.ts';
+import type { JudgedWorkload } from '../../views/workloads/workload-readiness.ts';
 import { findAllowCommand, SHOWN_FILES, type TaskContext } from './workload-tasks.ts';
 
 type ShellsByRecord = ReadonlyMap<object | undefined, { grant: BulkException; step: Advice }>;

@@ -12,10 +12,10 @@ import type { Paragraph } from '../../output/paragraphs.ts';
 import type { ListedStep } from '../../output/readiness.ts';
 import { formatArguments, shellWord } from '../../output/shell-word.ts';
 import { workloadOperand } from '../../rules/policy-exceptions.ts';
-import { findReplacement } from '../../views/binding-step.ts';
-import type { NamedReadiness } from '../../views/listed-readiness.ts';
-import { policyOperand } from '../../views/violation-remedies.ts';
-import type { JudgedWorkload } from '../../views/workload-readiness.ts';
+import { findReplacement } from '../../views/workloads/binding-step.ts';
+import type { NamedReadiness } from '../../views/workloads/listed-readiness.ts';
+import { policyOperand } from '../../views/advice/violation-remedies.ts';
+import type { JudgedWorkload } from '../../views/workloads/workload-readiness.ts';
 import type { ReadyAfter, StillMonitored } from './gradual-protection.ts';
 import { type AllowFacts, ReadinessAdvice } from './readiness-advice.ts';
 

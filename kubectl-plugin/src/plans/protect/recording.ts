@@ -23,7 +23,7 @@ import {
 } from '../../cluster/objects.ts';
 import { type Paragraph, formatParagraphs } from '../../output/paragraphs.ts';
 import { namespacedExceptions } from '../../rules/policy-exceptions.ts';
-import { clusterRecordingCommand, remedyCommand } from '../../views/violation-remedies.ts';
+import { clusterRecordingCommand, remedyCommand } from '../../views/advice/violation-remedies.ts';
 import { type Plan, reporting } from '../plan.ts';
 import { awaitClusterPolicy } from '../waits.ts';
 

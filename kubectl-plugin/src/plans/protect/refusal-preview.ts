@@ -14,8 +14,8 @@ import { ignoreForbidden, listObjects } from '../../cluster/objects.ts';
 import { findWorkloadOf } from '../../cluster/pod-owners.ts';
 import { shellWord } from '../../output/shell-word.ts';
 import { workloadOperand } from '../../rules/policy-exceptions.ts';
-import { findAgents, findContainerEvents, listPolicies } from '../../views/protection-facts.ts';
-import { listWorkloads, ownersIn } from '../../views/workload-pods.ts';
+import { findAgents, findContainerEvents, listPolicies } from '../../views/pods/protection-facts.ts';
+import { listWorkloads, ownersIn } from '../../views/workloads/workload-pods.ts';
 import { pluginPrefix } from '../../base/programs.ts';
 import { listPreviewed, type PreviewTarget } from './protection-preview.ts';
 

@@ -23,10 +23,10 @@ import { confirm, type Note } from '../../base/terminal.ts';
 import { hasAgentArgument } from '../../cluster/components.ts';
 import type { Connection } from '../../cluster/connection.ts';
 import { counted } from '../../output/named.ts';
-import { WorkloadOrigins } from '../../views/lasting-scope.ts';
-import { findAgents } from '../../views/protection-facts.ts';
-import { groupByWorkload, parseWorkloadKey } from '../../views/workload-pods.ts';
-import { workloadKeyOf } from '../../views/workload-rows.ts';
+import { WorkloadOrigins } from '../../views/exceptions/lasting-scope.ts';
+import { findAgents } from '../../views/pods/protection-facts.ts';
+import { groupByWorkload, parseWorkloadKey } from '../../views/workloads/workload-pods.ts';
+import { workloadKeyOf } from '../../views/workloads/workload-rows.ts';
 import type { Plan } from '../plan.ts';
 import {
   findNodeWorkloads,
@@ -35,14 +35,14 @@ import {
   type PreviewTarget,
 } from './protection-preview.ts';
 import { type Paragraph, formatParagraphs } from '../../output/paragraphs.ts';
-import { adviseOnRecording } from '../../views/next-steps.ts';
+import { adviseOnRecording } from '../../views/advice/next-steps.ts';
 import {
   describeCovered,
   describeSuggestions,
   findShellSuggestions,
   type ShellSuggestion,
-} from '../../views/shell-suggestions.ts';
-import { rulesFor } from '../../views/violation-remedies.ts';
+} from '../../views/advice/shell-suggestions.ts';
+import { rulesFor } from '../../views/advice/violation-remedies.ts';
 
 const PLACE = 'preview of --restrict';
 

@@ -24,9 +24,9 @@ import { containerNames, parseWorkload, templatePolicy } from '../../cluster/wor
 import { counted, shortList } from '../../output/named.ts';
 import { formatClusterCommand } from '../../output/shell-word.ts';
 import { type Column, formatTable } from '../../output/table.ts';
-import { fetchWorkloadFacts } from '../../views/protection-facts.ts';
-import { warnOfUnreadyPods } from '../../views/stalled-rollout.ts';
-import { describeWorkloads, type WorkloadDetails } from '../../views/workload-rows.ts';
+import { fetchWorkloadFacts } from '../../views/pods/protection-facts.ts';
+import { warnOfUnreadyPods } from '../../views/workloads/stalled-rollout.ts';
+import { describeWorkloads, type WorkloadDetails } from '../../views/workloads/workload-rows.ts';
 import { changeTemplate, describeRebinding, LOWERS } from './binding.ts';
 import { pluginPrefix } from '../../base/programs.ts';
 import { type Batch, CONTINUE, type Plan, type PlanStep, toWarnings, type Task } from '../plan.ts';

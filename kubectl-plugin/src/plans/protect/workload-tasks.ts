@@ -12,12 +12,17 @@ import { indentLine, type Line } from '../../base/line.ts';
 import type { Warning } from '../../base/terminal.ts';
 import { type Paragraph, formatParagraphs } from '../../output/paragraphs.ts';
 import { counted } from '../../output/named.ts';
-import { adviseOnNeed, listAllowCommands } from '../../views/next-steps.ts';
-import { type InitFilling, MAX_INIT_MOUNTS } from '../../views/pod-volumes.ts';
-import { explainCommand } from '../../views/violation-list-steps.ts';
-import { followsDefault, settingsCommand, adviseNow, rulesFor } from '../../views/violation-remedies.ts';
-import { findFindings, type Finding } from '../../views/workload-findings.ts';
-import { WorkloadOrigins } from '../../views/lasting-scope.ts';
+import { adviseOnNeed, listAllowCommands } from '../../views/advice/next-steps.ts';
+import { type InitFilling, MAX_INIT_MOUNTS } from '../../views/pods/pod-volumes.ts';
+import { explainCommand } from '../../views/advice/violation-list-steps.ts';
+import {
+  followsDefault,
+  settingsCommand,
+  adviseNow,
+  rulesFor,
+} from '../../views/advice/violation-remedies.ts';
+import { findFindings, type Finding } from '../../views/workloads/workload-findings.ts';
+import { WorkloadOrigins } from '../../views/exceptions/lasting-scope.ts';
 import { INIT_FILES, initFilesCommand } from './init-files.ts';
 import { pluginPrefix } from '../../base/programs.ts';
 import type { PreviewTarget } from './protection-preview.ts';

@@ -8,7 +8,7 @@ import { PluginError, UsageError } from '../../base/plugin-error.ts';
 import type { Connection } from '../../cluster/connection.ts';
 import { getObject, type NamespacedName, objectAt, POLICIES, policyStatusOf } from '../../cluster/objects.ts';
 import { describePolicy } from '../../cluster/policy-lookup.ts';
-import { describeAcknowledgementEffect } from '../../views/acknowledgement-effect.ts';
+import { describeAcknowledgementEffect } from '../../views/violations/acknowledgement-effect.ts';
 import { pluginPrefix } from '../../base/programs.ts';
 import { type Plan, saying, type PlanStep } from '../plan.ts';
 import { createControllerTimeout } from '../waits.ts';

@@ -19,9 +19,9 @@ import {
   type ExceptionHolder,
   fetchCheckedContainers,
   findCovered,
-} from '../../views/exception-coverage.ts';
-import { IMAGE_REASONS, readOrigins } from '../../views/lasting-scope.ts';
-import { remedyCommand } from '../../views/violation-remedies.ts';
+} from '../../views/exceptions/exception-coverage.ts';
+import { IMAGE_REASONS, readOrigins } from '../../views/exceptions/lasting-scope.ts';
+import { remedyCommand } from '../../views/advice/violation-remedies.ts';
 import { pluginPrefix } from '../../base/programs.ts';
 import type { Note } from '../../base/terminal.ts';
 import { clusterNowMs } from '../../base/cluster-clock.ts';

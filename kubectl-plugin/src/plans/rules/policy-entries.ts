@@ -27,14 +27,14 @@ import { policyOf, policyStatusOf } from '../../cluster/objects.ts';
 import { isOnTrial, listPolicyCopies } from '../../cluster/policy-lookup.ts';
 import { shellWord } from '../../output/shell-word.ts';
 import { workloadOperand } from '../../rules/policy-exceptions.ts';
-import { IMAGE_REASONS, withImageReasons } from '../../views/lasting-scope.ts';
+import { IMAGE_REASONS, withImageReasons } from '../../views/exceptions/lasting-scope.ts';
 import type { RuleChange } from '../../rules/rule-edits.ts';
 import { pluginPrefix } from '../../base/programs.ts';
 import { toWarnings } from '../plan.ts';
 import type { RequestContext, RuleUpdate } from './rule-update.ts';
 import type { Note } from '../../base/terminal.ts';
 import { clusterNowMs } from '../../base/cluster-clock.ts';
-import { describeDisplaced } from '../../views/displaced-violations.ts';
+import { describeDisplaced } from '../../views/violations/displaced-violations.ts';
 import type { Sentence } from '../../base/line.ts';
 import { formatParagraphs } from '../../output/paragraphs.ts';
 import {
@@ -42,17 +42,17 @@ import {
   adviseOnRecording,
   listAllowCommands,
   type StoredAdvice,
-} from '../../views/next-steps.ts';
-import { listNeighbours } from '../../views/protection-facts.ts';
-import { isOfWorkload } from '../../views/workload-rows.ts';
-import { describeSuggestions, findShellSuggestions } from '../../views/shell-suggestions.ts';
+} from '../../views/advice/next-steps.ts';
+import { listNeighbours } from '../../views/pods/protection-facts.ts';
+import { isOfWorkload } from '../../views/workloads/workload-rows.ts';
+import { describeSuggestions, findShellSuggestions } from '../../views/advice/shell-suggestions.ts';
 import {
   followsDefault,
   adviseNow,
   type Need,
   remedyCommand,
   toChanges,
-} from '../../views/violation-remedies.ts';
+} from '../../views/advice/violation-remedies.ts';
 
 const NO_RULE = 'no rule can allow it';
 

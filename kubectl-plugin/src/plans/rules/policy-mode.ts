@@ -19,7 +19,7 @@ import {
   withSpec,
 } from '../../cluster/objects.ts';
 import { toExceptionChange } from '../../rules/policy-exceptions.ts';
-import { warnOfDeniedCommands } from '../../views/denied-commands.ts';
+import { warnOfDeniedCommands } from '../../views/advice/denied-commands.ts';
 import { awaitEdit } from '../exception-waits.ts';
 import { pluginPrefix } from '../../base/programs.ts';
 import { type Plan, reporting, saying, type Write } from '../plan.ts';

@@ -27,7 +27,7 @@ import type { Note } from '../../base/terminal.ts';
 import { fieldsAfter, lacksTemporaryExceptions } from '../../doctor/rollback-check.ts';
 import { isRefusedEntry } from '../../doctor/rollback-entries.ts';
 import { keepMonitorCommand, policyCommand, scopeOfContainer } from '../../doctor/rollback-files.ts';
-import type { CheckedContainer } from '../../views/exception-coverage.ts';
+import type { CheckedContainer } from '../../views/exceptions/exception-coverage.ts';
 
 /** The arguments with which `system()`, `popen()` and Node.js start a shell, up to the shell command itself. */
 const SHELL_CALLS = [

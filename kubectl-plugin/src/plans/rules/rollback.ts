@@ -35,8 +35,8 @@ import { toPolicyKey } from '@runtime-enforcer/api/resources/policy-key';
 import { isReadable } from '@runtime-enforcer/api/resources/policy-outline';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { describeException } from '@runtime-enforcer/api/policy/setting-texts';
-import { warnOfDeniedCommands } from '../../views/denied-commands.ts';
-import { fetchCheckedContainers } from '../../views/exception-coverage.ts';
+import { warnOfDeniedCommands } from '../../views/advice/denied-commands.ts';
+import { fetchCheckedContainers } from '../../views/exceptions/exception-coverage.ts';
 import { describeDenials } from './rollback-denials.ts';
 import { pluginPrefix } from '../../base/programs.ts';
 

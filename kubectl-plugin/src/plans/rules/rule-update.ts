@@ -40,9 +40,9 @@ import {
 } from '../../rules/policy-exceptions.ts';
 import { changeWarnings, editPolicy, type RuleChange } from '../../rules/rule-edits.ts';
 import { formatParagraphs } from '../../output/paragraphs.ts';
-import { listCopyChanges, warnOfDeniedCommands } from '../../views/denied-commands.ts';
-import { adviseOnLeftAlerts } from '../../views/release-steps.ts';
-import { followsDefault, remedyCommand } from '../../views/violation-remedies.ts';
+import { listCopyChanges, warnOfDeniedCommands } from '../../views/advice/denied-commands.ts';
+import { adviseOnLeftAlerts } from '../../views/advice/release-steps.ts';
+import { followsDefault, remedyCommand } from '../../views/advice/violation-remedies.ts';
 import {
   type ChangedPolicy,
   describeCoverage,
@@ -55,7 +55,7 @@ import { type Plan, saying, toWarnings, type Wait } from '../plan.ts';
 import { readRuleSource, type RuleSource, toChangedPolicy } from './rule-source.ts';
 import { describeWithdrawn, type Withdrawal, withdrawing } from './withdrawal.ts';
 import { clusterNowMs } from '../../base/cluster-clock.ts';
-import { listCopies } from '../../views/protection-facts.ts';
+import { listCopies } from '../../views/pods/protection-facts.ts';
 import { kubectlPrefix, pluginPrefix } from '../../base/programs.ts';
 
 const DIFFERENCE_VERBS = new Map<RuleChange['verb'], string>([

@@ -23,11 +23,11 @@ import {
   namespacedExceptions,
   toExceptionChange,
 } from '../../rules/policy-exceptions.ts';
-import { listCopyChanges, warnOfDeniedCommands } from '../../views/denied-commands.ts';
-import { describeWithdrawal } from '../../views/withdrawal-effect.ts';
+import { listCopyChanges, warnOfDeniedCommands } from '../../views/advice/denied-commands.ts';
+import { describeWithdrawal } from '../../views/exceptions/withdrawal-effect.ts';
 import { type Plan, reporting } from '../plan.ts';
 import { clusterNowMs } from '../../base/cluster-clock.ts';
-import { listCopies } from '../../views/protection-facts.ts';
+import { listCopies } from '../../views/pods/protection-facts.ts';
 
 /** A request to remove settings from the exceptions that have a certain scope, such as a workload. */
 export interface Withdrawal {

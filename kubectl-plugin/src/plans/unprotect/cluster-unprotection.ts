@@ -26,7 +26,7 @@ import { clusterScope } from '../protect/namespace-policy.ts';
 import { awaitClusterPolicy, createControllerTimeout } from '../waits.ts';
 import type { Note } from '../../base/terminal.ts';
 import { describeDenying } from './unprotection.ts';
-import { listPolicies, listCopies } from '../../views/protection-facts.ts';
+import { listPolicies, listCopies } from '../../views/pods/protection-facts.ts';
 import { kubectlPrefix, pluginPrefix } from '../../base/programs.ts';
 
 /** How long a deletion waits for the nodes to confirm that the policy denies nothing. */

@@ -40,9 +40,9 @@ import { saying, toWarnings, type Plan, type Wait, type Write, SKIPPED, reportin
 import { isDenying } from './unprotection.ts';
 import { isReadable } from '@runtime-enforcer/api/resources/policy-outline';
 import { clusterNow, clusterNowMs } from '../../base/cluster-clock.ts';
-import { type PolicyChange, warnOfDeniedCommands } from '../../views/denied-commands.ts';
-import { monitorCommand } from '../../views/release-steps.ts';
-import { policyOperand } from '../../views/violation-remedies.ts';
+import { type PolicyChange, warnOfDeniedCommands } from '../../views/advice/denied-commands.ts';
+import { monitorCommand } from '../../views/advice/release-steps.ts';
+import { policyOperand } from '../../views/advice/violation-remedies.ts';
 
 /** The times and the reason of a temporary monitor mode. A value without `until` ends the existing one. */
 type Opening = Pick<PolicyException, 'since' | 'until' | 'reason'>;

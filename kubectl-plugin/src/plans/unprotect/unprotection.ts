@@ -19,7 +19,7 @@ import {
   withSpec,
 } from '../../cluster/objects.ts';
 import { shortList } from '../../output/named.ts';
-import { listPolicies } from '../../views/protection-facts.ts';
+import { listPolicies } from '../../views/pods/protection-facts.ts';
 import { describeLost, findLost, type LostViolation } from '../rules/lost-violations.ts';
 import { clusterScope, IMAGE_POLICY, NAMESPACE_POLICY } from '../protect/namespace-policy.ts';
 import { pluginPrefix } from '../../base/programs.ts';

@@ -9,18 +9,18 @@ import { MORE_NODES } from '@runtime-enforcer/api/status/nodes/node-status';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import type { NodeIssue } from '@runtime-enforcer/api/resources/workload-policy-status';
 import { clusterNowMs } from '../../base/cluster-clock.ts';
-import { type CheckedContainers, listCheckedContainers } from '../../views/exception-coverage.ts';
+import { type CheckedContainers, listCheckedContainers } from '../../views/exceptions/exception-coverage.ts';
 import { isFinished } from '../../base/kube-types.ts';
 import { withSteps } from '../../plans/protect/readiness-steps.ts';
 import {
   describeAbsentWorkloads,
   listReadiness,
   type ReadinessContext,
-} from '../../views/listed-readiness.ts';
-import { withUnlistableNotes } from '../../views/unlistable-workloads.ts';
-import { ownersIn } from '../../views/workload-pods.ts';
-import { countPodsByPolicy } from '../../views/pod-protection.ts';
-import { judgeInNamespace, type WorkloadFacts } from '../../views/workload-rows.ts';
+} from '../../views/workloads/listed-readiness.ts';
+import { withUnlistableNotes } from '../../views/workloads/unlistable-workloads.ts';
+import { ownersIn } from '../../views/workloads/workload-pods.ts';
+import { countPodsByPolicy } from '../../views/pods/pod-protection.ts';
+import { judgeInNamespace, type WorkloadFacts } from '../../views/workloads/workload-rows.ts';
 import { listWorkloadSteps } from '../../plans/next-commands.ts';
 import {
   type ListedWorkload,

@@ -30,7 +30,7 @@ import { counted } from '../../output/named.ts';
 import { isWholeScopeMonitor, type NamespaceModel, reportedProblems, toNodeRow } from './namespace-model.ts';
 import { toPaged } from './paging.ts';
 import type { ObjectRef } from './actions.ts';
-import { type ExceptionHolder, findCovered } from '../../views/exception-coverage.ts';
+import { type ExceptionHolder, findCovered } from '../../views/exceptions/exception-coverage.ts';
 import type { Route } from './route.ts';
 import { describeEffects, describeSwitches } from './rule-effects.ts';
 import type { ViolationGroup } from './violation-groups.ts';

@@ -20,10 +20,10 @@ import type {
   Observation,
   WorkloadPolicyProposal,
 } from '@runtime-enforcer/api/resources/workload-policy-proposal';
-import { describeCoverage } from '../../views/proposal-findings.ts';
+import { describeCoverage } from '../../views/proposals/proposal-findings.ts';
 import type { NamespaceModel } from './namespace-model.ts';
-import { workloadKeyOf } from '../../views/workload-rows.ts';
-import { summarizeProposal } from '../../views/proposal-summary.ts';
+import { workloadKeyOf } from '../../views/workloads/workload-rows.ts';
+import { summarizeProposal } from '../../views/proposals/proposal-summary.ts';
 import type { ObjectRef } from './actions.ts';
 import { matching, toPaged } from './paging.ts';
 import type { Route } from './route.ts';

@@ -42,7 +42,7 @@ import { reviewPermission } from './permissions.ts';
 
 import colors from 'picocolors';
 import { clusterNow } from '../../base/cluster-clock.ts';
-import { listPolicies } from '../../views/protection-facts.ts';
+import { listPolicies } from '../../views/pods/protection-facts.ts';
 
 interface ActionTarget {
   readonly client: ApiClient;

@@ -8,7 +8,7 @@ import { counted, named } from '../../output/named.ts';
 import { READINESS_VALUES } from '../../output/readiness.ts';
 import { ALLOW_LIST_STAGES, ROLLOUT_NAMES, SCOPE_NAMES } from '../../output/words.ts';
 import type { ClusterSnapshot } from './cluster-cache.ts';
-import { isParsed } from '../../views/protection-facts.ts';
+import { isParsed } from '../../views/pods/protection-facts.ts';
 import {
   foldCopies,
   listClusterExceptions,
@@ -24,11 +24,11 @@ import type { Route } from './route.ts';
 import { selectWorst } from './violation-groups.ts';
 import { countViolations, reportingOf, toViolationPage, toViolationsView } from './violation-view.ts';
 import type { ObjectRef } from './actions.ts';
-import { groupByWorkload } from '../../views/workload-pods.ts';
-import { judgeInNamespace } from '../../views/workload-rows.ts';
+import { groupByWorkload } from '../../views/workloads/workload-pods.ts';
+import { judgeInNamespace } from '../../views/workloads/workload-rows.ts';
 import { formatCsv } from '../../output/csv.ts';
 import { CSV_COLUMNS, STATES } from '../../output/workload-row.ts';
-import { describeRecentlyDisplaced } from '../../views/displaced-violations.ts';
+import { describeRecentlyDisplaced } from '../../views/violations/displaced-violations.ts';
 import { currentClusterOptions, pluginPrefix } from '../../base/programs.ts';
 
 /** The number of violations that the overview shows. */

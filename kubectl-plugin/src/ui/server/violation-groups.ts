@@ -18,15 +18,20 @@ import { withRecordedArguments } from '@runtime-enforcer/api/status/violations/v
 import { NamespaceEvidence } from '@runtime-enforcer/api/status/violations/violation-evidence';
 import type { Advice } from '@runtime-enforcer/api/advice/adviser';
 import { findApplied } from '@runtime-enforcer/api/advice/outlets';
-import type { NamespacePods } from '../../views/attack-response.ts';
-import { describeNearby } from '../../views/violation-evidence.ts';
-import { distinctViolations, workloadOfViolation } from '../../views/workload-rows.ts';
+import type { NamespacePods } from '../../views/advice/attack-response.ts';
+import { describeNearby } from '../../views/violations/violation-evidence.ts';
+import { distinctViolations, workloadOfViolation } from '../../views/workloads/workload-rows.ts';
 import { formatArguments } from '../../output/shell-word.ts';
 import type { Action } from './actions.ts';
 import type { Paged } from './paging.ts';
-import { adviseOnNeed, listAllowCommands, type StoredAdvice, toBranches } from '../../views/next-steps.ts';
-import { adviseNow, rulesFor } from '../../views/violation-remedies.ts';
-import { explainCommand } from '../../views/violation-list-steps.ts';
+import {
+  adviseOnNeed,
+  listAllowCommands,
+  type StoredAdvice,
+  toBranches,
+} from '../../views/advice/next-steps.ts';
+import { adviseNow, rulesFor } from '../../views/advice/violation-remedies.ts';
+import { explainCommand } from '../../views/advice/violation-list-steps.ts';
 import { findBlockedWorkload } from '@runtime-enforcer/api/advice/unprepared-release';
 
 /** The violations of one executable in all pods of a workload. */

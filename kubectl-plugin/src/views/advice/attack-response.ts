@@ -1,0 +1,101 @@
+// Builds the advice on what to do if a violation is an attack. None of the suggested commands changes a policy or a
+// violation, or starts a program in the attacked container.
+import type { Advice } from '@runtime-enforcer/api/advice/adviser';
+import { EVIDENCE_CONTAINER, findCopyObstacle } from '@runtime-enforcer/api/policy/debug-container';
+import { subjectOf } from '@runtime-enforcer/api/policy/exceptions/exceptions';
+import { mayBeDropped } from '@runtime-enforcer/api/policy/recorded-exec';
+import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
+import { isFinished, labelsOf, type Pod } from '../../base/kube-types.ts';
+import type { Paragraph } from '../../output/paragraphs.ts';
+import { shellWord } from '../../output/shell-word.ts';
+import { kubectlPrefix, pluginPrefix } from '../../base/programs.ts';
+
+/** The pods of a namespace by name, or undefined if the user may not list them. */
+export type NamespacePods = ReadonlyMap<string, Pod> | undefined;
+
+/**
+ * Matches the recorded paths by which a file cannot be copied: those of a memory file and a deleted file, an empty
+ * path, and a path with escaped characters, which a shell would not decode.
+ */
+const WITHOUT_PATH = /^\/memfd:| \(deleted\)$|\\|^$/;
+const COPY_PAGE =
+  'To copy the file in another way, see the manual: docs/guides/respond-to-a-denial.md#copying-the-file';
+const COPY_STARTED = `{.status.ephemeralContainerStatuses[?(@.name=="${EVIDENCE_CONTAINER}")].state.running}`;
+
+/**
+ * Returns the steps for responding to an attack: save the evidence, copy the file, and delete the pods.
+ * @param records the violations of one program in one container of a workload, the latest first
+ */
+export function adviseOnAttack(
+  step: Advice,
+  records: readonly ViolationRecord[],
+  pods: NamespacePods,
+): Paragraph[] {
+  const { suspicion, policy } = step;
+  const kubectl = (...words: string[]) => toCommand(policy.metadata.namespace, words);
+  const sign =
+    suspicion === undefined ? [] : [{ text: `${records[0]?.executablePath ?? ''}: ${suspicion.why}.` }];
+  const save = `${pluginPrefix()} violations -n ${shellWord(policy.metadata.namespace)} -o json > violations.json`;
+  const existing = records.filter(({ podName }) => pods?.has(podName) ?? true);
+  if (existing.length === 0) {
+    const text =
+      'Do not allow the program. The pods in which it was started have ended. Rotate the secrets that those pods could read, and save the violations as evidence:';
+    return [...sign, { text, commands: [save] }];
+  }
+  const logs = existing.map(
+    ({ podName, containerName }) =>
+      `${kubectl('logs', podName, '-c', containerName, '--timestamps')} > ${shellWord(`${podName}.${containerName}.log`)}`,
+  );
+  const copies = existing.filter(mayBeDropped).values();
+  return [
+    ...sign,
+    {
+      text: 'Do not allow the program. The process that started it may still be running. Save the violations and the logs while the pods exist:',
+      commands: [save, ...new Set(logs)],
+    },
+    ...copies.flatMap((record) => adviseOnCopy(step, record, pods?.get(record.podName))).take(1),
+    {
+      text: 'Then delete the pods, which also deletes their files and logs, and rotate the secrets that the pods could read:',
+      commands: [kubectl('delete', 'pod', ...new Set(existing.map(({ podName }) => podName)))],
+    },
+  ];
+}
+
+/**
+ * Returns the commands that copy a suspicious file out of a pod, or says why that is not possible. A debug container
+ * reads the file through `/proc/1/root`, so no program has to start in the attacked container.
+ */
+function adviseOnCopy({ policy, policies, nowMs }: Advice, record: ViolationRecord, pod?: Pod): Paragraph[] {
+  const { podName, containerName, executablePath } = record;
+  if (pod === undefined || isFinished(pod)) return [];
+  const { hostPID, shareProcessNamespace, securityContext, containers = [] } = pod.spec ?? {};
+  if (hostPID || shareProcessNamespace || WITHOUT_PATH.test(executablePath))
+    return [{ text: `A debug container cannot read this file by its path. ${COPY_PAGE}` }];
+  const obstacle = findCopyObstacle({ ...subjectOf(record, nowMs), labels: labelsOf(pod) }, policies);
+  if (obstacle !== undefined)
+    return [
+      {
+        text: `Policy ${obstacle.metadata.name} denies the debug container that would copy the file. ${COPY_PAGE}`,
+      },
+    ];
+
+  // If the container runs as the pod's non-root user, so does the debug container. It then needs no capability to read
+  // the file, and can use the profile `restricted`, which Pod Security admits.
+  const ownUser = containers.find(({ name }) => name === containerName)?.securityContext?.runAsUser;
+  const podUser = securityContext?.runAsUser;
+  const profile = podUser && podUser === (ownUser ?? podUser) ? 'restricted' : 'general';
+  const kubectl = (...words: string[]) => toCommand(policy.metadata.namespace, words);
+  const place = [podName, '-c', EVIDENCE_CONTAINER];
+  const debug = ['--image=busybox:stable', `--target=${containerName}`, `--profile=${profile}`];
+  const file = shellWord(`${podName}.${containerName}.file`);
+  const commands = [
+    `${kubectl('debug', ...place, ...debug)} -- sleep 3600`,
+    kubectl('wait', `pod/${podName}`, `--for=jsonpath=${COPY_STARTED}`, '--timeout=3m'),
+    `${kubectl('exec', ...place)} -- cat ${shellWord(`/proc/1/root${executablePath}`)} > ${file}`,
+  ];
+  return [{ text: 'Copy the file through a debug container, and do not run it:', commands }];
+}
+
+function toCommand(namespace: string, words: readonly string[]): string {
+  return `${kubectlPrefix()} ${[...words, '-n', namespace].map(shellWord).join(' ')}`;
+}

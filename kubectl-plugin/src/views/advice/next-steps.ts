@@ -1,0 +1,232 @@
+// Writes the two kinds of advice that follow a violation: what to do if it is an attack, and what to do if the workload
+// needs the program. `advise` in lib/api chooses the rules to suggest, and this file words them as commands.
+import { type Advice, RECORDING_COST } from '@runtime-enforcer/api/advice/adviser';
+import { findApplied, listPrinted, type Outlet, withoutDoubted } from '@runtime-enforcer/api/advice/outlets';
+import type { ExecutablePath } from '@runtime-enforcer/api/paths/executable-path';
+import { isTrial, managerOf } from '@runtime-enforcer/api/policy/applied-policies';
+import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
+import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
+import type { ViolationEvidence } from '@runtime-enforcer/api/status/violations/violation-evidence';
+import { escapeLine, type Line } from '../../base/line.ts';
+import {
+  type Paragraph,
+  ATTACK_TITLE,
+  type Branch,
+  formatParagraphs,
+  joinEqualParagraphs,
+  NEED_TITLE,
+} from '../../output/paragraphs.ts';
+import { shortList } from '../../output/named.ts';
+import { adviseOnAttack, type NamespacePods } from './attack-response.ts';
+import { fromViolationsCommand, adviseNow, optionCommand, policyOperand } from './violation-remedies.ts';
+
+/** For each policy, `violations` prints a command for at most this many programs. */
+const MAX_OFFERED_PROGRAMS = 5;
+const NO_COMMAND = 'The plugin cannot suggest a command that allows this program.';
+
+const GRAVEST_FIRST = ['injection', 'droppedProgram', 'applicationShell', 'startedBySuspect'] as const;
+
+/** The advice for a violation that is stored in a policy's status, and so has an ID. */
+export type StoredAdvice = Advice<ViolationRecord>;
+
+/**
+ * Returns both kinds of advice for an exec: for an attack, and for a workload that needs the program. The advice for an
+ * attack comes first if any violation of the exec looks suspicious.
+ * @param steps the advice for each violation of the exec; must not be empty
+ */
+export function toBranches(
+  { records }: ViolationEvidence,
+  steps: readonly StoredAdvice[],
+  need: readonly Paragraph[],
+  pods: NamespacePods,
+): Branch[] {
+  // Use the most suspicious violation and not the latest, so a later harmless shell command cannot hide an injection.
+  const gravest = findGravest(steps);
+  const step = gravest ?? steps[0];
+  const attack = { title: ATTACK_TITLE, advice: step ? adviseOnAttack(step, records, pods) : [] };
+  const needed = { title: NEED_TITLE, advice: need.length > 0 ? need : [{ text: NO_COMMAND }] };
+  return gravest === undefined ? [needed, attack] : [attack, needed];
+}
+
+/** Returns the violation that looks most like an attack, or undefined if none is suspicious. */
+export function findGravest<Step extends Pick<Advice, 'suspicion' | 'exec'>>(
+  steps: readonly Step[],
+): Step | undefined {
+  for (const kind of GRAVEST_FIRST) {
+    const own = steps.filter(({ suspicion }) => suspicion?.kind === kind);
+    // Prefer a program to a library. Many applications unpack libraries, and those must not hide an attacker's program.
+    if (own.length > 0) return own.find(({ exec }) => exec.loadedAs !== 'Library') ?? own[0];
+  }
+  return undefined;
+}
+
+/**
+ * Returns the commands that allow an exec, one for each policy that it violates. The list is empty if one policy has no
+ * such command, because changing only the others would weaken them and still not allow the exec.
+ * @param twin the path that the kernel sees if a directory is a symbolic link, such as `/usr/bin/id` for `/bin/id`
+ */
+export function listAllowCommands(steps: readonly Advice[], place: Outlet, twin?: ExecutablePath): string[] {
+  const commands = steps.flatMap((step) => {
+    const option = listPrinted(step.options, place).find(
+      ({ kind }) => kind !== 'record' && kind !== 'directory',
+    );
+    return option === undefined ? [] : optionCommand(step, option, twin);
+  });
+  return commands.length === steps.length ? commands : [];
+}
+
+/**
+ * Returns the advice for a workload that needs the program: why each policy objects, and how to allow the program.
+ * @param commands the result of {@link listAllowCommands}
+ */
+export function adviseOnNeed(
+  steps: readonly Advice[],
+  place: Outlet,
+  commands: readonly string[],
+): Paragraph[] {
+  const causes = steps.flatMap(({ policy, cause }) =>
+    cause === undefined ? [] : { text: `Cause in ${namePolicy(policy)}: ${cause}.` },
+  );
+  const allowing = commands.map((command, index) => {
+    const policy = steps.length > 1 ? steps[index]?.policy : undefined;
+    const where = policy === undefined ? '' : ` in ${namePolicy(policy)}`;
+    return { text: `To allow it${where}:`, commands: [command] };
+  });
+  return [...causes, ...adviseOnRecording(steps, place), ...allowing, ...adviseOnDirectories(steps, place)];
+}
+
+/** Suggests allowing a whole directory of libraries that a container wrote, as an alternative to allowing each one. */
+export function adviseOnDirectories(steps: readonly Advice[], place: Outlet): Paragraph[] {
+  const advice = steps.flatMap((step) =>
+    listPrinted(step.options, place)
+      .filter(({ kind }) => kind === 'directory')
+      .map((option) => ({
+        text: `Java and compilers load further libraries later, under other names. To cover those libraries too, you can allow the whole directory. The risk is that ${option.costs.join(' and ')}:`,
+        commands: [optionCommand(step, option)],
+      })),
+  );
+  return joinEqualParagraphs(advice);
+}
+
+/** Names a policy in a message. The copy of a cluster policy is called by the name of the cluster policy. */
+function namePolicy(policy: WorkloadPolicy): string {
+  const manager = managerOf(policy);
+  if (manager === undefined) return `policy ${policy.metadata.name}`;
+  return `cluster policy ${manager}${isTrial(policy) ? ' (trial)' : ''}`;
+}
+
+/** Returns the commands that start recording arguments, for the violations whose arguments were not recorded. */
+export function adviseOnRecording(steps: readonly Advice[], place: Outlet): Paragraph[] {
+  const recordings = steps.flatMap((step) => {
+    const option = listPrinted(step.options, place).find(({ kind }) => kind === 'record');
+    return option === undefined ? [] : { ...step, option, command: optionCommand(step, option) };
+  });
+  return [...Map.groupBy(recordings, ({ command }) => command)].map(([command, some]) => ({
+    text:
+      some[0]?.option.extent === 'cluster'
+        ? `To record the arguments of all violations in the whole cluster (${RECORDING_COST}), run this command, and turn the recording off after a week:`
+        : `To record the arguments of ${listPaths(some)} (${RECORDING_COST}):`,
+    commands: [command],
+  }));
+}
+
+/**
+ * Returns the advice below a list of violations: their known causes, and commands that allow the unsuspicious programs.
+ * Shells that an application started are covered by shell-suggestions.ts instead.
+ * @param offered those of `steps` whose exec no other rule denies. Only they get a command that allows them.
+ */
+export function adviseOnViolations(
+  steps: readonly StoredAdvice[],
+  offered: readonly StoredAdvice[],
+  place: Outlet,
+): Paragraph[] {
+  const advice: Paragraph[] = [];
+  for (const [text, some] of Map.groupBy(steps, ({ hint }) => hint)) {
+    if (text !== undefined) advice.push({ text: `${listPaths(some)}: ${text}` });
+  }
+  advice.push(...adviseOnRecording(steps, place));
+  const { writtenFile = [], suspectProgram = [] } = Object.groupBy(
+    offered,
+    ({ options }) => withoutDoubted(options, place)[0]?.kind ?? '',
+  );
+  if (writtenFile.length > 0)
+    advice.push({
+      text: `The container may have written ${listPaths(writtenFile)}. If you recognise such a file, the command "explain" shows how to allow it.`,
+    });
+  if (suspectProgram.length > 0)
+    advice.push({
+      text: `A program that is itself a violation started ${listPaths(suspectProgram)}. If you expect that, the command "explain" shows how to allow it.`,
+    });
+
+  advice.push(...adviseOnAdditions(steps));
+
+  const narrow = offered.filter(({ options }) => listPrinted(options, place)[0]?.kind === 'program');
+  const { ofInit = [], others = [] } = Object.groupBy(narrow, ({ options }) =>
+    options[0]?.settings.initFiles === undefined ? 'others' : 'ofInit',
+  );
+  const commandsFor = (some: readonly Advice[]) => [
+    ...new Set(some.flatMap((step) => listAllowCommands([step], place))),
+  ];
+  if (ofInit.length > 0)
+    advice.push({
+      text: `Init containers left ${listPaths(ofInit)}. To allow the files that init containers leave, as long as no other container changes them:`,
+      commands: commandsFor(ofInit),
+    });
+  // Print a separate command for each program. An attacker may have started one of them, and it must not be allowed
+  // along with a harmless one.
+  const programs = [...Map.groupBy(others, ({ exec }) => exec.executablePath)];
+  for (const [path, some] of programs.slice(0, MAX_OFFERED_PROGRAMS)) {
+    const isByIds = some.every(
+      ({ options }) => findApplied(options, '--from-violations --id') === options[0],
+    );
+    const records = some.map(({ exec }) => exec);
+    const commands =
+      isByIds && some[0] ? [fromViolationsCommand(some[0].policy, records, undefined)] : commandsFor(some);
+    advice.push({ text: `To allow ${path}, if intended:`, commands });
+  }
+  const further = programs.slice(MAX_OFFERED_PROGRAMS).flatMap(([, some]) => some);
+  if (further.length > 0)
+    advice.push({
+      text: `To allow ${listPaths(further)}, run the same command with the ID of each violation after --id.`,
+    });
+  return advice;
+}
+
+/**
+ * Warns of shell commands that extend a usual one, as `gzip a; id` extends `gzip a`. That may be harmless or an
+ * injection, so the advice has no ready command: users may paste all printed commands without reading them.
+ */
+function adviseOnAdditions(steps: readonly StoredAdvice[]): Paragraph[] {
+  const additions = steps.filter(({ options }) => options[0]?.kind === 'injection');
+  const policy = additions[0]?.policy;
+  if (policy === undefined) return [];
+  const ids = additions.map(({ exec }) => exec.id).join(', ');
+  const where = `${namePolicy(policy)} in namespace ${policy.metadata.namespace}`;
+  return [
+    {
+      text: `Under ${where}, a usual shell command was started with something added to it, which may be an attack: ID ${ids}. If the application itself runs such a command, allow it by adding its ID to "policy allow ${policyOperand(policy)} --from-violations --id".`,
+    },
+  ];
+}
+
+/** Returns the advice on all unacknowledged violations of one policy, as lines that are safe to print. */
+export function remedyNotes(policy: WorkloadPolicy, policies: readonly WorkloadPolicy[]): readonly Line[] {
+  const records = policy.status?.violations ?? [];
+  const steps = adviseNow(policy, policies, records);
+  return formatParagraphs(adviseOnViolations(steps, steps, 'policy show')).map(escapeLine);
+}
+
+function listPaths(steps: readonly Advice[]): string {
+  return shortList([...new Set(steps.map(({ exec }) => exec.executablePath))], 'violations');
+}
+
+/** Removes the violations that have the same pod, container and executable as one of the violations in `blocking`. */
+export function withoutBlocked(
+  violations: readonly ViolationRecord[],
+  blocking: readonly ViolationRecord[],
+): readonly ViolationRecord[] {
+  const keyOf = (each: ViolationRecord) =>
+    JSON.stringify([each.podName, each.containerName, each.executablePath]);
+  const intended = new Set(blocking.map(keyOf));
+  return violations.filter((each) => !intended.has(keyOf(each)));
+}

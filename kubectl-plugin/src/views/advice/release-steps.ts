@@ -1,0 +1,195 @@
+// Suggests the steps for a new version of a workload whose shell commands are denied: switch the workload to monitor
+// mode for a limited time, record its shell commands, allow them, and return to protect mode.
+import { type Advice, RECORDING_COST } from '@runtime-enforcer/api/advice/adviser';
+import {
+  beganWithRelease,
+  findBlockedWorkload,
+  findLeftStarts,
+  type AllowedScope,
+  type WorkloadHistory,
+} from '@runtime-enforcer/api/advice/unprepared-release';
+import { managerOf } from '@runtime-enforcer/api/policy/applied-policies';
+import { OTHER_CONTAINERS } from '@runtime-enforcer/api/policy/changes/rule-changes';
+import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
+import type { WorkloadReference } from '@runtime-enforcer/api/resources/workload';
+import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
+import { imagesOf } from '@runtime-enforcer/api/status/workloads/pod-containers';
+import type { ApiClient } from '@runtime-enforcer/kube/api-client';
+import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
+import { ownerOf } from '../../base/kube-types.ts';
+import { kubectlPrefix, pluginPrefix } from '../../base/programs.ts';
+import { ignoreForbidden, listObjects, PODS } from '../../cluster/objects.ts';
+import {
+  CONTROLLER_REVISIONS,
+  findBuiltInWorkload,
+  POD_TEMPLATE,
+  templateOf,
+  WORKLOADS,
+} from '../../cluster/workloads.ts';
+import type { Paragraph } from '../../output/paragraphs.ts';
+import { shellWord } from '../../output/shell-word.ts';
+import { workloadOperand } from '../../rules/policy-exceptions.ts';
+import { hasRollouts } from '../workloads/rollout-progress.ts';
+import { settingsCommand, policyOperand } from './violation-remedies.ts';
+
+/** The suggested time in monitor mode. It is long enough to review the shell commands and to sync them from git. */
+const OPENING_TIME = '2h';
+
+/**
+ * Returns the command that switches a workload to monitor mode in one policy for `time`, or ends that if `time` is `0`.
+ * Unlike `unprotect`, the command also accepts a workload that does not exist.
+ * @param policy the policy's name as commands take it, such as `cwp/only-images`
+ */
+export function monitorCommand(
+  policy: string,
+  namespace: string,
+  workload: WorkloadReference,
+  time: string,
+): string {
+  const words = [policy, '--workload', workloadOperand(workload), '-n', namespace, '--for', time];
+  return `${pluginPrefix()} policy monitor ${words.map(shellWord).join(' ')}`;
+}
+
+/** Returns the command that records the arguments of violations in all containers of a workload, for `time`. */
+export function recordingCommand(policy: WorkloadPolicy, workload: WorkloadReference, time: string): string {
+  const command = settingsCommand(policy, OTHER_CONTAINERS, { violationArguments: 'Record' }, { workload });
+  return `${command} --for ${shellWord(time)} --wait`;
+}
+
+/**
+ * Returns repair steps for each workload whose shells began to be denied right after it rolled out a new version. The
+ * steps use monitor mode, so that finding its shell commands takes no further failed rollout.
+ * @param steps the advice for violations of one namespace
+ */
+export async function adviseOnReleases(
+  client: ApiClient,
+  steps: readonly Advice<ViolationRecord>[],
+): Promise<Paragraph[]> {
+  const advice: Paragraph[] = [];
+  const seen = new Set<string>();
+  let historyOf: NamespaceHistory | undefined;
+  for (const step of steps) {
+    const blocked = findBlockedWorkload(step);
+    if (blocked === undefined || seen.has(workloadOperand(blocked.workload))) continue;
+    seen.add(workloadOperand(blocked.workload));
+    historyOf ??= await readHistory(client, step.policy.metadata.namespace);
+    if (beganWithRelease(blocked, historyOf(blocked.workload)))
+      advice.push(...describeWay(step.policy, blocked.workload));
+  }
+  return advice;
+}
+
+/**
+ * Removes the usual suggestion to record arguments, for use beside the steps of {@link adviseOnReleases}. Recording in
+ * protect mode would mark the first shell command as denied, and `policy allow` would then leave that command out.
+ */
+export function withoutRecording<Step extends Advice>(step: Step): Step {
+  return { ...step, options: step.options.filter(({ kind }) => kind !== 'record') };
+}
+
+type NamespaceHistory = (workload: WorkloadReference) => WorkloadHistory;
+
+/**
+ * Reads when the workloads of a namespace rolled out new versions, and when their pods were created. If the user may
+ * not list pods, no versions are returned, because a denial in a pod of an older version could not be recognized.
+ */
+async function readHistory(client: ApiClient, namespace: string): Promise<NamespaceHistory> {
+  const pods = await listObjects(client, PODS, namespace).catch(ignoreForbidden);
+  const podsMs = new Map(pods?.map((pod) => [pod.metadata.name, createdMsOf(pod)]));
+  const revisions: { readonly key: string; readonly createdMs: number }[] = [];
+  for (const resource of pods === undefined ? [] : [...WORKLOADS, CONTROLLER_REVISIONS]) {
+    const isRevision = resource.kind === 'ReplicaSet' || resource === CONTROLLER_REVISIONS;
+    const objects = (await listObjects(client, resource, namespace).catch(ignoreForbidden)) ?? [];
+    const firstRuns = new Set(resource.kind === 'Job' ? findRunsWithNewImage(objects) : []);
+    for (const object of objects) {
+      const owner = isRevision || firstRuns.has(object) ? ownerOf(object) : '';
+      revisions.push({
+        key: owner || `${resource.kind}/${object.metadata.name}`,
+        createdMs: createdMsOf(object),
+      });
+    }
+  }
+  return ({ kind, name }) => ({
+    revisionsMs: revisions.filter(({ key }) => key === `${kind}/${name}`).map(({ createdMs }) => createdMs),
+    podsMs,
+  });
+}
+
+/**
+ * Returns the Jobs whose images differ from those of their owner's previous Job. A CronJob stores no revisions, so this
+ * is how its new versions are recognized.
+ */
+function findRunsWithNewImage(jobs: readonly KubeObject[]): KubeObject[] {
+  const found: KubeObject[] = [];
+  const imagesByOwner = new Map<string, string>();
+  for (const job of jobs.toSorted((one, other) => createdMsOf(one) - createdMsOf(other))) {
+    const images = JSON.stringify(imagesOf(templateOf(job, { template: POD_TEMPLATE })));
+    const previous = imagesByOwner.get(ownerOf(job));
+    if (previous !== undefined && previous !== images) found.push(job);
+    imagesByOwner.set(ownerOf(job), images);
+  }
+  return found;
+}
+
+function createdMsOf({ metadata }: KubeObject): number {
+  return Date.parse(String(metadata['creationTimestamp']));
+}
+
+/**
+ * Returns the four steps that repair the workload. Monitor mode must come before the recording, because `policy allow`
+ * leaves out a shell command that was recorded as denied.
+ */
+function describeWay(policy: WorkloadPolicy, workload: WorkloadReference): Paragraph[] {
+  const { namespace } = policy.metadata;
+  const operand = workloadOperand(workload);
+  const monitorFor = (time: string): string =>
+    monitorCommand(policyOperand(policy), namespace, workload, time);
+  const resource = findBuiltInWorkload(workload.kind);
+  const restart = `${kubectlPrefix()} rollout restart ${shellWord(operand)} -n ${namespace}`;
+  return [
+    {
+      text: `The denials of ${operand} began right after a release. An attack can look the same, so first confirm with its team that the new version starts a shell. If the team cannot confirm that, treat the denials as an attack (see the manual: docs/guides/respond-to-a-denial.md). Otherwise take these steps in order.`,
+    },
+    {
+      text: `1. Switch the workload to monitor mode for ${OPENING_TIME}, and then record its shell commands (${RECORDING_COST}). In that time, this policy denies nothing in the workload, and its violations do not raise critical alerts:`,
+      commands: [
+        `${monitorFor(OPENING_TIME)} --reason ${shellWord('new release')} --wait`,
+        recordingCommand(policy, workload, OPENING_TIME),
+      ],
+    },
+    {
+      text: '2. Restart the workload, and let it run each of its tasks.',
+      commands: resource !== undefined && hasRollouts(resource) ? [restart] : [],
+    },
+    {
+      // This command has no `--wait`, because that would fail if a sync from git removed the exception before step 4.
+      text: '3. Review the recorded shell commands, and allow them:',
+      commands: [
+        `${pluginPrefix()} policy allow ${managerOf(policy) ?? ''} ns/${namespace} --from-violations`,
+      ],
+    },
+    {
+      text: '4. If the policy is kept in git, commit the new exception and wait for the sync. Then return to protect mode:',
+      commands: [`${monitorFor('0')} --wait`],
+    },
+  ];
+}
+
+/**
+ * Suggests acknowledging the shells that were denied before arguments were recorded. Allowing the recorded shell
+ * commands does not resolve those violations, so their alerts would keep firing.
+ */
+export function adviseOnLeftAlerts(granted: readonly AllowedScope[]): Paragraph[] {
+  const commands: string[] = [];
+  for (const [policy, places] of Map.groupBy(granted, (place) => place.policy)) {
+    const ids = [...new Set(places.flatMap(findLeftStarts).map(({ id }) => id))];
+    if (ids.length === 0) continue;
+    const reason = shellWord('started before its shell commands were granted');
+    commands.push(
+      `${pluginPrefix()} policy ack ${policyOperand(policy)} ${ids.join(' ')} -n ${policy.metadata.namespace} --reason ${reason}`,
+    );
+  }
+  const text =
+    'Some shells were denied before arguments were recorded, so the new exception does not end their alert. If the application itself started those shells, acknowledge the violations:';
+  return commands.length === 0 ? [] : [{ text, commands }];
+}

@@ -1,0 +1,274 @@
+// Formats the shell commands that the plugin suggests allowing for a container, with when each was seen and the plugin
+// commands that allow them. Those commands spell out what they allow, so they never allow anything recorded later.
+import { type Advice, LAST_RESORT_PAGE } from '@runtime-enforcer/api/advice/adviser';
+import { listPrinted, type OptionKind, type Outlet } from '@runtime-enforcer/api/advice/outlets';
+import { managerOf } from '@runtime-enforcer/api/policy/applied-policies';
+import { rulesForRecord } from '@runtime-enforcer/api/policy/effective-rules';
+import type { RecordedExec } from '@runtime-enforcer/api/policy/recorded-exec';
+import { describeScope } from '@runtime-enforcer/api/policy/exceptions/exceptions';
+import type { NarrowScope } from '@runtime-enforcer/api/policy/exceptions/narrow-scope';
+import { suggestCommands } from '@runtime-enforcer/api/policy/suggestions/command-suggestion';
+import { toShellCommand } from '@runtime-enforcer/api/policy/suggestions/command-structure';
+import { isEnabled, joinSettings } from '@runtime-enforcer/api/resources/rule-settings';
+import { toOperand } from '@runtime-enforcer/api/resources/shell-commands';
+import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
+import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
+import { hasMark } from '@runtime-enforcer/api/shell/redaction-mark';
+import { isFull } from '@runtime-enforcer/api/status/violations/violation-status';
+import { groupsOf } from '../../base/groups.ts';
+import { indentLine, type Line, type Verbatim } from '../../base/line.ts';
+import { type Paragraph, formatParagraphs, joinEqualParagraphs } from '../../output/paragraphs.ts';
+import { counted, shortList } from '../../output/named.ts';
+import { settingsCommand, adviseNow, remedyCommand } from './violation-remedies.ts';
+
+type SuggestedEntry = NonNullable<Advice['entry']>;
+
+const STATUS_IS_FULL =
+  'The status of the policy has no room for further violations, so some shell commands may be missing here. Allow the expected ones to make room, and then let the workload run each of its tasks again.';
+/**
+ * The kinds of suggestion whose command is printed directly below one shell command, each with its introduction. `COST`
+ * in an introduction is replaced by the risks of the suggestion.
+ */
+const SINGLE_OPTIONS: readonly (readonly [OptionKind, string])[] = [
+  ['injection', 'If you know that the application itself needs this shell command, allow it:'],
+  ['textBesideInjection', 'To allow this shell command, if intended:'],
+  ['wideText', 'To allow these shell commands with wide placeholders, at the cost that COST:'],
+  ['lastResort', 'As the last resort, at the cost that COST:'],
+];
+export const NO_NARROW_RULE = 'No narrow rule can allow this shell command.';
+const ALL_THE_SAME = 'To allow the shell command anyway, at the cost that COST:';
+
+/** The shell commands that the plugin suggests allowing, for the containers that one exception would cover. */
+export interface ShellSuggestion {
+  readonly policy: WorkloadPolicy;
+  readonly container: string;
+  /** The workload or image that the exception names. Undefined if the change goes into the policy's own rules. */
+  readonly scope: NarrowScope | undefined;
+  readonly steps: readonly Advice[];
+  /** The recorded shell commands, followed by the shells whose command was not recorded. */
+  readonly entries: readonly SuggestedEntry[];
+  /** The value of `--reason` in the printed commands. */
+  readonly reason?: string;
+}
+
+/**
+ * Groups the shells that applications started into one suggestion for each container and scope. Other execs are
+ * ignored.
+ * @param steps the advice for the execs under one policy
+ */
+export function findShellSuggestions(steps: readonly Advice[]): ShellSuggestion[] {
+  const shells = steps.filter(({ entry }) => entry !== undefined);
+  const rankOf = ({ kind, text }: SuggestedEntry) => (text === undefined ? 2 : Number(kind === 'leftOut'));
+  return groupsOf(shells, ({ exec, scope }) => JSON.stringify([exec.containerName, scope])).map((own) => {
+    const [{ policy, exec, scope }] = own;
+    const entries = [...new Set(own.flatMap(({ entry }) => entry ?? []))];
+    entries.sort((one, other) => rankOf(one) - rankOf(other));
+    return { policy, container: exec.containerName, scope, steps: own, entries };
+  });
+}
+
+/**
+ * Returns an explanation if some shell commands in these violations vary too much for a rule to allow them.
+ * Acknowledged violations count too, because the next such shell command is denied all the same.
+ */
+export function findUnlistable(policy: WorkloadPolicy, all: readonly ViolationRecord[]): string | undefined {
+  const recorded = all.filter((record) => record.reason === 'Caller' && record.arguments !== undefined);
+  return adviseNow(policy, [], recorded).flatMap(({ entry }) =>
+    entry?.kind === 'unlistable' && entry.cause === 'varies' ? entry.why : [],
+  )[0];
+}
+
+/**
+ * Returns an explanation if a redacted credential prevents a narrow rule for one of these shell commands. The
+ * explanation also says which change would help.
+ */
+export function findUnlistableCredential(execs: readonly RecordedExec[]): string | undefined {
+  const commands = execs
+    .filter(({ reason }) => reason === 'Caller')
+    .flatMap((exec) => toShellCommand(exec) ?? []);
+  const redacted = commands.filter(({ command }) => command.some(hasMark));
+  for (const offer of suggestCommands(redacted.map((each) => ({ ...each, count: 1 })))) {
+    if (offer.kind !== 'unlistable' || offer.cause !== 'credential') continue;
+    return offer.wider === undefined ? offer.why : `${offer.why}; "violations" shows how to allow it anyway`;
+  }
+  return undefined;
+}
+
+/**
+ * Formats the suggestions: which program starts which shell, each shell command with when it was seen, and the plugin
+ * commands that allow them. Suggestions that differ only in their containers, times and counts are printed once. The
+ * caller must escape the lines.
+ */
+export function describeSuggestions<Offer extends ShellSuggestion>(
+  offers: readonly Offer[],
+  place: Outlet,
+  adviseOn: (offer: Offer) => Paragraph[] = () => [],
+): Line[] {
+  const keyOfEntry = (offer: Offer, entry: SuggestedEntry) => [
+    entry.kind,
+    entry.text,
+    entry.programs,
+    remarksOn(entry),
+    adviseOnEntry(offer, entry, place).map(({ text }) => text),
+    [...new Set(entry.starts.map(({ caller, executablePath }) => `${caller} ${executablePath}`))],
+  ];
+  const keyOf = (offer: Offer) =>
+    JSON.stringify([
+      adviseOn(offer).map(({ text }) => text),
+      offer.entries.map((entry) => keyOfEntry(offer, entry)),
+    ]);
+  const lines: Line[] = [];
+  for (const [first, ...others] of groupsOf(offers, keyOf)) {
+    const shown = [first, ...others];
+    const adviseOnAll = (adviceOf: (offer: Offer) => Paragraph[]) =>
+      formatParagraphs(joinEqualParagraphs(shown.flatMap(adviceOf))).map(indentLine);
+    const byCaller = Map.groupBy(first.entries, ({ starts }) => starts[0]?.caller ?? 'an unknown program');
+    for (const [caller, own] of byCaller) {
+      const paths = new Set(own.flatMap(({ starts }) => starts.map(({ executablePath }) => executablePath)));
+      lines.push(`${describeCovered(first)}: ${caller} starts ${shortList([...paths])}`);
+      for (const entry of own) {
+        const index = first.entries.indexOf(entry);
+        const advice = adviseOnAll((offer) => adviseOnEntry(offer, offer.entries[index], place));
+        lines.push(...describeEntry(entry), ...advice.map(indentLine));
+      }
+    }
+    if (first.policy.status !== undefined && isFull(first.policy.status)) lines.push(`  ${STATUS_IS_FULL}`);
+    if (others.length > 0)
+      lines.push(`  The same holds for ${others.length} more: ${others.map(describeCovered).join('; ')}`);
+    lines.push(...adviseOnAll((offer) => [...adviseOnTexts(offer, place), ...adviseOn(offer)]));
+  }
+  return lines;
+}
+
+/** Describes, for a message, the containers to which a suggested exception or rule would apply. */
+export function describeCovered({
+  policy,
+  container,
+  scope,
+}: Pick<ShellSuggestion, 'policy' | 'container' | 'scope'>): string {
+  const { namespace, name } = policy.metadata;
+  return scope === undefined
+    ? `container ${container} under policy ${managerOf(policy) ?? name} in namespace ${namespace}`
+    : describeScope({ namespace, container, ...scope });
+}
+
+/**
+ * Formats a tenant's shell command as a line. Its prefix keeps it from looking like a command that the plugin advises.
+ */
+export function toShellCommandLine(text: string): Verbatim {
+  return { verbatim: `shell command: ${toOperand(text)}` };
+}
+
+function describeEntry(entry: SuggestedEntry): Line[] {
+  const { text, count, firstSeen, lastSeen, programs } = entry;
+  const verb = entry.starts.every(({ action }) => action === 'protect') ? 'would start' : 'started';
+  const [first, last] = [firstSeen, lastSeen].map((time) => time.replace(/\.\d+/, ''));
+  const times =
+    count === 1 ? `once, at ${first}` : `${counted(count, 'time')}, first at ${first}, last at ${last}`;
+  const missing =
+    entry.kind === 'unrecorded'
+      ? 'the shell command was not recorded'
+      : 'further shells, without a recorded command';
+  return [
+    indentLine(text === undefined ? { verbatim: `(${missing})` } : toShellCommandLine(text)),
+    `    seen ${times}${programs.length > 0 ? `; it ${verb} ${shortList(programs)}` : ''}`,
+    ...remarksOn(entry).map((remark) => `    ${remark}`),
+  ];
+}
+
+function remarksOn(entry: SuggestedEntry): readonly string[] {
+  switch (entry.kind) {
+    case 'listed':
+      return entry.caveats;
+    case 'leftOut':
+      return [`LEFT OUT, because it may be an attack: ${entry.why}`];
+    case 'unlistable':
+      return [
+        `WILL BE DENIED: ${entry.why}${entry.wider === undefined && entry.cause !== 'credential' ? `; ${LAST_RESORT_PAGE}` : ''}`,
+        // Skip the first risk, because it is printed above the command that allows this shell command.
+        ...(entry.wider?.costs.slice(1) ?? []).map((caveat) => `if you allow it, ${caveat}`),
+      ];
+    case 'notKept':
+      return [
+        'these shell commands were too long or too many to record. Protect mode denies each one that matches no allowed shell command',
+      ];
+    case 'recordedSince':
+      return [
+        'these shells started before arguments were recorded, or their commands differ from a recorded one only in values',
+      ];
+    case 'unrecorded':
+      return [];
+  }
+}
+
+function adviseOnEntry(
+  offer: ShellSuggestion,
+  entry: SuggestedEntry | undefined,
+  place: Outlet,
+): Paragraph[] {
+  const steps = offer.steps.filter((step) => step.entry === entry);
+  if (
+    place === '--from-violations' &&
+    entry?.kind === 'leftOut' &&
+    steps.every(({ options }) => options.length === 0)
+  )
+    return [{ text: NO_NARROW_RULE }];
+  const isOfOneCommand = entry?.kind === 'unlistable' && entry.cause !== 'varies';
+  return SINGLE_OPTIONS.flatMap(([kind, text]) =>
+    adviseOnKind(
+      { ...offer, steps },
+      place,
+      kind,
+      kind === 'wideText' && isOfOneCommand ? ALL_THE_SAME : text,
+    ),
+  );
+}
+
+function adviseOnTexts(offer: ShellSuggestion, place: Outlet): Paragraph[] {
+  const isPart = offer.entries.some(({ kind }) => kind === 'leftOut' || kind === 'unlistable');
+  return adviseOnKind(
+    offer,
+    place,
+    'text',
+    `To allow ${isPart ? 'those shell commands for which a narrow rule exists' : 'these shell commands'}, if intended:`,
+  );
+}
+
+/** Returns one command that makes all suggested changes of the given kind, introduced by `text`. */
+function adviseOnKind(
+  { policy, container, scope, steps, reason }: ShellSuggestion,
+  place: Outlet,
+  kind: OptionKind,
+  text: string,
+): Paragraph[] {
+  const options = steps
+    .flatMap((step) => listPrinted(step.options, place))
+    .filter((option) => option.kind === kind);
+  if (options[0] === undefined) return [];
+  const cost = kind === 'wideText' ? (options[0].costs[0] ?? '') : options[0].costs.join(' and ');
+  const command = settingsCommand(
+    policy,
+    container,
+    joinSettings({}, ...options.map(({ settings }) => settings)),
+    scope,
+    reason,
+  );
+  return [{ text: text.replace('COST', () => cost), commands: [command] }];
+}
+
+/**
+ * Suggests ending a permanent recording of arguments, once a shell has been denied. A trial denies nothing and so gets
+ * no such advice: it records until it is adopted, and the adoption prints its own advice.
+ */
+export function adviseOnRecordingEnd({ policy, container, scope, steps }: ShellSuggestion): Paragraph[] {
+  const denied = steps.find(({ entry }) => entry?.starts.some(({ action }) => action === 'protect'));
+  const lasting = denied && rulesForRecord(policy.spec, denied.exec, Number.MAX_SAFE_INTEGER);
+  if (!isEnabled(lasting?.executables, 'violationArguments')) return [];
+  const command = remedyCommand(policy, container, { violationArguments: 'Omit' }, scope);
+  return [
+    {
+      text: 'Once the workload has run each of its tasks, stop recording arguments in this container:',
+      commands: [command],
+    },
+  ];
+}

@@ -1,0 +1,377 @@
+// Builds the advice that the command `violations` prints below its table.
+import { type AdvisedExec, findSuspicions } from '@runtime-enforcer/api/advice/adviser';
+import { isIntendedDenial } from '@runtime-enforcer/api/advice/doubts';
+import { findApplied } from '@runtime-enforcer/api/advice/outlets';
+import { isTrial, managerOf } from '@runtime-enforcer/api/policy/applied-policies';
+import { isReadable } from '@runtime-enforcer/api/resources/policy-outline';
+import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
+import { isTruncatedName } from '@runtime-enforcer/api/resources/workload';
+import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
+import type { ApiClient } from '@runtime-enforcer/kube/api-client';
+import { clusterNowMs } from '../../base/cluster-clock.ts';
+import { groupsOf } from '../../base/groups.ts';
+import { indentLine, type Line } from '../../base/line.ts';
+import { findBuiltInWorkload } from '../../cluster/workloads.ts';
+import {
+  type Paragraph,
+  ATTACK_TITLE,
+  formatParagraphs,
+  formatBranches,
+  joinEqualParagraphs,
+  NEED_TITLE,
+} from '../../output/paragraphs.ts';
+import { counted } from '../../output/named.ts';
+import { shellWord } from '../../output/shell-word.ts';
+import { adviseOnAttack } from './attack-response.ts';
+import { withImageReasons } from '../exceptions/lasting-scope.ts';
+import { adviseOnAllowedElsewhere } from './shared-entries.ts';
+import { listPodsByName } from '../pods/protection-facts.ts';
+import {
+  adviseOnRecordedShells,
+  describeOtherWorkloads,
+  describePossibleAttacks,
+  type Finding,
+  mayBeAttack,
+  nameWorkload,
+} from './violation-summary.ts';
+import { workloadOfViolation } from '../workloads/workload-rows.ts';
+import type { ViolationRow } from '../violations/violation-table.ts';
+import { adviseOnViolations, findGravest, type StoredAdvice, withoutBlocked } from './next-steps.ts';
+import {
+  adviseOnRecordingEnd,
+  describeSuggestions,
+  findShellSuggestions,
+  type ShellSuggestion,
+} from './shell-suggestions.ts';
+import { adviseNow, policyOperand } from './violation-remedies.ts';
+import { pluginPrefix } from '../../base/programs.ts';
+import { adviseOnReleases, withoutRecording } from './release-steps.ts';
+
+/** The number of policies for which advice is printed. Those with the newest violations are chosen. */
+const MAX_ADVISED_POLICIES = 5;
+/** On a terminal, advice of more lines than this is summarized, so that it does not push the table off the screen. */
+const MAX_TERMINAL_LINES = 12;
+
+export interface Listing {
+  /** The policies of the listed violations, and the other policies in their namespaces. */
+  readonly policies: readonly WorkloadPolicy[];
+  /** The listed violations, newest first. */
+  readonly rows: readonly ViolationRow[];
+  /** The further violations of these policies, which the table does not show. */
+  readonly others: readonly ViolationRow[];
+  readonly isOfWorkload: boolean;
+}
+
+/** The advice on allowing the listed violations of one policy, for the case that the workloads need the programs. */
+interface Needs {
+  readonly advice: readonly Paragraph[];
+  readonly offers: readonly ShellSuggestion[];
+  readonly releaseSteps?: readonly Paragraph[];
+}
+
+/** The listed violations of one policy. */
+interface Group {
+  readonly policy: WorkloadPolicy;
+  /** All policies in the namespace of `policy`. */
+  readonly policies: readonly WorkloadPolicy[];
+  readonly records: readonly ViolationRecord[];
+}
+
+/**
+ * Returns the advice below the table. The lines are not escaped.
+ * @param countLines counts the lines that some advice takes on the terminal. If the full advice takes too many, a summary
+ * replaces it. Without this function, the advice is always full.
+ */
+export async function describeNextSteps(
+  client: ApiClient,
+  listing: Listing,
+  countLines?: (lines: readonly Line[]) => number,
+): Promise<Line[]> {
+  const groups = groupByPolicy(listing);
+  const nowMs = clusterNowMs();
+  const findings = groups.flatMap((group) => findSuspicions({ ...group, nowMs }, group.records));
+  const full = await describeInFull(client, listing, groups, findings);
+  const fits = (lines: readonly Line[]): boolean =>
+    countLines === undefined || countLines(lines) <= MAX_TERMINAL_LINES;
+  if (fits(full)) return full;
+
+  const summaries = listSummaries(listing, findings, [...remarksOn(listing.rows), ...explainCopies(groups)]);
+  return summaries.find(fits) ?? summaries.at(-1) ?? [];
+}
+
+/**
+ * Returns summaries of the advice, from the longest to the shortest. Each begins with the possible attacks, and has the
+ * command that shows how to respond to an attack.
+ */
+function listSummaries(
+  { rows }: Listing,
+  findings: readonly Finding[],
+  remarks: readonly string[],
+): Line[][] {
+  const attacks = describePossibleAttacks(findings);
+  const counts = describeOtherWorkloads(findings);
+  const allowing = adviseOnRecordedShells(findings);
+  const commands = listExplainCommands(findGravest(findings), rows);
+  const text = 'To see the details of a violation, and how to respond if it is an attack, run for example:';
+  const explaining = commands.length === 0 ? [] : [{ text, commands }];
+  const summarize = (others: readonly Paragraph[], closing: readonly string[] = []): Line[] => [
+    ...formatParagraphs(
+      attacks.length > 0 ? [...attacks, ...explaining, ...others] : [...others, ...explaining],
+    ),
+    ...closing,
+    'To see the full advice for these violations, run this command again with -o wide.',
+  ];
+  return [
+    summarize([...counts, ...allowing], remarks),
+    summarize([...counts, ...allowing]),
+    summarize(counts),
+    summarize([]),
+  ];
+}
+
+/** Returns the `explain` command for the most suspicious violation, or else the newest. Empty if none has a path. */
+function listExplainCommands(gravest: Finding | undefined, rows: readonly ViolationRow[]): string[] {
+  const suspect = gravest && { namespace: gravest.policy.metadata.namespace, record: gravest.exec };
+  const explained = [suspect ?? [], rows].flat().find(({ record }) => record.executablePath.startsWith('/'));
+  return explained === undefined ? [] : [explainCommand(explained.namespace, explained.record)];
+}
+
+/**
+ * Returns the full advice. If a violation looks like an attack, the response to the most suspicious one comes first.
+ */
+async function describeInFull(
+  client: ApiClient,
+  listing: Listing,
+  groups: readonly Group[],
+  findings: readonly Finding[],
+): Promise<Line[]> {
+  const { rows } = listing;
+  const advised = groups.slice(0, MAX_ADVISED_POLICIES);
+  const ofPolicies: Needs[] = [];
+  for (const group of advised) ofPolicies.push(await findNeeds(client, group, listing));
+  const shared = await adviseOnAllowedElsewhere(
+    client,
+    ofPolicies.flatMap(({ offers }) => offers),
+  );
+  const needs = [
+    ...describeNeeds(ofPolicies),
+    ...formatParagraphs(shared),
+    ...describeUnadvised(groups.slice(MAX_ADVISED_POLICIES)),
+  ];
+  // `workloads` suggests `violations --workload` as a next step, so this command must suggest a step too.
+  const acknowledging = listing.isOfWorkload
+    ? advised.filter(({ policy }) => isReadable(policy)).map(ackCommand)
+    : [];
+  const gravest = guideGravest(groups, findings);
+  const closing = [
+    { text: 'To acknowledge these violations without allowing the programs:', commands: acknowledging },
+    { text: 'To see why a program is not allowed:', commands: listExplainCommands(gravest, rows) },
+  ].filter(({ commands }) => commands.length > 0);
+  const lines = formatParagraphs([...remarksOn(rows), ...explainCopies(groups)].map((text) => ({ text })));
+  if (gravest === undefined) return [...lines, ...needs, ...formatParagraphs(closing)];
+
+  const { namespace } = gravest.policy.metadata;
+  const keyOf = (exec: ViolationRecord) =>
+    [workloadOfViolation(exec), exec.containerName, exec.executablePath].join('\0');
+  const inNamespace = groups.filter(({ policy }) => policy.metadata.namespace === namespace);
+  const alike = inNamespace
+    .flatMap(({ records }) => records)
+    .filter((exec) => keyOf(exec) === keyOf(gravest.exec));
+  const attack = [
+    ...describeFurtherAttacks(gravest, findings),
+    ...adviseOnAttack(gravest, alike, await listPodsByName(client, namespace)),
+  ];
+  if (needs.length === 0)
+    needs.push(
+      'The "explain" command below shows which rule would allow the program, and what else that rule allows.',
+    );
+  return [
+    ...lines,
+    ...formatBranches([
+      { title: ATTACK_TITLE, advice: attack },
+      { title: NEED_TITLE, advice: [] },
+    ]),
+    ...needs.map(indentLine),
+    '',
+    ...formatParagraphs(closing),
+  ];
+}
+
+/**
+ * The steps against an attack cover only one workload. If further workloads may be attacked, this function names them
+ * all and says how to get the steps for each.
+ */
+function describeFurtherAttacks(gravest: Finding, findings: readonly Finding[]): Paragraph[] {
+  const covered = nameWorkload(gravest);
+  const further = findings.filter((each) => mayBeAttack(each) && nameWorkload(each) !== covered);
+  if (further.length === 0) return [];
+  return [
+    ...describePossibleAttacks(findings),
+    {
+      text: `The following steps cover only ${covered}. To get the steps for another workload, run "violations" with --workload NAME, -n NAMESPACE and -o wide.`,
+    },
+  ];
+}
+
+function groupByPolicy({ policies: all, rows }: Listing): Group[] {
+  const byNamespace = Map.groupBy(all, ({ metadata }) => metadata.namespace);
+  const groups: Group[] = [];
+  for (const own of groupsOf(rows, ({ namespace, policy }) => `${namespace}/${policy}`)) {
+    const policies = byNamespace.get(own[0].namespace) ?? [];
+    const policy = policies.find(({ metadata }) => metadata.name === own[0].policy);
+    if (policy !== undefined) groups.push({ policy, policies, records: own.map(({ record }) => record) });
+  }
+  return groups;
+}
+
+/** Returns the advice for the most suspicious violation, even if the advice for its policy is otherwise left out. */
+function guideGravest(groups: readonly Group[], findings: readonly Finding[]): StoredAdvice | undefined {
+  const gravest = findGravest(findings);
+  if (gravest === undefined) return undefined;
+  const neighbours = groups.find(({ policy }) => policy === gravest.policy)?.policies ?? [];
+  return adviseNow(gravest.policy, neighbours, [gravest.exec])[0];
+}
+
+function ackCommand({ policy, records }: Group): string {
+  const ids = records.map(({ id }) => id).join(' ');
+  return `${pluginPrefix()} policy ack ${policyOperand(policy)} ${ids} -n ${policy.metadata.namespace}`;
+}
+
+function describeUnadvised(groups: readonly Group[]): Line[] {
+  const [first] = groups;
+  if (first === undefined) return [];
+  const violations = counted(
+    groups.reduce((sum, { records }) => sum + records.length, 0),
+    'violation',
+  );
+  const names = groups.map(({ policy: { metadata } }) => `${metadata.namespace}/${metadata.name}`);
+  const { name, namespace } = first.policy.metadata;
+  const text = `Advice is left out for ${violations} of these policies: ${names.join(', ')}. To see that advice, list one policy at a time:`;
+  return formatParagraphs([
+    { text, commands: [`${pluginPrefix()} violations --policy ${name} -n ${namespace}`] },
+  ]);
+}
+
+/** Explains names such as `cluster-policy` in the column POLICY, which belong to the copies of a cluster policy. */
+function explainCopies(groups: readonly Group[]): string[] {
+  const copies = groups.map(({ policy }) => policy).filter((policy) => managerOf(policy) !== undefined);
+  return groupsOf(copies, ({ metadata }) => metadata.name).map((own) => {
+    const managers = [...new Set(own.map(managerOf))].join(' or ');
+    return `In the column POLICY, ${own[0].metadata.name} is the namespace's copy of ${isTrial(own[0]) ? 'the trial of ' : ''}cluster policy ${managers}.`;
+  });
+}
+
+function remarksOn(rows: readonly ViolationRow[]): string[] {
+  const remarks: string[] = [];
+  if (rows.some(({ record }) => record.executablePath === '' && record.reason === undefined))
+    remarks.push(
+      'A row without an executable is only a count of violations. Either its container had too many different violations, or the agent could not determine which violation was repeated.',
+    );
+  const deniers = new Set(rows.flatMap(({ deniedBy }) => deniedBy ?? []));
+  if (deniers.size > 0)
+    remarks.push(
+      `The listed policy only reported some of these violations, but policy ${[...deniers].join(', ')} denied them, so their ACTION is protect.`,
+    );
+  return remarks;
+}
+
+/**
+ * Formats the advice on allowing the violations. Advice that several policies or workloads share is printed once, with
+ * a command for each.
+ */
+function describeNeeds(needs: readonly Needs[]): Line[] {
+  const advice = joinEqualParagraphs(needs.flatMap((each) => each.advice));
+  const offers = needs.flatMap((each) => each.offers);
+  return [
+    ...formatParagraphs(advice),
+    ...describeSuggestions(offers, 'violations', adviseOnRecordingEnd),
+    ...formatParagraphs(adviseOnAllWorkloads(offers)),
+    ...formatParagraphs(needs.flatMap(({ releaseSteps = [] }) => releaseSteps)),
+  ];
+}
+
+/** Suggests `policy allow --from-violations -A` for each cluster policy in which it would replace several commands. */
+function adviseOnAllWorkloads(offers: readonly ShellSuggestion[]): Paragraph[] {
+  const served = offers.filter(({ steps }) =>
+    steps.some(({ options }) => findApplied(options, '--from-violations -A')),
+  );
+  const commands: string[] = [];
+  for (const [manager, own] of Map.groupBy(served, ({ policy }) => managerOf(policy)))
+    if (manager !== undefined && own.length > 1)
+      commands.push(`${pluginPrefix()} policy allow ${manager} --from-violations -A --dry-run`);
+  return commands.length === 0
+    ? []
+    : [
+        {
+          text: 'One command can allow the recorded shell commands of all workloads. To preview it:',
+          commands,
+        },
+      ];
+}
+
+/**
+ * Returns the advice on allowing the listed violations of one policy. That covers the violations of monitor mode, and
+ * also denied shells whose command was recorded.
+ */
+async function findNeeds(client: ApiClient, group: Group, listing: Listing): Promise<Needs> {
+  const { policy, policies } = group;
+  if (!isReadable(policy))
+    return {
+      advice: [
+        { text: `The plugin cannot suggest a rule for these violations: ${policy.unreadable?.cause ?? ''}` },
+      ],
+      offers: [],
+    };
+  // The commands that allow a shell name a workload or an image. Choosing between the two needs further objects from
+  // the cluster, so read those only if a violation is about its caller.
+  const hasShells = group.records.some(({ reason }) => reason === 'Caller');
+  const listed = hasShells
+    ? await withImageReasons(client, policy.metadata.namespace, group.records)
+    : group.records;
+  const steps = adviseNow(policy, policies, listed);
+  const recordsIn = (some: readonly ViolationRow[]): ViolationRecord[] =>
+    some.filter(({ namespace }) => namespace === policy.metadata.namespace).map(({ record }) => record);
+  // If another policy denies the exec too, allowing it in this policy would not help, so suggest no command for it.
+  const deniedByOthers = recordsIn(listing.others).filter(({ action }) => action === 'protect');
+  const records = withoutBlocked(listed, deniedByOthers);
+  const reported = withoutBlocked(records, recordsIn(listing.rows).filter(isIntendedDenial));
+  const unblocked = steps.filter(({ exec }) => reported.includes(exec));
+
+  const hasText = (exec: ViolationRecord) => exec.arguments !== undefined || exec.argumentsTruncated === true;
+  const offered = steps.filter(
+    ({ exec }) =>
+      reported.includes(exec) || (records.includes(exec) && exec.action === 'protect' && hasText(exec)),
+  );
+  // These steps switch a workload to monitor mode, so print them only if the list has one workload. Users may paste all
+  // printed commands, and must not unprotect many workloads that way.
+  const releaseSteps = isOfOneWorkload(listing) ? await adviseOnReleases(client, steps) : [];
+  const advised = releaseSteps.length > 0 ? steps.map(withoutRecording) : steps;
+  return {
+    advice: adviseOnViolations(advised, unblocked, 'violations'),
+    offers: findShellSuggestions(offered),
+    releaseSteps,
+  };
+}
+
+function isOfOneWorkload({ rows }: Listing): boolean {
+  return (
+    new Set(rows.map(({ namespace, record }) => `${namespace}/${workloadOfViolation(record)}`)).size === 1
+  );
+}
+
+/**
+ * Returns the `explain` command for an exec. It names the workload if possible, because the pod may have been deleted.
+ */
+export function explainCommand(
+  namespace: string,
+  record: AdvisedExec & { readonly podName: string },
+): string {
+  const { workloadKind = '', workloadName, podName, containerName, executablePath, loadedAs } = record;
+  const type = findBuiltInWorkload(workloadKind)?.short;
+  const isLasting =
+    type !== undefined && workloadKind !== 'Job' && workloadName && !isTruncatedName(workloadName);
+  const subject = isLasting ? `${type}/${workloadName}` : podName;
+  const library = loadedAs === 'Library' ? ['--library'] : [];
+  const words = [subject, executablePath, ...library, '-c', containerName, '-n', namespace];
+  return `${pluginPrefix()} explain ${words.map(shellWord).join(' ')}`;
+}

@@ -1,0 +1,329 @@
+// Turns the fixes that lib/api suggests for violations into changes of a policy, and into commands that make them.
+import { isDeepStrictEqual } from 'node:util';
+import { advise, type AdvisedExec, type Advice } from '@runtime-enforcer/api/advice/adviser';
+import { findApplied, type Option } from '@runtime-enforcer/api/advice/outlets';
+import type { ExecutablePath } from '@runtime-enforcer/api/paths/executable-path';
+import { isWorldWritable } from '@runtime-enforcer/api/paths/world-writable';
+import { isTrial, managerOf } from '@runtime-enforcer/api/policy/applied-policies';
+import { rulesOf } from '@runtime-enforcer/api/policy/binding';
+import {
+  DEBUG_CONTAINER,
+  DEBUG_SETTINGS,
+  type DebugAccess,
+} from '@runtime-enforcer/api/policy/debug-container';
+import { rulesForRecord, type EffectiveRules } from '@runtime-enforcer/api/policy/effective-rules';
+import {
+  type NarrowScope,
+  type WorkloadContainer,
+  scopeFor,
+} from '@runtime-enforcer/api/policy/exceptions/narrow-scope';
+import type { RecordedExec } from '@runtime-enforcer/api/policy/recorded-exec';
+import { OTHER_CONTAINERS } from '@runtime-enforcer/api/policy/changes/rule-changes';
+import { formatCommand } from '@runtime-enforcer/api/resources/allowed-command';
+import { isChanged } from '@runtime-enforcer/api/resources/file-state';
+import {
+  SWITCH_NAMES,
+  type Settings,
+  entriesOf,
+  joinSettings,
+  LIST_NAMES,
+} from '@runtime-enforcer/api/resources/rule-settings';
+import { toOperand } from '@runtime-enforcer/api/resources/shell-commands';
+import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
+import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
+import { clusterNowMs } from '../../base/cluster-clock.ts';
+import { type Line, toCommandLine } from '../../base/line.ts';
+import { shellWord } from '../../output/shell-word.ts';
+import { workloadOperand } from '../../rules/policy-exceptions.ts';
+import type { RuleChange } from '../../rules/rule-edits.ts';
+import { kubectlPrefix, pluginPrefix } from '../../base/programs.ts';
+
+const NEEDED = 'needed by the workload';
+/** If at least this many containers need the same path or pattern, it is added to `defaultRules` instead of to each. */
+const SHARED_BY = 3;
+/**
+ * The settings that are never moved to `defaultRules`, even if many containers need them. There they would change what
+ * the other containers may do with their own programs.
+ */
+const UNSHARED = [
+  ...SWITCH_NAMES,
+  'allowedInScripts',
+  'allowedCommands',
+  'allowedShellCommands',
+  'allowedDrift',
+  'shellCallers',
+];
+/** The lists to which `policy allow` can add, each with the option that selects it. Others need `policy set`. */
+const LISTING_OPTIONS = new Map([
+  ['allowed', []],
+  ['allowedPatterns', ['--pattern']],
+  ['allowedLibraries', ['--library']],
+]);
+
+/** Returns the rules of a policy that now apply to the container of an exec, including the exceptions. */
+export function rulesFor({ spec }: WorkloadPolicy, exec: RecordedExec & WorkloadContainer): EffectiveRules {
+  return rulesForRecord(spec, exec, clusterNowMs());
+}
+
+/**
+ * Returns, for each exec, why it violates the policy's present rules and which changes would allow it.
+ * @param policies all policies in the policy's namespace
+ */
+export function adviseNow<Exec extends AdvisedExec>(
+  policy: WorkloadPolicy,
+  policies: readonly WorkloadPolicy[],
+  execs: readonly Exec[],
+): Advice<Exec>[] {
+  return advise({ policy, policies, nowMs: clusterNowMs() }, execs);
+}
+
+/** The settings that would allow one violation, and the container and scope to which they must be added. */
+export interface Need {
+  readonly container: string;
+  readonly settings: Settings;
+  readonly scope: NarrowScope | undefined;
+}
+
+/**
+ * Turns the settings that violations need into changes of a policy's rules.
+ * @param target the container to change, or {@link OTHER_CONTAINERS} for `defaultRules`. If it is undefined, each
+ * setting goes to its own container, or to `defaultRules` if many containers need it.
+ */
+export function toChanges(
+  policy: WorkloadPolicy,
+  needs: readonly Need[],
+  target: string | undefined,
+): RuleChange[] {
+  const kept = withoutConflictingRestrictions(needs);
+  const shared = findSharedNeeds(policy, kept);
+  return kept.map((need) => ({
+    verb: 'allow',
+    container: target ?? (shared.has(need) ? OTHER_CONTAINERS : need.container),
+    settings: need.settings,
+    scope: target === OTHER_CONTAINERS ? undefined : need.scope,
+  }));
+}
+
+/**
+ * Drops each change that would reserve a program for scripts (`allowedInScripts`), if another change allows the same
+ * program to the whole container. The application needs that program too.
+ */
+function withoutConflictingRestrictions(needs: readonly Need[]): readonly Need[] {
+  const listed = new Set<string>();
+  for (const { container, settings } of needs) {
+    const { allowed = [], allowedPatterns = [] } = settings;
+    for (const entry of [...allowed, ...allowedPatterns]) listed.add(`${container} ${entry}`);
+  }
+  return needs.filter(({ container, settings: { allowedInScripts = [] } }) =>
+    allowedInScripts.every((entry) => !listed.has(`${container} ${entry}`)),
+  );
+}
+
+/** Returns the settings that go into `defaultRules`, because at least {@link SHARED_BY} containers need them. */
+function findSharedNeeds(policy: WorkloadPolicy, needs: readonly Need[]): ReadonlySet<Need> {
+  const shareable = needs.filter(
+    ({ container, settings, scope }) =>
+      scope === undefined &&
+      followsDefault(policy, container) &&
+      UNSHARED.every((name) => !(name in settings)),
+  );
+  const groups = [...Map.groupBy(shareable, ({ settings }) => JSON.stringify(settings)).values()];
+  return new Set(
+    groups.filter((group) => new Set(group.map(({ container }) => container)).size >= SHARED_BY).flat(),
+  );
+}
+
+/**
+ * Returns whether a change for the container name `*` also applies to this container. In the copy of a cluster policy
+ * it always does, because the change becomes an exception for the whole namespace.
+ */
+export function followsDefault(policy: WorkloadPolicy, container: string): boolean {
+  const { rulesByContainer, defaultRules } = policy.spec;
+  const entry = rulesByContainer.get(container);
+  return (
+    defaultRules !== undefined &&
+    (entry === undefined || entry.extendsDefault === true || managerOf(policy) !== undefined)
+  );
+}
+
+/**
+ * Returns the name by which a printed command refers to a policy. For the copy of a cluster policy that is `cwp/NAME`:
+ * users know the cluster policy's name, and the prefix distinguishes it from a namespace's policy of the same name.
+ */
+export function policyOperand(policy: WorkloadPolicy): string {
+  const manager = managerOf(policy);
+  return manager === undefined || isTrial(policy) ? policy.metadata.name : `cwp/${manager}`;
+}
+
+/**
+ * Returns the command that adds settings to a container's rules, with `--reason` if the command writes an exception.
+ */
+export function settingsCommand(
+  policy: WorkloadPolicy,
+  container: string,
+  settings: Settings,
+  scope: NarrowScope | undefined,
+  reason = reasonFor(settings),
+): string {
+  const command = remedyCommand(policy, container, settings, scope);
+  const isException = scope !== undefined || managerOf(policy) !== undefined;
+  return isException ? `${command} --reason ${shellWord(reason)}` : command;
+}
+
+/**
+ * Returns the default `--reason` for an exception with these settings. It is a fixed phrase, so it quotes nothing from
+ * a tenant, and repeated commands extend one exception instead of adding several.
+ */
+function reasonFor(settings: Settings): string {
+  if (settings.violationArguments !== undefined) return 'to see what it runs';
+  if ((settings.allowedShellCommands ?? settings.allowedCommands) !== undefined) return 'runs these commands';
+  if (settings.allowedLibraries !== undefined) return 'loads these libraries';
+  if (settings.foreignRoot !== undefined) return 'runs files of the host';
+  if (settings.initFiles !== undefined) return 'runs files of its init containers';
+  return NEEDED;
+}
+
+/** Returns the `policy allow` or `policy set` command that adds settings to the rules of a container. */
+export function remedyCommand(
+  policy: WorkloadPolicy,
+  container: string,
+  settings: Settings,
+  { workload, image, isEverywhere = false }: NarrowScope & { readonly isEverywhere?: boolean } = {},
+): string {
+  const { metadata, spec } = policy;
+  const entries = Object.entries(settings);
+  const options = LISTING_OPTIONS.get(Object.keys(settings).join());
+  const operands = entries.flatMap(([name, value]): readonly string[] => {
+    if (typeof value === 'string') return [`${name}=${value}`];
+    const texts = value.map((entry) => (typeof entry === 'string' ? toOperand(entry) : formatCommand(entry)));
+    return options === undefined ? texts.map((entry) => `${name}+=${entry}`) : texts;
+  });
+  const verb = options === undefined ? 'set' : 'allow';
+  const words = ['policy', verb, policyOperand(policy), container, ...operands, ...(options ?? [])];
+  if (workload !== undefined) words.push('--workload', workloadOperand(workload));
+  if (image !== undefined) words.push('--image', image);
+  if (isEverywhere) words.push('-A');
+  else words.push('-n', metadata.namespace);
+  if (rulesOf(spec, container) === undefined) words.push('--add-container');
+  return `${pluginPrefix()} ${words.map(shellWord).join(' ')}`;
+}
+
+/** Returns the command that starts or ends the recording of arguments in all namespaces of a cluster policy. */
+export function clusterRecordingCommand(name: string, value: 'Record' | 'Omit'): string {
+  return `${pluginPrefix()} policy set ${name} ${shellWord(OTHER_CONTAINERS)} violationArguments=${value} -A`;
+}
+
+/**
+ * Returns the command that makes one suggested change. For a change that needs an option such as `--allow-drift`, the
+ * command names violations by their IDs where that writes the same rules, because it is shorter.
+ * @param twin the path that the kernel sees if a directory is a symbolic link, such as `/usr/bin/id` for `/bin/id`
+ */
+export function optionCommand(advice: Advice, option: Option, twin?: ExecutablePath): string {
+  const { policy, policies, exec, scope } = advice;
+  const { settings, flag, extent } = option;
+  const written = (added: Settings) => settingsCommand(policy, exec.containerName, added, scope);
+  if (extent === 'cluster') return clusterRecordingCommand(managerOf(policy) ?? '', 'Record');
+  if (extent !== undefined)
+    return `${remedyCommand(policy, exec.containerName, settings, scope)} --reason ${shellWord(reasonFor(settings))} --for ${extent}`;
+  const violations = policy.status?.violations ?? [];
+  const inContainer = violations.filter(({ containerName }) => containerName === exec.containerName);
+  if (flag !== undefined) {
+    const isSame = (other: Advice) =>
+      isDeepStrictEqual([findApplied(other.options, '--from-violations --id'), other.scope], [option, scope]);
+    const ofPath = inContainer.filter(({ executablePath }) => executablePath === exec.executablePath);
+    const record = adviseNow(policy, policies, ofPath).find(isSame)?.exec;
+    if (record !== undefined) return fromViolationsCommand(policy, findSiblings(advice, record), flag);
+  }
+  const directory = varyingDirectoryOf(exec, settings);
+  if (directory === undefined || advice.isFromApplicationShell)
+    return written(withRealPath(settings, exec.executablePath, twin));
+  // Other violations may need patterns below the same wildcard directory, such as the hooks of a git repository. Allow
+  // them all with one command.
+  const siblings = adviseNow(policy, policies, inContainer)
+    .filter((other) => !other.isFromApplicationShell && isDeepStrictEqual(other.scope, scope))
+    .map((other) => ({ ...other, added: other.options[0]?.settings ?? {} }))
+    .filter((other) => varyingDirectoryOf(other.exec, other.added) === directory);
+  return written(joinSettings(settings, ...siblings.map(({ added }) => added)));
+}
+
+/**
+ * If the settings only add a pattern for a program on a volume, returns the start of that pattern, up to and including
+ * its last directory with a wildcard. Patterns with the same start are allowed by one command.
+ */
+function varyingDirectoryOf(exec: RecordedExec, settings: Settings): string | undefined {
+  if (exec.fileState !== 'Volume' || Object.keys(settings).join() !== 'allowedPatterns') return undefined;
+  return /^.*\*[^/]*\/(?=[^*]*$)/s.exec(settings.allowedPatterns?.[0] ?? '')?.[0];
+}
+
+/** Adds the resolved path `twin`, such as `/usr/bin/id` for `/bin/id`, to each list that contains `path`. */
+function withRealPath(settings: Settings, path: string, twin: ExecutablePath | undefined): Settings {
+  if (twin === undefined) return settings;
+  const lists = LIST_NAMES.filter((name) => entriesOf(settings, name).some((entry) => entry === path));
+  return joinSettings(settings, Object.fromEntries(lists.map((name) => [name, [twin]])));
+}
+
+/**
+ * Returns the violations to allow together with this one: changed files in the same directory tree with the same
+ * caller. For example, a supervisor copies all its scripts into one directory. A file in a directory such as /tmp is
+ * never grouped, because anybody can add a file there.
+ */
+function findSiblings({ policy, policies }: Advice, record: ViolationRecord): readonly ViolationRecord[] {
+  const keyOf = ({ podName, containerName, executablePath, caller, fileState, loadedAs }: ViolationRecord) =>
+    JSON.stringify([
+      podName,
+      containerName,
+      executablePath.split('/', fileState === 'Created' ? 3 : 2),
+      caller,
+      isChanged(fileState),
+      loadedAs,
+    ]);
+  if (!isChanged(record.fileState) || isWorldWritable(record.executablePath)) return [record];
+  const siblings = (policy.status?.violations ?? []).filter((each) => keyOf(each) === keyOf(record));
+  return adviseNow(policy, policies, siblings).some((each) => each.isFromApplicationShell)
+    ? [record]
+    : siblings;
+}
+
+/**
+ * Returns a `policy allow --from-violations` command for these violations. It names them by their IDs, so that it
+ * allows nothing that is reported after the command was printed.
+ */
+export function fromViolationsCommand(
+  policy: WorkloadPolicy,
+  records: readonly ViolationRecord[],
+  flag: Option['flag'],
+): string {
+  const { metadata, spec } = policy;
+  const flags = ['--from-violations', ...records.map(({ id }) => `--id ${id}`)];
+  if (flag !== undefined) flags.push(`--${flag}`);
+  if (records.some(({ containerName }) => !rulesOf(spec, containerName))) flags.push('--add-container');
+  flags.push('-n', metadata.namespace);
+  if (records.some((record) => scopeFor(policy, record) !== undefined))
+    flags.push('--reason', shellWord(NEEDED));
+  return `${pluginPrefix()} policy allow ${policyOperand(policy)} ${flags.join(' ')}`;
+}
+
+/** Explains how to use `kubectl debug` for a container in which `kubectl exec` is denied. The lines are not escaped. */
+export function describeDebugAccess(
+  access: DebugAccess,
+  target: { readonly namespace: string; readonly podName: string; readonly container: string },
+): Line[] {
+  if (access.kind === 'closed')
+    return [
+      `kubectl debug cannot replace kubectl exec here: policy ${access.policy} denies busybox's shell in every container.`,
+    ];
+  const { namespace, podName, container } = target;
+  const words = [podName, '-n', namespace, '--image=busybox', `--target=${container}`];
+  const advice =
+    'Instead of kubectl exec, use a debug container. That needs permission to patch pods/ephemeralcontainers:';
+  const debug = `${kubectlPrefix()} debug -it ${words.map(shellWord).join(' ')}`;
+  if (access.kind !== 'named') return [advice, toCommandLine(debug)];
+  return [
+    advice,
+    ...access.policies.map((policy) =>
+      toCommandLine(`${remedyCommand(policy, DEBUG_CONTAINER, DEBUG_SETTINGS)} --wait`),
+    ),
+    toCommandLine(`${debug} --container=${DEBUG_CONTAINER}`),
+    `The policy then lets every container named ${DEBUG_CONTAINER} run any program. You can add a container with that name to a pod only once.`,
+  ];
+}

@@ -1,0 +1,100 @@
+// The short advice that `violations` prints below its table on a terminal. It counts the workloads instead of advising
+// on each violation, but it names every workload in which something may be an attack.
+import type { Advice } from '@runtime-enforcer/api/advice/adviser';
+import { isTrial, managerOf } from '@runtime-enforcer/api/policy/applied-policies';
+import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
+import { outcomeOf } from '@runtime-enforcer/api/status/violations/violation-alerts';
+import { pluginPrefix } from '../../base/programs.ts';
+import { counted } from '../../output/named.ts';
+import type { Paragraph } from '../../output/paragraphs.ts';
+import { workloadOfViolation } from '../workloads/workload-rows.ts';
+
+/** A listed violation with its policy, and with the reason why it looks suspicious, if there is one. */
+export type Finding = Pick<Advice<ViolationRecord>, 'policy' | 'exec' | 'suspicion'>;
+
+/**
+ * The kinds of violation that count as a possible attack, the worst first. Each has a phrase that completes a message
+ * beginning with "2 workloads".
+ */
+const ATTACK_FACTS = [
+  ['injection', 'tried to run a usual shell command with something added to it'],
+  ['droppedProgram', 'tried to run a file that the container may have written'],
+] as const;
+
+/** Lists the workloads that may have been attacked. Each is named once, under the worst thing that it did. */
+export function describePossibleAttacks(findings: readonly Finding[]): Paragraph[] {
+  const paragraphs: Paragraph[] = [];
+  let remaining = findings;
+  for (const [kind, fact] of ATTACK_FACTS) {
+    const own = remaining.filter(({ suspicion }) => suspicion?.kind === kind);
+    if (own.length === 0) continue;
+    const names = [...new Map(own.map((each) => [workloadKeyOf(each), nameWorkload(each)])).values()].sort();
+    paragraphs.push({
+      text: `${counted(names.length, 'workload')} ${fact}. This may be an attack: ${names.join(', ')}`,
+    });
+    remaining = withoutWorkloadsOf(remaining, own);
+  }
+  return paragraphs;
+}
+
+/** Whether the violation is one of those that {@link describePossibleAttacks} reports. */
+export function mayBeAttack({ suspicion }: Finding): boolean {
+  return ATTACK_FACTS.some(([kind]) => kind === suspicion?.kind);
+}
+
+/** Says what happened in the workloads that show no sign of an attack. Each workload counts once. */
+export function describeOtherWorkloads(findings: readonly Finding[]): Paragraph[] {
+  const attacked = findings.filter(mayBeAttack);
+  const others = withoutWorkloadsOf(findings, attacked);
+  const denied = others.filter(({ exec }) => outcomeOf(exec) === 'denied');
+  const monitored = withoutWorkloadsOf(others, denied);
+  const shells = monitored.filter(isApplicationShell);
+  const programs = withoutWorkloadsOf(monitored, shells);
+  const noun = attacked.length > 0 ? 'other workload' : 'workload';
+  const sentences = [
+    { some: denied, fact: 'tried to start a program that a policy denied' },
+    { some: shells, fact: 'started a shell, which protect mode would deny' },
+    { some: programs, fact: 'ran a program that is not allowed' },
+  ]
+    .filter(({ some }) => some.length > 0)
+    .map(({ some, fact }) => `${counted(new Set(some.map(workloadKeyOf)).size, noun)} ${fact}.`);
+  return sentences.length === 0 ? [] : [{ text: sentences.join(' ') }];
+}
+
+/**
+ * Suggests `policy allow --from-violations` for the shell commands recorded under a cluster policy. Other policies get
+ * no such advice, because for them the same option would allow the whole shell.
+ */
+export function adviseOnRecordedShells(findings: readonly Finding[]): Paragraph[] {
+  const recorded = withoutWorkloadsOf(findings, findings.filter(mayBeAttack)).filter(
+    (each) => isApplicationShell(each) && each.exec.action === 'monitor' && each.exec.arguments !== undefined,
+  );
+  const commands: string[] = [];
+  const ofPolicies = recorded.filter(({ policy }) => !isTrial(policy));
+  for (const [manager, own] of Map.groupBy(ofPolicies, ({ policy }) => managerOf(policy))) {
+    if (manager === undefined) continue;
+    const [namespace, ...further] = new Set(own.map(({ policy }) => policy.metadata.namespace));
+    const words = further.length > 0 ? '--from-violations -A' : `ns/${namespace} --from-violations`;
+    commands.push(`${pluginPrefix()} policy allow ${manager} ${words}`);
+  }
+  const text = 'To review the shell commands that monitor mode has recorded, and then allow them:';
+  return commands.length === 0 ? [] : [{ text, commands }];
+}
+
+/** Returns the namespace and name of a violation's workload, such as `shop/web`. */
+export function nameWorkload({ policy, exec }: Finding): string {
+  return workloadOfViolation(exec).replace(/^[^/]*/, () => policy.metadata.namespace);
+}
+
+function isApplicationShell({ suspicion }: Finding): boolean {
+  return suspicion?.kind === 'applicationShell';
+}
+
+function workloadKeyOf({ policy, exec }: Finding): string {
+  return `${policy.metadata.namespace}/${workloadOfViolation(exec)}`;
+}
+
+function withoutWorkloadsOf(findings: readonly Finding[], excluded: readonly Finding[]): Finding[] {
+  const keys = new Set(excluded.map(workloadKeyOf));
+  return findings.filter((each) => !keys.has(workloadKeyOf(each)));
+}

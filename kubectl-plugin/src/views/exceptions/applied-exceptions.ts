@@ -1,0 +1,32 @@
+// Shows how applying a file would change the temporary exceptions of a policy, which are stored in a label and an
+// annotation. A file without those two leaves the exceptions alone, unless the previously applied file had them.
+import {
+  describeTemporary,
+  findTemporaryChanges,
+} from '@runtime-enforcer/api/policy/changes/temporary-changes';
+import { TEMPORARY_EXCEPTIONS_KEY } from '@runtime-enforcer/api/resources/api-names';
+import type { PolicyException } from '@runtime-enforcer/api/resources/policy-exception';
+import { readStoredExceptions } from '@runtime-enforcer/api/resources/temporary-exceptions';
+import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
+import { clusterNowMs } from '../../base/cluster-clock.ts';
+import { isAppliedField } from '../../cluster/applied-fields.ts';
+
+/**
+ * Returns a line for each temporary exception that applying a file changes. `+` marks one that is added or extended,
+ * and `-` one that ends earlier. The caller must escape the lines.
+ * @param written the temporary exceptions in the file, or undefined if the file has no label or annotation for them
+ */
+export function diffTemporaryExceptions(
+  stored: KubeObject | undefined,
+  written: readonly PolicyException[] | undefined,
+  namespace: string | undefined,
+): string[] {
+  const wasApplied =
+    stored !== undefined && isAppliedField(stored, ['metadata', 'labels', TEMPORARY_EXCEPTIONS_KEY]);
+  if (written === undefined && !wasApplied) return [];
+  const before = stored === undefined ? [] : readStoredExceptions(stored.metadata).exceptions;
+  return findTemporaryChanges(before, written ?? [], clusterNowMs()).map(({ kind, exception }) => {
+    const sign = kind === 'adds' || kind === 'extends' ? '+' : '-';
+    return `${sign} ${kind} ${describeTemporary(exception, namespace)}`;
+  });
+}

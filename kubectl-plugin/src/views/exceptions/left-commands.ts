@@ -1,0 +1,110 @@
+// Lists the shell commands that `policy allow --from-violations -A` has left out, each with its reason and with the
+// command that allows it.
+import type { AdvisedExec } from '@runtime-enforcer/api/advice/adviser';
+import type { BulkException, LeftCause, LeftEntry } from '@runtime-enforcer/api/advice/bulk-exceptions';
+import { shellCommandOf } from '@runtime-enforcer/api/advice/suspicion';
+import { isTrial } from '@runtime-enforcer/api/policy/applied-policies';
+import { mayBeDropped } from '@runtime-enforcer/api/policy/recorded-exec';
+import type { Settings } from '@runtime-enforcer/api/resources/rule-settings';
+import { indentLine, type Line, toCommandLine } from '../../base/line.ts';
+import type { Note } from '../../base/terminal.ts';
+import { formatParagraphs, type Paragraph } from '../../output/paragraphs.ts';
+import { BULK_REASON } from './bulk-exceptions.ts';
+import { describeCovered, NO_NARROW_RULE, toShellCommandLine } from '../advice/shell-suggestions.ts';
+import { settingsCommand } from '../advice/violation-remedies.ts';
+import { workloadOfViolation } from '../workloads/workload-rows.ts';
+
+/**
+ * The reasons for not allowing a shell command, in the order of printing. Each follows the words "Left out, because".
+ */
+const REASONS: Readonly<Record<LeftCause, string>> = {
+  suspected: 'the shell command may be an attack',
+  intrusion: 'another shell command of the same program may be an attack',
+  addition: 'the shell command adds to another shell command of its container, so it may be an attack',
+  afterLoss:
+    'some violations of the workload were lost. A shell command with a pipe, a redirection or a second command may be an attack on a command that was lost',
+  droppedCaller: 'a program that is not from the image has started the shell, which may be an attack',
+  denied: 'protect mode denies the shell command already, and may be stopping an attack',
+  token:
+    'a value in the shell command looks like a secret token, which everybody who can read the policy would see',
+  opensShell: 'together, the shell commands of the container would let it run any command',
+  notPlain: 'a rule for the shell command would allow too much, or cannot be written',
+  tooLarge: 'together, the shell commands of the container exceed the size limits of a policy',
+  noScope:
+    'the violation names neither a workload nor an image, so an exception would cover the whole namespace',
+  noText: 'the shell command was not recorded',
+};
+const WARNING =
+  'the following shell commands were not allowed, so protect mode denies them. If you know that the application needs one of them, run the command below it.';
+const NO_PLACEHOLDER =
+  'No placeholder can stand for the token here, so pass the token in an environment variable or a file.';
+const AS_CONSTANT = 'If the value is not a secret, allow the shell command with that exact value instead:';
+
+/**
+ * Returns a warning that lists the shell commands that were not allowed, if there are any. It is not escaped.
+ * @param reason the value of `--reason` in the suggested commands
+ */
+export function warnOfLeftCommands(grants: readonly BulkException[], reason: string): Note[] {
+  const all = grants.flatMap((grant) => grant.left.map((left) => ({ grant, left })));
+  const order = Object.keys(REASONS);
+  all.sort((one, other) => order.indexOf(one.left.cause) - order.indexOf(other.left.cause));
+  const details: Line[] = [];
+  for (const [why, equal] of Map.groupBy(all, ({ grant, left }) => describeCause(grant, left))) {
+    details.push(`Left out, because ${why}:`);
+    for (const [grant, own] of Map.groupBy(equal, (each) => each.grant)) {
+      const entries = own.flatMap(({ left }) => describeEntry(grant, left, reason));
+      details.push(...[describeReach(grant), ...entries.map(indentLine)].map(indentLine));
+    }
+  }
+  return details.length === 0 ? [] : [{ warning: WARNING, details }];
+}
+
+/** Names the containers that the exception covers. */
+export function describeReach(grant: BulkException): string {
+  return describeCovered(grant) + (isTrial(grant.policy) ? ' (trial)' : '');
+}
+
+function describeCause({ intrusion }: BulkException, { cause }: LeftEntry): string {
+  if (cause !== 'intrusion' || intrusion === undefined) return REASONS[cause];
+  return `${describeAttack(intrusion)}. That may be an attack, and an attacker could have run these shell commands too`;
+}
+
+function describeAttack(exec: AdvisedExec): string {
+  const workload = workloadOfViolation({ podName: '', ...exec }).replace('/', ' ');
+  if (mayBeDropped(exec)) return `${workload} started ${exec.executablePath}, which is not from its image`;
+  return `${workload} ran \`${shellCommandOf(exec) ?? ''}\`, which adds to another of its shell commands`;
+}
+
+function describeEntry(grant: BulkException, left: LeftEntry, reason: string): Line[] {
+  const { entry, settings, token } = left;
+  if (entry.text === undefined) return [];
+  const lines: Line[] = [toShellCommandLine(entry.text)];
+  if (entry.kind === 'leftOut' || entry.kind === 'unlistable') lines.push(`  Reason: ${entry.why}.`);
+  if (settings === undefined) return [...lines, `  ${NO_NARROW_RULE}`];
+  const command = toCommand(grant, settings, reason);
+  if (token === undefined) return [...lines, toCommandLine(command)];
+  const withPlaceholder = adviseOnToken(grant, left, reason) ?? { text: NO_PLACEHOLDER };
+  const advice = [withPlaceholder, { text: AS_CONSTANT, commands: [command] }];
+  return [...lines, ...formatParagraphs(advice).map(indentLine)];
+}
+
+/**
+ * Returns advice on allowing a shell command that contains a secret token, with a placeholder instead of the token.
+ * Returns undefined if no placeholder can be used there.
+ */
+export function adviseOnToken(
+  grant: BulkException,
+  { token }: LeftEntry,
+  reason = BULK_REASON,
+): Paragraph | undefined {
+  if (token?.alternative === undefined) return undefined;
+  const costs = ['any value is then accepted in its place', ...token.alternative.caveats].join('; ');
+  return {
+    text: `A value in the shell command looks like a secret token. To allow the shell command with a placeholder for the token (${costs}):`,
+    commands: [toCommand(grant, token.alternative.settings, reason)],
+  };
+}
+
+function toCommand({ policy, container, scope }: BulkException, settings: Settings, reason: string): string {
+  return settingsCommand(policy, container, settings, scope, reason);
+}

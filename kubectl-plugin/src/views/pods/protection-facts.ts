@@ -1,0 +1,218 @@
+import { toError } from '@runtime-enforcer/api/base/errors';
+import { isImplicit } from '@runtime-enforcer/api/policy/applied-policies';
+import type { PolicyKey } from '@runtime-enforcer/api/resources/policy-key';
+import { AGENT_COMPONENT } from '@runtime-enforcer/api/resources/container-event';
+import { POLICY_LABEL, CLUSTER_POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
+import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
+import {
+  type ContainerEvent,
+  toContainerEvents,
+} from '@runtime-enforcer/api/status/workloads/pod-containers';
+import { ignoreUnreadable } from '@runtime-enforcer/kube/api-error';
+import { type KubeObject, objectKey } from '@runtime-enforcer/kube/kube-object';
+import { listAllPages } from '@runtime-enforcer/kube/paged-list';
+import { collectionPath, EVENTS } from '@runtime-enforcer/kube/resource-path';
+import type { ApiClient } from '@runtime-enforcer/kube/api-client';
+import { reportError } from '../../base/error-text.ts';
+import type { Event } from '../../base/kube-types.ts';
+import {
+  type AgentFacts,
+  countPodsByPolicy,
+  podProtections,
+  type ProtectionFacts,
+} from './pod-protection.ts';
+import { type Components, findComponents, isReady, isTerminating, nodeOf } from '../../cluster/components.ts';
+import type { Connection } from '../../cluster/connection.ts';
+import {
+  ignoreForbidden,
+  listObjects,
+  PODS,
+  POLICIES,
+  policyOrOutlineOf,
+  specErrorOf,
+  proposalOf,
+  PROPOSALS,
+  statusErrorOf,
+} from '../../cluster/objects.ts';
+import { listWorkloads } from '../workloads/workload-pods.ts';
+import type { WorkloadFacts } from '../workloads/workload-rows.ts';
+import { readPodOwners } from '../../cluster/pod-owners.ts';
+
+/**
+ * Reads the pods, policies, agents and Events from which the states of pods follow. `note` receives a message if the
+ * statuses may be out of date, and one for each policy or status that cannot be parsed; `unreadable` counts those.
+ */
+export async function fetchProtectionFacts(
+  { client }: Connection,
+  namespace: string | undefined,
+  note: (line: string) => void,
+): Promise<ProtectionFacts & { readonly unreadable: number }> {
+  const [objects, pods, agents, containerEvents] = await Promise.all([
+    listObjects(client, POLICIES, namespace),
+    listObjects(client, PODS, namespace),
+    findAgents(client),
+    findContainerEvents(client, namespace),
+  ]);
+  const policies = parsePolicies(objects);
+  const unreadable = errorsOf([...policies.values()]);
+  if (agents.outage !== undefined) note(`warning: ${agents.outage}`);
+  for (const error of unreadable) note(reportError(error).text);
+  const owners = await readPodOwners(client, pods);
+  return { pods, owners, policies, ...agents, containerEvents, unreadable: unreadable.length };
+}
+
+/** Counts the pods that use each policy. Returns undefined if the user may not list pods or policies. */
+export async function fetchPodCounts(
+  client: Connection['client'],
+  namespace: string | undefined,
+): Promise<ReadonlyMap<PolicyKey, number> | undefined> {
+  const [objects, agents] = await Promise.all([
+    listObjects(client, POLICIES, namespace).catch(ignoreForbidden),
+    findAgents(client),
+  ]);
+  if (objects === undefined) return undefined;
+  const policies = parsePolicies(objects);
+  const pods = await listObjects(client, PODS, namespace, boundPodSelector(policies.values())).catch(
+    ignoreForbidden,
+  );
+  return pods && countPodsByPolicy(podProtections({ pods, policies, ...agents }));
+}
+
+/**
+ * Returns a label selector for the pods to which these policies may apply. Returns undefined, which selects all pods,
+ * if one of the policies also applies to pods without the policy label.
+ */
+export function boundPodSelector(policies: Iterable<WorkloadPolicy>): string | undefined {
+  return [...policies].some(isImplicit) ? undefined : POLICY_LABEL;
+}
+
+/** Parses policies into a map by `namespace/name`. An unparsable policy stays in the map, marked as `unreadable`. */
+export function parsePolicies(objects: readonly KubeObject[]): ReadonlyMap<string, WorkloadPolicy> {
+  return new Map(objects.map((object) => [objectKey(object), policyOrOutlineOf(object)]));
+}
+
+/** Lists and parses policies. A policy that cannot be parsed is included too, marked as `unreadable`. */
+export async function listPolicies(client: ApiClient, namespace: string | undefined, selector?: string) {
+  return (await listObjects(client, POLICIES, namespace, selector)).map(policyOrOutlineOf);
+}
+
+/** Lists the copies of a cluster policy, in one namespace or in all. Undefined if the user may not list them. */
+export async function listCopies(client: ApiClient, name: string, namespace?: string) {
+  return await listPolicies(client, namespace, `${CLUSTER_POLICY_LABEL}=${name}`).catch(ignoreForbidden);
+}
+
+/** Wraps a parser so that it returns its error instead of throwing it. */
+export function orError<Value>(parse: (object: KubeObject) => Value): (object: KubeObject) => Value | Error {
+  return (object) => {
+    try {
+      return parse(object);
+    } catch (error) {
+      return toError(error);
+    }
+  };
+}
+
+export function isParsed<Value>(value: Value | Error): value is Value {
+  return !(value instanceof Error);
+}
+
+/** Collects the errors of those parsed objects whose spec or status could not be read. */
+export function errorsOf(results: readonly (object | Error)[]): readonly Error[] {
+  return results.flatMap((each) =>
+    each instanceof Error ? each : (specErrorOf(each) ?? statusErrorOf(each) ?? []),
+  );
+}
+
+/**
+ * Reads the latest Event that an agent wrote for each container, oldest first. Undefined if Events cannot be listed.
+ */
+export async function findContainerEvents(
+  client: Connection['client'],
+  namespace: string | undefined,
+): Promise<readonly ContainerEvent[] | undefined> {
+  const query = { fieldSelector: `source=${AGENT_COMPONENT}` };
+  const events = await listAllPages(client, { path: collectionPath(EVENTS, namespace), query }).catch(
+    ignoreUnreadable,
+  );
+  return events && toContainerEvents(events.objects as Event[]);
+}
+
+/**
+ * Finds out where agents run, and whether policy statuses are current. All fields are unset if pods may not be listed.
+ */
+export async function findAgents(client: Connection['client']): Promise<AgentFacts> {
+  return toAgentFacts(await findComponents(client).catch(ignoreForbidden));
+}
+
+export function toAgentFacts(components: Components | undefined): AgentFacts {
+  const { agent: agents, outage, installedNodes } = components ?? {};
+  return {
+    agentNodes: agents && new Set(agents.filter((pod) => isReady(pod) && !isTerminating(pod)).map(nodeOf)),
+    productNamespaces: agents && new Set(agents.map(({ metadata }) => metadata.namespace ?? '')),
+    outage,
+    installedNodes,
+  };
+}
+
+/**
+ * Reads the workloads, pods, policies, proposals and Events of one namespace, or of all if `namespace` is undefined.
+ * `note` receives a message for each object or status that cannot be parsed.
+ */
+export async function fetchWorkloadFacts(
+  client: ApiClient,
+  namespace: string | undefined,
+  note: (line: string) => void,
+) {
+  const byNamespace = <T extends { readonly metadata: { readonly namespace: string } }>(
+    objects: readonly KubeObject[],
+    parse: (object: KubeObject) => T,
+  ) => {
+    const results = objects.map(orError(parse));
+    for (const error of errorsOf(results)) note(reportError(error).text);
+    return Map.groupBy(results.filter(isParsed), ({ metadata }) => metadata.namespace);
+  };
+  // Parse each list as soon as it arrives, while the other requests are still under way.
+  const [policiesIn, proposalsIn, listed, agents, events] = await Promise.all([
+    listObjects(client, POLICIES, namespace).then((objects) => byNamespace(objects, policyOrOutlineOf)),
+    listObjects(client, PROPOSALS, namespace).then(
+      (objects) => byNamespace(objects, proposalOf),
+      ignoreForbidden,
+    ),
+    listWorkloads(client, namespace),
+    findAgents(client),
+    findContainerEvents(client, namespace),
+  ]);
+  const eventsIn = events && Map.groupBy(events, ({ podNamespace }) => podNamespace);
+  return {
+    /** The resources that the user may not list. */
+    forbidden: proposalsIn === undefined ? [...listed.forbidden, PROPOSALS.plural] : listed.forbidden,
+    namespaces: [...new Set([...listed.namespaces, ...policiesIn.keys(), ...(proposalsIn?.keys() ?? [])])]
+      .sort()
+      .map((name): WorkloadFacts => ({
+        ...listed.of(name),
+        ...agents,
+        name,
+        policies: policiesIn.get(name) ?? [],
+        proposals: proposalsIn?.get(name) ?? [],
+        areProposalsHidden: proposalsIn === undefined,
+        containerEvents: eventsIn === undefined ? undefined : (eventsIn.get(name) ?? []),
+      })),
+  };
+}
+
+/**
+ * Lists all policies in a policy's namespace, or only that policy if listing is forbidden. Advice needs the others,
+ * because the shell that started a program may be a violation of another policy.
+ */
+export async function listNeighbours(
+  client: ApiClient,
+  policy: WorkloadPolicy,
+): Promise<readonly WorkloadPolicy[]> {
+  return (await listPolicies(client, policy.metadata.namespace).catch(ignoreForbidden)) ?? [policy];
+}
+
+/** Returns the pods of a namespace by name, or undefined if the user may not list pods. */
+export async function listPodsByName(client: ApiClient, namespace: string) {
+  const pods = await listObjects(client, PODS, namespace).catch(ignoreForbidden);
+  return pods && new Map(pods.map((pod) => [pod.metadata.name, pod]));
+}

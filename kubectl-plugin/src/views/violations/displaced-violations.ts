@@ -1,0 +1,49 @@
+import type { WorkloadPolicyStatus } from '@runtime-enforcer/api/resources/workload-policy-status';
+import { recentlyDisplaced } from '@runtime-enforcer/api/status/violations/displaced-violations';
+import { isFull } from '@runtime-enforcer/api/status/violations/violation-status';
+import { clusterNowMs } from '../../base/cluster-clock.ts';
+import { counted } from '../../output/named.ts';
+
+/** If a status has counted no violation for this long (a week), lists of violations stop warning that it is full. */
+const QUIET_MS = 7 * 24 * 3_600_000;
+
+interface ReportingPolicy {
+  readonly metadata: { readonly namespace?: string | undefined; readonly name: string };
+  readonly status?: WorkloadPolicyStatus | undefined;
+}
+
+/** Returns a warning for each policy whose status is full, or recently had no room for some violations. */
+export function describeDisplaced(policies: readonly ReportingPolicy[], nowMs = clusterNowMs()): string[] {
+  const warnings: string[] = [];
+  for (const { metadata, status } of policies) {
+    if (status === undefined) continue;
+    const displaced = recentlyDisplaced(status, nowMs);
+    if (displaced.length === 0 && !isFull(status)) continue;
+    const total = displaced.reduce((sum, { count }) => sum + count, 0);
+    const critical = displaced.find(({ severity }) => severity === 'critical')?.count ?? 0;
+    const missing =
+      total === 0
+        ? 'is full, so violations may be missing'
+        : `had no room for ${counted(total, 'recent violation')} (${critical} critical)`;
+    warnings.push(
+      `the status of policy ${metadata.namespace ?? ''}/${metadata.name} ${missing}. To make room, allow or acknowledge the violations that you expect.`,
+    );
+  }
+  return warnings;
+}
+
+/**
+ * Does the same as {@link describeDisplaced}, but only for policies with a violation in the last week. A command that
+ * changes rules must use `describeDisplaced`, because a rare exec may have been dropped longer ago.
+ */
+export function describeRecentlyDisplaced(
+  policies: readonly ReportingPolicy[],
+  nowMs = clusterNowMs(),
+): string[] {
+  const isActive = ({ status }: ReportingPolicy): boolean =>
+    status !== undefined &&
+    [...status.violations, ...(status.displacedViolations ?? [])].some(
+      ({ lastObservedTimestamp }) => nowMs - Date.parse(lastObservedTimestamp) < QUIET_MS,
+    );
+  return describeDisplaced(policies.filter(isActive), nowMs);
+}

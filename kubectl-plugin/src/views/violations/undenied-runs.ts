@@ -1,0 +1,61 @@
+// `explain` says what would happen to the next exec. This file adds notes on the past: when the container ran
+// unchecked, and when the program was found already running.
+import { recordsOf } from '@runtime-enforcer/api/policy/links';
+import { parseUncheckedStart } from '@runtime-enforcer/api/resources/container-event';
+import { workloadOfRecord } from '@runtime-enforcer/api/resources/pod-workload';
+import type { WorkloadReference } from '@runtime-enforcer/api/resources/workload';
+import type { JudgedExec } from '@runtime-enforcer/api/status/workloads/known-file';
+import type { ContainerEvent } from '@runtime-enforcer/api/status/workloads/pod-containers';
+import type { Pod } from '../../base/kube-types.ts';
+import type { Connection } from '../../cluster/connection.ts';
+import { findWorkloadOf, readPodOwners } from '../../cluster/pod-owners.ts';
+import { describeUncheckedStarts } from '../pods/pod-protection.ts';
+import { listPodsByName } from '../pods/protection-facts.ts';
+
+/**
+ * Returns a sentence for each time that the container ran unchecked, in the given pod or in any pod of its workload.
+ * The caller must escape the sentences.
+ */
+export async function describeGaps(
+  { client, namespace }: Connection,
+  exec: JudgedExec,
+  pod: Pod,
+  events: readonly ContainerEvent[] = [],
+): Promise<string[]> {
+  let pods = [pod];
+  if (exec.workload !== undefined && events.some((event) => parseUncheckedStart(event) !== undefined)) {
+    const all = [...((await listPodsByName(client, namespace))?.values() ?? pods)];
+    const owners = await readPodOwners(client, all);
+    pods = all.filter((each) => isAskedAbout(findWorkloadOf(each, owners), exec));
+  }
+  return describeUncheckedStarts(pods, events, exec.container).map(
+    (clause) =>
+      `Earlier, ${clause}. During that time, the policy neither denied nor reported any program in the container.`,
+  );
+}
+
+/**
+ * Returns a sentence for each pod in which an agent found the file already running. Such a violation has no caller, so
+ * it is reported whichever caller the user asked about.
+ */
+export function describeFoundRunning(exec: JudgedExec, path: string): string[] {
+  const records = exec.policies
+    .flatMap(recordsOf)
+    .filter(
+      (each) =>
+        each.origin === 'snapshot' && each.executablePath === path && each.containerName === exec.container,
+    )
+    .filter((each) => each.podName === exec.podName || isAskedAbout(workloadOfRecord(each), exec));
+  const times = new Map(
+    records.map((each) => [each.podName, each.lastObservedTimestamp.replace(/\.\d+/, '')]),
+  );
+  return Array.from(
+    times,
+    ([podName, time]) =>
+      `${path} was found running in pod ${podName} at ${time}. No policy stops a process that already runs.`,
+  );
+}
+
+function isAskedAbout(owner: WorkloadReference | undefined, { workload }: JudgedExec): boolean {
+  return workload !== undefined && owner?.kind === workload.kind && owner.name === workload.name;
+}

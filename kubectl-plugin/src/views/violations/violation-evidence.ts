@@ -1,0 +1,105 @@
+import { describeCaller } from '@runtime-enforcer/api/resources/exec-origin';
+import { type FileState, INIT_FILE_WORDS } from '@runtime-enforcer/api/resources/file-state';
+import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
+import { earlier } from '@runtime-enforcer/api/schema/timestamp';
+import { isShell } from '@runtime-enforcer/api/shell/known-programs';
+import { outcomeOf } from '@runtime-enforcer/api/status/violations/violation-alerts';
+import {
+  sumOverPods,
+  type ViolationEvidence,
+} from '@runtime-enforcer/api/status/violations/violation-evidence';
+import type { Line } from '../../base/line.ts';
+import { counted, shortList } from '../../output/named.ts';
+import { formatArguments } from '../../output/shell-word.ts';
+import { describeExecutable } from './violation-table.ts';
+
+/** The most lines that are shown for shell commands, and for nearby violations. The command `violations` lists all. */
+const SHOWN_LINES = 5;
+const WITH_ARGUMENTS = new Set(['Command', 'Also tried']);
+
+const FILE_STATES: ReadonlyMap<string, string> = new Map<FileState, string>([
+  ['Image', 'an unchanged file of the image'],
+  ['Volume', 'on a volume'],
+  ['Created', 'created in the container'],
+  ['Modified', 'changed in the container'],
+  ['Metadata', 'its mode, owner or name was changed in the container'],
+]);
+
+/** Formats what is known about an exec, such as its pods, caller and times, as labelled lines. They are not escaped. */
+export function formatEvidence({ records, nearby }: ViolationEvidence): Line[] {
+  const [latest] = records;
+  const distinct = (
+    textOf: (record: ViolationRecord) => readonly string[] | string | undefined,
+  ): string[] => {
+    const texts = new Set(records.flatMap((record) => textOf(record) ?? []));
+    return texts.size === 0 ? [] : [shortList([...texts], 'violations -o wide')];
+  };
+  const first = records
+    .map((each) => each.firstObservedTimestamp)
+    .reduce((one, other) => earlier(one, other));
+  const facts = {
+    Pods: distinct(({ podName }) => podName),
+    Caller: distinct(({ caller }) => caller && describeCaller(caller)),
+    File: distinct(describeFile),
+    Count: [describeCounts(records)],
+    'First seen': [toSeconds(first)],
+    'Last seen': [toSeconds(latest.lastObservedTimestamp)],
+    Command: describeTexts(records),
+    'Likely user': distinct(({ matchedUsers }) => matchedUsers),
+    'Also tried': nearby.length === 0 ? ['no other violation at that time'] : describeNearby(nearby),
+  };
+  const width = Math.max(...Object.keys(facts).map((name) => name.length)) + 2;
+  return Object.entries(facts).flatMap(([name, lines]) =>
+    lines.map((text, index) => {
+      const label = (index === 0 ? `${name}:` : '').padEnd(width);
+      return WITH_ARGUMENTS.has(name) ? { verbatim: label + text } : { label, text };
+    }),
+  );
+}
+
+/** Formats the other violations that the same containers had around that time, one per line. They are not escaped. */
+export function describeNearby(nearby: readonly ViolationRecord[]): string[] {
+  return limit(
+    nearby.map((record) => {
+      const { caller, firstObservedTimestamp } = record;
+      const text = record.arguments === undefined ? '' : ` (${formatArguments(record)})`;
+      const by = caller === undefined ? '' : ` by ${describeCaller(caller)}`;
+      return `${toSeconds(firstObservedTimestamp)} ${describeExecutable(record)}${text}${by}: ${describeCounts([record])}`;
+    }),
+  );
+}
+
+function describeFile(record: ViolationRecord): string | undefined {
+  const { fileState, readOnlyVolume, initFile, sharedMapping } = record;
+  if (fileState === undefined) return undefined;
+  if (sharedMapping === true) return 'a memory file, mapped shared';
+  const words = readOnlyVolume === true ? 'on a read-only volume' : FILE_STATES.get(fileState);
+  if (words === undefined) return fileState;
+  return `${[words, initFile && INIT_FILE_WORDS[initFile]].filter(Boolean).join(', ')} (${fileState})`;
+}
+
+/** Counts the execs of these violations by outcome, such as "denied 3 times, ran 1 time". */
+function describeCounts(records: readonly ViolationRecord[]): string {
+  const counts = Array.from(Map.groupBy(records, outcomeOf), ([outcome, some]) => {
+    const count = some.reduce((sum, { occurrences }) => sum + occurrences, 0);
+    return `${outcome} ${counted(count, 'time')}`;
+  });
+  return counts.join(', ');
+}
+
+function describeTexts(records: ViolationEvidence['records']): string[] {
+  const texts = sumOverPods(records.filter((each) => each.arguments !== undefined));
+  if (texts.length === 0) return isShell(records[0].executablePath) ? ['not recorded'] : [];
+  return limit(texts.map((record) => `${formatArguments(record)} (${describeCounts([record])})`));
+}
+
+function limit(lines: readonly string[]): string[] {
+  const more = lines.length - SHOWN_LINES;
+  return more > 0
+    ? [...lines.slice(0, SHOWN_LINES), `and ${more} more, which the command "violations" lists`]
+    : [...lines];
+}
+
+function toSeconds(time: string): string {
+  return time.replace(/\.\d+/, '');
+}

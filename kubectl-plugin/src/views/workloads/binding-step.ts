@@ -1,0 +1,69 @@
+// Suggests how to bind a workload whose policy exists but whose pods do not name it yet. `promote`, `workloads` and
+// `doctor` all print this advice.
+import type { Pod } from '../../base/kube-types.ts';
+import { describeCommittedLabel } from '../../cluster/git-managers.ts';
+import type { WorkloadObject } from './workload-pods.ts';
+
+/** The reason why a user must not simply let an operator add, change or remove the policy label. */
+export const OPERATOR_LABEL_DANGER =
+  'Some operators, such as CloudNativePG, also copy labels to pods that are already running. ' +
+  'Admission refuses that for the policy label, and the operator can then stop working, including its failover.';
+
+interface UnboundWorkload {
+  /** The name of the workload as commands take it, such as `deployment/web`. */
+  readonly operand: string;
+  /** The tool that deploys the workload from git, such as Argo CD, if there is one. */
+  readonly tool: string | undefined;
+}
+
+export interface BindingStep {
+  /** The arguments of the plugin command to run next: `bind`, or `export` for a workload that is deployed from git. */
+  readonly command: readonly string[];
+  /** Says what the user must commit to git. Undefined if `command` binds the workload by itself. */
+  readonly inGit: string | undefined;
+}
+
+export function findBindingStep(
+  { operand, tool }: UnboundWorkload,
+  { name, namespace }: Readonly<Record<'name' | 'namespace', string>>,
+): BindingStep {
+  if (tool === undefined) return { command: ['bind', operand, name, '-n', namespace], inGit: undefined };
+  return {
+    command: ['export', name, '-n', namespace],
+    inGit: describeCommit(tool, name),
+  };
+}
+
+/** Returns the advice on binding a workload that is deployed from git: commit the policy and the policy label. */
+export function describeCommit(tool: string, policy: string): string {
+  return `${tool} manages the workload, so commit the policy, and ${describeCommittedLabel(policy)}`;
+}
+
+/**
+ * Returns the arguments of the command that prints a proposal as a policy, for committing to git. The policy should be
+ * created from git, because only then can a later commit remove any of its fields.
+ */
+export function toExportCommand(
+  proposal: string,
+  namespace: string,
+  flags: readonly string[] = [],
+): readonly string[] {
+  return ['export', proposal, '--proposals', '--deny-drift', ...flags, '-n', namespace];
+}
+
+/**
+ * Returns the kubectl command that replaces a workload's pods, for example so that `autoBind` labels the new ones.
+ * Returns undefined for a Job or a CronJob, because the command would interrupt a running Job.
+ */
+export function findReplacement(
+  { kind, name, namespace }: Readonly<Record<'kind' | 'name' | 'namespace', string>>,
+  object: WorkloadObject | undefined,
+  missed: readonly Pod[],
+): readonly string[] | undefined {
+  if (kind === 'Job' || kind === 'CronJob') return undefined;
+  if (object?.progress !== undefined && object.blocker === undefined)
+    return ['kubectl', 'rollout', 'restart', `${kind.toLowerCase()}/${name}`, '-n', namespace];
+  // Suggest deleting only one pod at a time, so that the workload stays available.
+  const [pod] = missed;
+  return pod && ['kubectl', 'delete', 'pod', pod.metadata.name, '-n', namespace];
+}

@@ -1,0 +1,139 @@
+// Checks which workloads are ready for protect mode, for `workloads`, `doctor` and the browser page. The question is
+// the same as in the preview of `--ready-after`: what if the policy for all pods protected every workload now?
+import { managerOf, summarizePolicies } from '@runtime-enforcer/api/policy/applied-policies';
+import { toPolicyCopy } from '@runtime-enforcer/api/policy/cluster-policy';
+import { isUntilReady } from '@runtime-enforcer/api/policy/exceptions/until-ready';
+import type { ClusterWorkloadPolicy } from '@runtime-enforcer/api/resources/cluster-workload-policy';
+import { isReadable } from '@runtime-enforcer/api/resources/policy-outline';
+import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
+import { describeGap } from '@runtime-enforcer/api/status/violations/evidence-gaps';
+import { ignoreUnreadable } from '@runtime-enforcer/kube/api-error';
+import type { ApiClient } from '@runtime-enforcer/kube/api-client';
+import { CLUSTER_POLICIES, clusterPolicyOf, listObjects, statusErrorOf } from '../../cluster/objects.ts';
+import { describeReadiness, formatStep, type ListedReadiness } from '../../output/readiness.ts';
+import type { WorkloadRow } from '../../output/workload-row.ts';
+import { isParsed, orError } from '../pods/protection-facts.ts';
+import type { WorkloadKey } from './workload-pods.ts';
+import {
+  type JudgedWorkload,
+  checkWorkloads,
+  rulesSinceOf,
+  withoutUntilReady,
+} from './workload-readiness.ts';
+import type { WorkloadFacts } from './workload-rows.ts';
+
+/** The facts from outside a namespace that are needed to check the readiness of its workloads. */
+export interface ReadinessContext {
+  readonly clusterPolicies: readonly ClusterWorkloadPolicy[];
+  /** The resources that the user may not list. */
+  readonly forbidden: readonly string[];
+}
+
+export interface NamedReadiness {
+  readonly key: WorkloadKey;
+  /** The name of the workload in messages, such as `Deployment shop/web`. The caller must escape it. */
+  readonly title: string;
+  readonly policy: WorkloadPolicy;
+  readonly judged: JudgedWorkload;
+  readonly readiness: ListedReadiness;
+}
+
+/** Reads the cluster policies that the plugin can parse. The list is empty if the user may not list them. */
+export async function fetchClusterPolicies(client: ApiClient): Promise<ClusterWorkloadPolicy[]> {
+  const objects = await listObjects(client, CLUSTER_POLICIES, undefined).catch(ignoreUnreadable);
+  return (objects ?? []).map(orError(clusterPolicyOf)).filter(isParsed);
+}
+
+export function hasUntilReady({ spec }: WorkloadPolicy): boolean {
+  return spec.exceptions?.some(isUntilReady) === true;
+}
+
+/**
+ * Returns the readiness of each workload that a policy for all pods only monitors. If both the cluster and the
+ * namespace have such a policy, the one with an exception of `--ready-after` for the workload counts, or else the
+ * cluster's.
+ */
+export function listReadiness(facts: WorkloadFacts, context: ReadinessContext): NamedReadiness[] {
+  const { clusterWide, namespaceWide } = summarizePolicies(facts.policies);
+  const byTitle = new Map<string, NamedReadiness>();
+  for (const policy of [clusterWide, namespaceWide]) {
+    if (policy === undefined || !isReadable(policy)) continue;
+    if (policy.spec.mode === 'protect' && !hasUntilReady(policy)) continue;
+    for (const named of judgeUnder(policy, facts, context)) {
+      const known = byTitle.get(named.title)?.readiness;
+      if (known === undefined || (named.readiness.isWaiting && !known.isWaiting))
+        byTitle.set(named.title, named);
+    }
+  }
+  return [...byTitle.values()];
+}
+
+/**
+ * Returns a line for each workload that `--ready-after` keeps in monitor mode but that the table does not list, such as
+ * a finished Job. The caller must escape the lines.
+ */
+export function describeAbsentWorkloads(
+  verdicts: readonly NamedReadiness[],
+  rows: readonly WorkloadRow[],
+): string[] {
+  const listed = new Set(rows.map(({ kind, name }) => `${kind}/${name}`));
+  return verdicts
+    .filter(({ key, readiness }) => readiness.isWaiting && !listed.has(key))
+    .map(({ title, readiness }) =>
+      [
+        `${title} (no running pod) ${describeReadiness(readiness)}`,
+        readiness.reason,
+        formatStep(readiness.step),
+      ]
+        .filter(Boolean)
+        .join('; '),
+    );
+}
+
+function judgeUnder(
+  policy: WorkloadPolicy,
+  facts: WorkloadFacts,
+  context: ReadinessContext,
+): NamedReadiness[] {
+  const manager = managerOf(policy);
+  const source = context.clusterPolicies.find(({ metadata }) => metadata.name === manager);
+  // Switch the cluster policy and copy it again, instead of only changing the mode of its copy. An exception of the
+  // cluster policy may keep this whole namespace in monitor mode.
+  const switched =
+    source && toPolicyCopy({ ...source, spec: { ...source.spec, mode: 'protect' } }, facts.name);
+  const spec = switched?.spec ?? { ...policy.spec, mode: 'protect' as const };
+  const unread = [...context.forbidden];
+  if (manager !== undefined && source === undefined) unread.push(`ClusterWorkloadPolicy ${manager}`);
+  if (statusErrorOf(policy) !== undefined) unread.push(`the status of ${policy.metadata.name}`);
+  const question = {
+    policy: withoutUntilReady({ ...policy, spec }),
+    witness: policy,
+    rulesSinceMs: source && rulesSinceOf(source.metadata),
+  };
+  return checkWorkloads(facts, question).map((judged) => ({
+    key: judged.key,
+    title: judged.title,
+    policy,
+    judged,
+    readiness: toListed(judged, unread),
+  }));
+}
+
+function toListed(
+  { verdict, obstacle, observation, observedMs, waiting }: JudgedWorkload,
+  unread: readonly string[],
+): ListedReadiness {
+  const common = { observedSeconds: Math.floor(observedMs / 1_000), isWaiting: waiting.length > 0 };
+  // With unreadable data, "ready" cannot be trusted. Nor can "cannot be checked" if the pods are unreadable, because
+  // the workload then only seems never to have started.
+  const isDoubtful = verdict === 'ready' || (verdict === 'cannotBeJudged' && unread.includes('pods'));
+  if (isDoubtful && unread.length > 0) {
+    const reason = `no obstacle is known, but you cannot read ${unread.join(', ')}`;
+    return { verdict: 'cannotBeJudged', cause: 'unreadable', reason, ...common };
+  }
+  const { gap, lastStartMs } = observation;
+  const reasons = obstacle === undefined ? [] : [obstacle.reason];
+  if (gap !== undefined && lastStartMs !== undefined)
+    reasons.push(`${describeGap(gap)}, before its last start`);
+  return { verdict, cause: obstacle?.cause, reason: reasons.join('; '), ...common };
+}

@@ -1,0 +1,183 @@
+// Lists the workloads of a namespace that protect mode can affect, each with its object, pods and violations. Unlike
+// the command `workloads`, it includes finished Jobs, because the next such Job will meet the same policy.
+import { isProductPod } from '@runtime-enforcer/api/policy/applied-policies';
+import { type ExceptionScope, exceptionsFor } from '@runtime-enforcer/api/policy/exceptions/exceptions';
+import { type Naming, namingOf } from '@runtime-enforcer/api/policy/exceptions/narrow-scope';
+import { repositoryOfRecord } from '@runtime-enforcer/api/resources/pod-workload';
+import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
+import {
+  fromExceptedWorkload,
+  isTruncatedName,
+  type PodWorkload,
+} from '@runtime-enforcer/api/resources/workload';
+import type { WorkloadPolicySpec } from '@runtime-enforcer/api/resources/workload-policy';
+import { imagesOf } from '@runtime-enforcer/api/status/workloads/pod-containers';
+import { labelsOf, type Pod } from '../../base/kube-types.ts';
+import { findWorkloadOf } from '../../cluster/pod-owners.ts';
+import { containerNames, WORKLOADS } from '../../cluster/workloads.ts';
+import { WorkloadOrigins } from '../exceptions/lasting-scope.ts';
+import {
+  type NamespaceWorkloads,
+  ownersIn,
+  parseWorkloadKey,
+  type WorkloadKey,
+  type WorkloadObject,
+} from './workload-pods.ts';
+
+/** The name of a container and its image without a tag. The image is empty if it is not known. */
+export type ContainerImage = readonly [container: string, image: string];
+
+export interface WorkloadTraces {
+  readonly key: WorkloadKey;
+  /** The kind and name of the workload. The name is empty for past Jobs or pods of which only the image is known. */
+  readonly workload: PodWorkload;
+  readonly naming: Naming;
+  readonly object: WorkloadObject | undefined;
+  /** The pods of the workload, including those that have finished. */
+  readonly pods: readonly Pod[];
+  /** Whether a pod spec is known, from the workload's object, one of its Jobs or one of its pods. */
+  readonly hasSpec: boolean;
+  readonly records: readonly ViolationRecord[];
+  /** The containers of the workload with their images. Ephemeral containers in the pod specs are left out. */
+  readonly containers: readonly ContainerImage[];
+}
+
+interface Sources extends NamespaceWorkloads {
+  readonly name: string;
+  readonly productNamespaces?: ReadonlySet<string> | undefined;
+}
+
+/**
+ * Lists the workloads that have an object or a pod, or that one of the violations names, with what is known of each.
+ */
+export function listTraces(sources: Sources, allRecords: readonly ViolationRecord[]): WorkloadTraces[] {
+  const owners = ownersIn(sources);
+  const keysByPod = new Map<string, WorkloadKey>();
+  for (const pod of sources.pods ?? []) {
+    const { kind, name } = findWorkloadOf(pod, owners);
+    keysByPod.set(pod.metadata.name, `${kind}/${name}`);
+  }
+  const podsOf = Map.groupBy(sources.pods ?? [], ({ metadata }) => keysByPod.get(metadata.name) ?? '');
+  const objects = new Map(sources.workloads.map((each) => [each.key, each]));
+  const keys = new Set([...podsOf.keys(), ...sources.workloads.map(keyOfItsPods)]);
+  const recordsOf = Map.groupBy(allRecords, ({ workloadKind, workloadName, podName }) => {
+    const key = workloadKind && workloadName ? `${workloadKind}/${workloadName}` : `Pod/${podName}`;
+    // An agent that has not yet read a pod's owners guesses the workload from the pod's name. So if the violation names
+    // an unknown workload, use the workload to which the pod really belongs.
+    return keys.has(key) ? key : (keysByPod.get(podName) ?? key);
+  });
+
+  const origins = new WorkloadOrigins(sources);
+  const jobsOf = Map.groupBy(
+    sources.workloads.filter(({ key }) => key.startsWith('Job/')),
+    keyOfItsPods,
+  );
+  const traces: WorkloadTraces[] = [];
+  for (const key of new Set([...keys, ...recordsOf.keys()])) {
+    const object = objects.get(key);
+    const pods = podsOf.get(key) ?? [];
+    const records = recordsOf.get(key) ?? [];
+    const templated = object === undefined ? (jobsOf.get(key) ?? []) : [object];
+    const specs = [...templated.map(({ template }) => template), ...pods];
+    const labels = labelsOf(specs[0] ?? {});
+    if (isProductPod({ namespace: sources.name, labels }, sources.productNamespaces)) continue;
+    const workload = pods[0] === undefined ? parseWorkloadKey(key) : findWorkloadOf(pods[0], owners);
+    const naming = namingOf(origins.of(workload, records));
+    const hasSpec = specs.length > 0;
+    // Without pods, only the violations show injected sidecars. They matter if exceptions must name the workload's
+    // images, whereas an exception that names the workload covers its sidecars anyway.
+    const needsRecords = !hasSpec || (pods.length === 0 && naming !== 'lasting');
+    const containers = listContainers(specs, needsRecords ? records : []);
+    traces.push({ key, workload, naming, object, pods, hasSpec, records, containers });
+  }
+  return traces;
+}
+
+/** Builds a stand-in for a workload that no longer exists, but is still named in an exception or in `lostEvidence`. */
+export function toAbsentTraces({ workload, image = '', container = '' }: ExceptionScope): WorkloadTraces {
+  const reference = workload === undefined ? { kind: 'Job', name: '' } : fromExceptedWorkload(workload);
+  return {
+    key: `${reference.kind}/${reference.name}`,
+    workload: reference,
+    naming: namingOf(reference),
+    object: undefined,
+    pods: [],
+    hasSpec: false,
+    records: [],
+    containers: [[container, image]],
+  };
+}
+
+/** Returns the exceptions of `spec` that apply to any container of the workload. */
+export function exceptionsOf(spec: WorkloadPolicySpec, { workload, containers }: WorkloadTraces) {
+  return [
+    ...new Set(
+      containers.flatMap(([container, image]) => exceptionsFor(spec, { container, image, workload })),
+    ),
+  ];
+}
+
+/**
+ * Returns whether a workload is known to be deleted. That is never assumed for a custom resource, which is not listed,
+ * nor for a Job or a generated Deployment, which returns under another name.
+ */
+export function isDeleted({ workload, naming, object, pods }: WorkloadTraces): boolean {
+  if (object !== undefined || pods.length > 0 || isTruncatedName(workload.name)) return false;
+  return naming === 'lasting' && WORKLOADS.some(({ kind }) => kind === workload.kind);
+}
+
+/**
+ * Returns whether a workload has a changing name, as a Job does, and has all `wanted` containers with the same images.
+ */
+export function isOfFamily(
+  { naming, containers }: WorkloadTraces,
+  wanted: readonly ContainerImage[],
+): boolean {
+  const has = ([name, image]: ContainerImage): boolean =>
+    containers.some((each) => each[0] === name && each[1] === image);
+  return naming !== 'lasting' && wanted.every(has);
+}
+
+/**
+ * Returns the workload and those that count as the same workload under another name: other Jobs with the same images,
+ * or other generated Deployments with the same images. Jobs never count for Deployments, nor the reverse. Both count
+ * for a workload of which only the image is known.
+ */
+export function familyOf(traces: WorkloadTraces, all: readonly WorkloadTraces[]): WorkloadTraces[] {
+  const { workload, naming, object, pods, containers } = traces;
+  if (naming === 'lasting' || containers.some(([, image]) => image === '')) return [traces];
+  // Injected sidecars appear only in pods. So unless both workloads have pods, compare only the template's containers.
+  const written = object === undefined ? containers : listContainers([object.template], []);
+  const isRelative = (each: WorkloadTraces): boolean =>
+    each !== traces &&
+    (each.naming === naming || workload.name === '') &&
+    isOfFamily(each, pods.length > 0 && each.pods.length > 0 ? containers : written);
+  return [traces, ...all.filter(isRelative)];
+}
+
+/** Returns the containers that the workload's pod template lacks, which are the injected sidecars. */
+export function listInjected({ object, containers }: WorkloadTraces): ContainerImage[] {
+  if (object === undefined) return [];
+  const written = containerNames(object.template);
+  return containers.filter(([container]) => !written.includes(container));
+}
+
+function keyOfItsPods({ key, owner }: WorkloadObject): WorkloadKey {
+  const isPartOfOwner = key.startsWith('Job/') || key.startsWith('ReplicaSet/');
+  return isPartOfOwner && owner !== undefined ? owner : key;
+}
+
+function listContainers(specs: readonly Pod[], records: readonly ViolationRecord[]): ContainerImage[] {
+  const named: ContainerImage[] = specs.flatMap(({ spec }) =>
+    imagesOf({ spec: { ...spec, ephemeralContainers: [] } }),
+  );
+  const written = new Set(named.map(([container]) => container));
+  for (const { containerName, image = '' } of records)
+    if (!written.has(containerName)) named.push([containerName, image]);
+  const distinct = new Map<string, ContainerImage>();
+  for (const [container, image] of named) {
+    const repository = repositoryOfRecord({ image }) ?? '';
+    distinct.set(`${container} ${repository}`, [container, repository]);
+  }
+  return distinct.size === 0 ? [['', '']] : [...distinct.values()];
+}

@@ -1,0 +1,56 @@
+// Adds a note to the output of `workloads` for each workload whose shell commands no rule can allow. Finding these
+// workloads means deriving a rule for each recorded shell command, which takes longer than all other columns together.
+import { recordsOf } from '@runtime-enforcer/api/policy/links';
+import { scopeFor } from '@runtime-enforcer/api/policy/exceptions/narrow-scope';
+import { suggestCommands } from '@runtime-enforcer/api/policy/suggestions/command-suggestion';
+import { toShellCommand } from '@runtime-enforcer/api/policy/suggestions/command-structure';
+import { isReadable } from '@runtime-enforcer/api/resources/policy-outline';
+import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
+import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
+import { groupsOf } from '../../base/groups.ts';
+import type { WorkloadRow } from '../../output/workload-row.ts';
+import { findUnlistable } from '../advice/shell-suggestions.ts';
+import { rulesFor } from '../advice/violation-remedies.ts';
+import type { WorkloadKey } from './workload-pods.ts';
+import { workloadOfViolation } from './workload-rows.ts';
+
+export const UNLISTABLE_NOTE =
+  'its shell commands vary too much for a rule to allow them, so protect mode denies them';
+
+/**
+ * Adds {@link UNLISTABLE_NOTE} to the workloads whose shell commands vary too much for a rule.
+ * @param showsNote whether the caller prints a workload's note. The slow check is skipped for the other workloads.
+ */
+export function withUnlistableNotes<Row extends WorkloadRow>(
+  rows: readonly Row[],
+  policies: readonly WorkloadPolicy[],
+  showsNote: (row: Row) => boolean = () => true,
+): Row[] {
+  const keyOf = ({ kind, name }: Row): WorkloadKey => `${kind}/${name}`;
+  const asked = new Set(rows.filter(showsNote).map(keyOf));
+  const found = new Set(
+    policies.filter(isReadable).flatMap((policy) => findUnlistableWorkloads(policy, asked)),
+  );
+  return rows.map((row) =>
+    found.has(keyOf(row)) ? { ...row, note: [row.note, UNLISTABLE_NOTE].filter(Boolean).join('; ') } : row,
+  );
+}
+
+function findUnlistableWorkloads(policy: WorkloadPolicy, asked: ReadonlySet<WorkloadKey>): WorkloadKey[] {
+  const doubtful: ViolationRecord[] = [];
+  const callerKey = (record: ViolationRecord): string =>
+    JSON.stringify([scopeFor(policy, record), record.containerName, record.caller]);
+  for (const records of groupsOf(recordsOf(policy), callerKey)) {
+    const wanted = records.filter((record) => asked.has(workloadOfViolation(record)));
+    if (wanted.length === 0) continue;
+    // The full check with `findUnlistable` is slow, because it compiles every suggested rule. So run it only if this
+    // cheaper check finds a shell command that gets no rule.
+    const seen = records
+      .flatMap((record) => toShellCommand(record) ?? [])
+      .map((each) => ({ ...each, count: 1 }));
+    const offers = suggestCommands(seen, rulesFor(policy, records[0]).executables);
+    if (offers.some(({ kind }) => kind !== 'listed')) doubtful.push(...wanted);
+  }
+  const byWorkload = Map.groupBy(doubtful, workloadOfViolation);
+  return [...byWorkload].flatMap(([key, own]) => (findUnlistable(policy, own) === undefined ? [] : key));
+}

@@ -1,0 +1,234 @@
+// Finds the files that the workloads of a namespace run and that a policy does not allow. The sources are the pod
+// specs, the recorded violations and the proposals.
+import { isIntendedDenial } from '@runtime-enforcer/api/advice/doubts';
+import { findLearnedStarts } from '@runtime-enforcer/api/learning/shell-starts';
+import { execsOfProposal } from '@runtime-enforcer/api/learning/simulation';
+import { type ExecutablePath, parseExecutablePath } from '@runtime-enforcer/api/paths/executable-path';
+import { isProductPod, selectAmong } from '@runtime-enforcer/api/policy/applied-policies';
+import { AFTER_ALL_ENDS, rulesForRecord } from '@runtime-enforcer/api/policy/effective-rules';
+import { decideRecorded, type RecordedExec } from '@runtime-enforcer/api/policy/recorded-exec';
+import { FIRST_PROGRAM } from '@runtime-enforcer/api/resources/exec-origin';
+import { isConditionReason, type ViolationRecord } from '@runtime-enforcer/api/resources/violation';
+import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
+import type { WorkloadPolicyProposal } from '@runtime-enforcer/api/resources/workload-policy-proposal';
+import { imagesOf } from '@runtime-enforcer/api/status/workloads/pod-containers';
+import type { WorkloadContainer } from '@runtime-enforcer/api/policy/exceptions/narrow-scope';
+import { labelsOf, type Pod } from '../../base/kube-types.ts';
+import { WorkloadOrigins } from '../exceptions/lasting-scope.ts';
+import { findInitFilling, type InitFilling, kernelPaths, mountOf } from '../pods/pod-volumes.ts';
+import { findSpecStarts } from '../pods/spec-starts.ts';
+import {
+  groupByWorkload,
+  type NamespaceWorkloads,
+  parseWorkloadKey,
+  type WorkloadKey,
+  type WorkloadPods,
+} from './workload-pods.ts';
+import { workloadKeyOf, workloadOfViolation } from './workload-rows.ts';
+
+type PlacedExec = RecordedExec & WorkloadContainer & { readonly podName: string };
+
+/** An exec that violates the policy, together with the source from which it is known. */
+export type Finding = { readonly exec: PlacedExec } & (
+  | {
+      readonly source: 'spec';
+      readonly volume: string;
+      readonly filling: InitFilling | undefined;
+      /** The path that the kernel sees if a directory is a symbolic link, such as `/usr/bin/id` for `/bin/id`. */
+      readonly twin: ExecutablePath | undefined;
+    }
+  /** The pod spec runs something on the host, for example with nsenter, so the exact file is not known. */
+  | { readonly source: 'host' }
+  | { readonly source: 'violation' }
+  | { readonly source: 'learning'; readonly proposal: string }
+);
+
+/** The objects of one namespace in which to look for execs that `policy` does not allow. */
+export interface FindingSources extends NamespaceWorkloads {
+  readonly policy: WorkloadPolicy;
+  /** All policies of the namespace, including `policy`. */
+  readonly policies: readonly WorkloadPolicy[];
+  readonly violations: readonly ViolationRecord[];
+  readonly acknowledged: readonly ViolationRecord[];
+  readonly proposals: readonly WorkloadPolicyProposal[];
+}
+
+interface Subject extends WorkloadPods {
+  readonly key: WorkloadKey;
+}
+
+const ENDED: WorkloadPods = { pods: [], template: undefined, object: undefined };
+
+/**
+ * Returns, for each workload, the files that it runs and the policy does not allow. Each file of a container appears
+ * once, from the first source that has it: the pod spec, a violation, or learning. A file that was acknowledged or is
+ * denied on purpose appears only if the pod spec starts it. Temporary exceptions are ignored.
+ */
+export function findFindings(
+  sources: FindingSources,
+  productNamespaces: ReadonlySet<string> | undefined,
+): ReadonlyMap<WorkloadKey, readonly Finding[]> {
+  const { namespace } = sources.policy.metadata;
+  const groups = groupByWorkload(sources);
+  const origins = new WorkloadOrigins(sources);
+  const violations = Map.groupBy(sources.violations, workloadOfViolation);
+  const acknowledged = Map.groupBy(sources.acknowledged, workloadOfViolation);
+  const proposals = new Map(sources.proposals.map((each) => [workloadKeyOf(each), each]));
+  const findings = new Map<WorkloadKey, readonly Finding[]>();
+  for (const key of new Set([...groups.keys(), ...violations.keys()])) {
+    const subject = { key, ...(groups.get(key) ?? ENDED) };
+    const pods = subject.template === undefined ? subject.pods : [subject.template, ...subject.pods];
+    if (pods.some((pod) => isProductPod({ namespace, labels: labelsOf(pod) }, productNamespaces))) continue;
+    const records = violations.get(key) ?? [];
+    const settled = new Set(
+      [...(acknowledged.get(key) ?? []), ...records.filter(isIntendedDenial)].map(fileKey),
+    );
+    const seen = [
+      ...findReported(sources.policy, records),
+      ...findLearned(sources.policy, subject, proposals.get(key)),
+    ];
+    const own = withoutRepeats([
+      ...pods.flatMap((pod) => findInSpec(sources, subject, pod)),
+      ...seen.filter(({ exec }) => !settled.has(fileKey(exec))),
+    ]);
+    const placed = own.map((finding) => ({ ...finding, exec: origins.place(finding.exec) }));
+    if (placed.length > 0) findings.set(key, placed);
+  }
+  return findings;
+}
+
+/**
+ * Returns what a workload's pod spec and proposal show that it runs: the files that violate the policy, and the shells
+ * that it was seen to start. The caller must still check whether the policy allows those shells.
+ */
+export function findUnreported(
+  sources: Pick<FindingSources, 'policy' | 'policies'>,
+  subject: Subject,
+  proposal: WorkloadPolicyProposal | undefined,
+): Finding[] {
+  const pods = subject.template === undefined ? subject.pods : [subject.template, ...subject.pods];
+  const findings = withoutRepeats([
+    ...pods.flatMap((pod) => findInSpec(sources, subject, pod)),
+    ...findLearned(sources.policy, subject, proposal),
+  ]);
+  const pod = subject.pods[0] ?? subject.template;
+  if (proposal === undefined || pod === undefined) return findings;
+  for (const container of proposal.spec.rulesByContainer.keys()) {
+    for (const start of findLearnedStarts(proposal, container, pod.spec)) {
+      const exec = { ...start, ...placeOf(subject, pod, container) };
+      findings.push({ source: 'learning', exec, proposal: proposal.metadata.name });
+    }
+  }
+  return findings;
+}
+
+function withoutRepeats(findings: readonly Finding[]): Finding[] {
+  const seen = new Set<string>();
+  return findings.filter((finding) => {
+    const { exec } = finding;
+    if (seen.has(fileKey(exec))) return false;
+    seen.add(fileKey(exec));
+    if (finding.source === 'spec' && finding.twin !== undefined)
+      seen.add(fileKey({ ...exec, executablePath: finding.twin }));
+    return true;
+  });
+}
+
+function fileKey({ containerName, executablePath }: RecordedExec): string {
+  return `${containerName} ${executablePath}`;
+}
+
+function decide({ spec }: WorkloadPolicy, exec: PlacedExec) {
+  return decideRecorded(rulesForRecord(spec, exec, AFTER_ALL_ENDS), exec);
+}
+
+/** Returns the container, workload and image of an exec, which decide the exceptions that apply to it. */
+function placeOf(subject: Subject, pod: Pod | undefined, containerName: string) {
+  const { kind, name } = parseWorkloadKey(subject.key);
+  return {
+    containerName,
+    workloadKind: kind,
+    workloadName: name,
+    podName: subject.pods[0]?.metadata.name ?? '',
+    image: new Map(imagesOf(pod ?? {})).get(containerName) ?? '',
+  };
+}
+
+function findInSpec(
+  { policy, policies }: Pick<FindingSources, 'policy' | 'policies'>,
+  subject: Subject,
+  pod: Pod,
+): Finding[] {
+  const findings: Finding[] = [];
+  for (const { container, fromVolumes, usesHostFiles } of findSpecStarts(pod.spec)) {
+    if (fromVolumes.length === 0 && !usesHostFiles) continue;
+    const { applied } = selectAmong({ container, labels: labelsOf(pod) }, policies);
+    if (!applied.some((each) => each.policy === policy)) continue;
+    // Treat each file as the container's first program. Rules on callers and arguments never deny that one, so only the
+    // file itself is checked.
+    const start = { ...placeOf(subject, pod, container), caller: FIRST_PROGRAM };
+    for (const { path, loadedAs, mount } of fromVolumes) {
+      const filling = findInitFilling(pod.spec, mount);
+      const facts = { ...start, fileState: 'Volume', loadedAs, readOnlyVolume: mount.isReadOnly } as const;
+      const toExec = (executablePath: string) => withFilling({ ...facts, executablePath }, filling);
+      const [first, twin] = kernelPaths(path)
+        .map((each) => parseExecutablePath(each))
+        .flatMap((parsed) => (parsed.ok ? [parsed.value] : []))
+        .filter((each) => decide(policy, toExec(each)).outcome === 'violation');
+      if (first !== undefined)
+        findings.push({ source: 'spec', exec: toExec(first), volume: mount.volume, filling, twin });
+    }
+    if (
+      usesHostFiles &&
+      rulesForRecord(policy.spec, start, AFTER_ALL_ENDS).executables?.foreignRoot !== 'Allow'
+    )
+      findings.push({ source: 'host', exec: { ...start, executablePath: '' } });
+  }
+  return findings;
+}
+
+/**
+ * Marks an exec's file as left by an init container, if the pod spec suggests so. It is for files that no agent has
+ * classified.
+ */
+function withFilling(exec: PlacedExec, filling: InitFilling | undefined): PlacedExec {
+  return filling?.kind === 'left' ? { ...exec, initFile: 'Left' } : exec;
+}
+
+function findReported(policy: WorkloadPolicy, records: readonly ViolationRecord[]): Finding[] {
+  return records
+    .filter((record) => record.executablePath !== '' && record.loadedAs !== 'Script')
+    .filter((record) => decide(policy, record).outcome === 'violation')
+    .map((record) => ({
+      source: 'violation',
+      exec: record,
+    }));
+}
+
+/**
+ * Returns the files in a workload's proposal that the policy does not allow. Rules on callers and arguments are ignored
+ * here; shell-exceptions.ts deals with the shells that applications start.
+ */
+function findLearned(
+  policy: WorkloadPolicy,
+  subject: Subject,
+  proposal: WorkloadPolicyProposal | undefined,
+): Finding[] {
+  const pod = subject.pods[0] ?? subject.template;
+  if (proposal === undefined || pod === undefined) return [];
+  const findings: Finding[] = [];
+  for (const { calls: _calls, ...learned } of execsOfProposal(proposal)) {
+    const { containerName, executablePath, fileState, initFile } = learned;
+    let exec: PlacedExec = { ...learned, ...placeOf(subject, pod, containerName), caller: FIRST_PROGRAM };
+    // An older agent did not record whether an init container left the file, so infer that from the pod spec.
+    const isUndated = fileState === 'Volume' && initFile === undefined;
+    const mount = isUndated ? mountOf(pod.spec, containerName, executablePath) : undefined;
+    if (mount !== undefined) exec = withFilling(exec, findInitFilling(pod.spec, mount));
+    const decision = decide(policy, exec);
+    if (decision.outcome !== 'violation' || isConditionReason(decision.reason)) continue;
+    const observation = proposal.status?.observations.find((each) => fileKey(each) === fileKey(exec));
+    if (observation?.origins.join() === 'exec') exec = { ...exec, origin: 'exec' };
+    findings.push({ source: 'learning', exec, proposal: proposal.metadata.name });
+  }
+  return findings;
+}

@@ -1,0 +1,104 @@
+// Collects a workload's history from its object, pods, Jobs and violations: since when it exists, and when its pods
+// started. `observeWorkload` in lib/api uses that to compute how long the workload has been monitored.
+import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
+import type { WorkloadPolicyProposal } from '@runtime-enforcer/api/resources/workload-policy-proposal';
+import {
+  findEnforcementProblem,
+  lacksOnlyUnreachableNodes,
+} from '@runtime-enforcer/api/status/nodes/confirmation';
+import type {
+  ObservedPod,
+  PodProblem,
+  WorkloadHistory,
+} from '@runtime-enforcer/api/status/workloads/observation';
+import {
+  eventsOfPod,
+  findPodProblem,
+  toPodContainers,
+} from '@runtime-enforcer/api/status/workloads/pod-containers';
+import type { Pod } from '../../base/kube-types.ts';
+import type { WorkloadTraces } from './observed-workloads.ts';
+import { describeUncheckedStarts } from '../pods/pod-protection.ts';
+import type { WorkloadFacts } from './workload-rows.ts';
+
+const UNKNOWN_NODE: PodProblem = {
+  kind: 'notConfirmed',
+  note: 'it is not known on which node its last pod ran, and not every node has confirmed the rules',
+};
+const UNREACHABLE_NODE: PodProblem = {
+  kind: 'notConfirmed',
+  note: 'the last Job may have run on a node that is now unreachable',
+  isUnreachable: true,
+};
+
+interface HistorySources {
+  readonly facts: WorkloadFacts;
+  /** The stored policy that has been monitoring with the rules in question: the policy itself, or its trial. */
+  readonly witness: WorkloadPolicy | undefined;
+  readonly proposal: WorkloadPolicyProposal | undefined;
+}
+
+export function toHistory(traces: WorkloadTraces, sources: HistorySources): WorkloadHistory {
+  const { key, workload, object, pods, records } = traces;
+  const owned = sources.facts.workloads.filter(({ owner }) => owner === key);
+  let times = [object?.creationTimestamp];
+  // Without the workload's object, as for a custom resource, estimate its age from its pods, Jobs, violations and
+  // proposal.
+  if (object === undefined) {
+    times = [
+      ...pods.map(({ metadata }) => metadata.creationTimestamp),
+      ...owned.map(({ creationTimestamp }) => creationTimestamp),
+      ...records.map(({ firstObservedTimestamp }) => firstObservedTimestamp),
+      sources.proposal?.metadata.creationTimestamp,
+    ];
+  }
+  const status = sources.witness?.status;
+  let problem: PodProblem | undefined;
+  if (status?.phase !== 'Ready')
+    problem = lacksOnlyUnreachableNodes(status) ? UNREACHABLE_NODE : UNKNOWN_NODE;
+  return {
+    workload,
+    knownAtMs: times.filter((time) => time !== undefined).map(toMs),
+    pods: pods.map((pod) => toObservedPod(pod, findProblem(pod, traces, sources))),
+    runs: [object, ...owned].flatMap((each) => each?.succeededRun ?? []).map((run) => ({ ...run, problem })),
+  };
+}
+
+/**
+ * Returns each container of a workload with its image and workload, which is the form that exceptions are matched to.
+ */
+export function subjectsOf({ workload, containers }: WorkloadTraces) {
+  return containers.map(([container, image]) => ({ container, image, workload }));
+}
+
+/** Converts a timestamp to milliseconds since 1970. Returns 0 if it is missing or invalid. */
+export function toMs(timestamp: string | undefined): number {
+  return Date.parse(timestamp ?? '') || 0;
+}
+
+function toObservedPod({ metadata, status }: Pod, problem: PodProblem | undefined): ObservedPod {
+  const createdMs = toMs(metadata.creationTimestamp);
+  // Use the last change of the condition Ready as the pod's start. For a pod that has succeeded, that is when it ended.
+  const ready = status?.conditions?.find(({ type }) => type === 'Ready');
+  const hasStarted = ready?.status === 'True' || status?.phase === 'Succeeded';
+  const startedMs = hasStarted ? Math.max(createdMs, toMs(ready?.lastTransitionTime)) : undefined;
+  return { createdMs, startedMs, phase: status?.phase, problem };
+}
+
+function findProblem(
+  pod: Pod,
+  traces: WorkloadTraces,
+  { facts, witness }: HistorySources,
+): PodProblem | undefined {
+  const { agentNodes, outage, containerEvents } = facts;
+  const name = pod.spec?.nodeName;
+  if (!name || witness === undefined) return undefined;
+  const events = containerEvents && eventsOfPod(pod.metadata, name, containerEvents);
+  const note = findPodProblem(toPodContainers(pod), events);
+  if (note !== undefined) return { kind: 'unsupported', note };
+  const node = { name, hasReadyAgent: agentNodes?.has(name) };
+  const problem = findEnforcementProblem({ node, outage, subjects: subjectsOf(traces) }, [witness]);
+  if (problem !== undefined) return { ...problem, note: `node ${name}: ${problem.note}` };
+  const [unchecked] = describeUncheckedStarts([pod], events);
+  return unchecked === undefined ? undefined : { kind: 'startedUnchecked', note: unchecked };
+}

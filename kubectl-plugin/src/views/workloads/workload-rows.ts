@@ -1,0 +1,271 @@
+// Builds the rows that `workloads` and the browser page show: each workload with its state, policies and proposal.
+import { compareText } from '@runtime-enforcer/api/base/text-order';
+import { isImplicit } from '@runtime-enforcer/api/policy/applied-policies';
+import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
+import { toPolicyKey } from '@runtime-enforcer/api/resources/policy-key';
+import { workloadOfRecord } from '@runtime-enforcer/api/resources/pod-workload';
+import {
+  isSameWorkload,
+  workloadOfProposal,
+  type WorkloadReference,
+} from '@runtime-enforcer/api/resources/workload';
+import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
+import type { WorkloadPolicyProposal } from '@runtime-enforcer/api/resources/workload-policy-proposal';
+import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
+import { mergeAcrossPolicies } from '@runtime-enforcer/api/status/violations/violation-rows';
+import { leastClosed, leastProtected } from '@runtime-enforcer/api/status/workloads/workload-state';
+import type { Pod } from '../../base/kube-types.ts';
+import type { WorkloadPolicyUse, WorkloadRow } from '../../output/workload-row.ts';
+import {
+  describeUncheckedStarts,
+  type JudgedPod,
+  judgePods,
+  type ProtectionFacts,
+} from '../pods/pod-protection.ts';
+import {
+  groupByWorkload,
+  type NamespaceWorkloads,
+  ownersIn,
+  toWorkloadKey,
+  type WorkloadKey,
+  type WorkloadPods,
+} from './workload-pods.ts';
+import { mayBindAnyPod } from '@runtime-enforcer/api/resources/policy-outline';
+
+/** The words by which the note on a container that started unchecked can be recognized. */
+export const UNCHECKED_NOTE = ' ran unchecked from ';
+
+/** Everything that was read about one namespace: its workloads, pods, policies, proposals and agents. */
+export interface WorkloadFacts extends NamespaceWorkloads, Omit<ProtectionFacts, 'pods' | 'policies'> {
+  readonly name: string;
+  readonly policies: readonly WorkloadPolicy[];
+  readonly proposals: readonly WorkloadPolicyProposal[];
+  /** Set if the user may not list proposals, in which case `proposals` is empty. */
+  readonly areProposalsHidden?: boolean;
+}
+
+export function workloadKeyOf({ metadata }: WorkloadPolicyProposal): WorkloadKey {
+  return (
+    toWorkloadKey(metadata.ownerReferences[0] ?? workloadOfProposal(metadata.name)) ??
+    `Proposal/${metadata.name}`
+  );
+}
+
+/** Lists the unacknowledged violations of a namespace. An exec that violates several policies is listed once. */
+export function distinctViolations(policies: readonly WorkloadPolicy[]) {
+  return mergeAcrossPolicies(
+    policies.flatMap((source) => {
+      const { namespace, name: policy } = source.metadata;
+      return (source.status?.violations ?? []).map((record) => ({ namespace, policy, record, source }));
+    }),
+  );
+}
+
+export function workloadOfViolation({
+  workloadKind,
+  workloadName,
+  podName,
+}: Pick<ViolationRecord, 'workloadKind' | 'workloadName' | 'podName'>): WorkloadKey {
+  return workloadKind && workloadName ? `${workloadKind}/${workloadName}` : `Pod/${podName}`;
+}
+
+/** Returns the state of each of the given pods under the policies of their namespace. */
+export function judgeInNamespace(facts: WorkloadFacts, pods: readonly Pod[]): readonly JudgedPod[] {
+  const policies = new Map(facts.policies.map((each) => [toPolicyKey(each.metadata), each]));
+  return judgePods({ ...facts, pods, policies, owners: ownersIn(facts) });
+}
+
+/** A workload's row in the table, together with the objects that are needed to decide its next step. */
+export interface WorkloadDetails extends Pick<WorkloadPods, 'pods' | 'object'> {
+  readonly row: WorkloadRow;
+  readonly proposal: WorkloadPolicyProposal | undefined;
+  /** The policies that apply to the workload, and the unreadable policies that might apply to it. */
+  readonly policies: readonly WorkloadPolicy[];
+  /**
+   * The workload's own policy, which its pod template or else its pods name in their label. A namespace's default
+   * policy or a policy for all pods does not count.
+   */
+  readonly own: WorkloadPolicy | undefined;
+  /** The policy that was made for this workload, whether or not the workload is bound to it. */
+  readonly intended: WorkloadPolicy | undefined;
+  /** The workloads whose templates or pods name `own`, including this one. */
+  readonly ownUsers: readonly WorkloadKey[];
+  /** The name of a policy that the workload's template or one of its pods names, but that does not exist. */
+  readonly missingPolicy: string | undefined;
+  /** The policies of the namespace that apply to pods without a label: default policies and policies for all pods. */
+  readonly implicit: readonly WorkloadPolicy[];
+}
+
+/**
+ * Describes all workloads of a namespace, sorted by name. A workload has the state of its least protected pod, or that
+ * of its pod template if it has no pods.
+ */
+export function describeWorkloads(facts: WorkloadFacts): readonly WorkloadDetails[] {
+  const index = new NamespaceIndex(facts);
+  return index
+    .listKeys()
+    .map((key) => index.describe(key))
+    .sort((one, other) => compareText(one.row.name, other.row.name));
+}
+
+/** The objects of one namespace, arranged for look-ups by workload and by policy name. */
+class NamespaceIndex {
+  readonly #facts: WorkloadFacts;
+  readonly #groups: ReadonlyMap<WorkloadKey, WorkloadPods>;
+  readonly #proposals: ReadonlyMap<WorkloadKey, WorkloadPolicyProposal>;
+  readonly #policiesByName: ReadonlyMap<string, WorkloadPolicy>;
+  readonly #implicitPolicies: readonly WorkloadPolicy[];
+  readonly #unplacedPolicies: readonly WorkloadPolicy[];
+  /** The name of the policy that was made for each workload. */
+  readonly #intendedNames = new Map<WorkloadKey | undefined, string>();
+  /** For each policy name, the workloads whose template or pods name that policy. */
+  readonly #users = new Map<string, WorkloadKey[]>();
+  readonly #judgedByPodName: ReadonlyMap<string, JudgedPod>;
+
+  constructor(facts: WorkloadFacts) {
+    this.#facts = facts;
+    this.#groups = groupByWorkload(facts);
+    this.#proposals = new Map(facts.proposals.map((each) => [workloadKeyOf(each), each]));
+    this.#policiesByName = new Map(facts.policies.map((each) => [each.metadata.name, each]));
+    this.#implicitPolicies = facts.policies.filter(isImplicit);
+    this.#unplacedPolicies = facts.policies.filter(mayBindAnyPod);
+    for (const { metadata, spec } of facts.policies) {
+      const workload = spec.binding.workload ?? workloadOfProposal(metadata.name);
+      this.#intendedNames.set(toWorkloadKey(workload), metadata.name);
+    }
+    for (const [key, group] of this.#groups) {
+      for (const name of namedPolicies(group)) {
+        const users = this.#users.get(name) ?? [];
+        users.push(key);
+        this.#users.set(name, users);
+      }
+    }
+    const judged = judgeInNamespace(facts, [...this.#groups.values()].flatMap(podsToJudge));
+    this.#judgedByPodName = new Map(judged.map((each) => [each.podName, each]));
+  }
+
+  /**
+   * Lists the workloads to show, including deleted ones that still have a proposal. A finished Job is left out although
+   * it has a proposal, because it will not run again.
+   */
+  listKeys(): WorkloadKey[] {
+    const existing = new Set(this.#facts.workloads.map(({ key }) => key));
+    const deleted = this.#proposals.keys().filter((key) => !existing.has(key));
+    return [...new Set([...this.#groups.keys(), ...deleted])];
+  }
+
+  describe(key: WorkloadKey): WorkloadDetails {
+    const group = this.#groups.get(key);
+    const row = this.#toRow(key, group);
+    const named = group ? namedPolicies(group) : [];
+    const own = this.#findExplicit(named[0]);
+    const applied = row.policies.flatMap(({ name }) => this.#policiesByName.get(name) ?? []);
+    return {
+      row,
+      pods: group?.pods ?? [],
+      object: group?.object,
+      proposal: this.#proposals.get(key),
+      policies: [...new Set([...applied, ...this.#unplacedPolicies])],
+      own,
+      intended: this.#findExplicit(this.#intendedNames.get(key)),
+      ownUsers: this.#users.get(own?.metadata.name ?? '') ?? [],
+      missingPolicy: named.find((name) => !this.#policiesByName.has(name)),
+      implicit: this.#implicitPolicies,
+    };
+  }
+
+  #toRow(key: WorkloadKey, group: WorkloadPods | undefined): WorkloadRow {
+    const [kind = '', ...name] = key.split('/');
+    const pods = group ? podsToJudge(group) : [];
+    const judged = pods.flatMap(({ metadata }) => this.#judgedByPodName.get(metadata.name) ?? []);
+    const policies = policiesOf(judged);
+    const proposal = this.#proposals.get(key);
+    const intendedName = this.#intendedNames.get(key);
+    const isBindable = group?.template !== undefined && !group.template.metadata.labels?.[POLICY_LABEL];
+    const isInUse = policies.some((each) => each.name === intendedName);
+    const unboundPolicy = isBindable && !isInUse ? intendedName : undefined;
+
+    let { state, note }: Pick<WorkloadRow, 'state' | 'note'> = leastProtected(judged) ?? {
+      state: 'withoutPolicy',
+      note: '',
+    };
+    if (state === 'withoutPolicy' && note === '') {
+      if (proposal !== undefined) state = 'learning';
+      if (unboundPolicy !== undefined) note = 'not bound to its policy';
+      else if (policies.length > 0) note = 'some pods have no policy';
+    }
+    const [gap, ...further] = describeUncheckedStarts(pods, this.#facts.containerEvents);
+    const others =
+      further.length > 0 ? `, and so did ${further.length} more (see the Events ContainerBoundLate)` : '';
+    if (gap !== undefined) note = [note, gap + others].filter(Boolean).join('; ');
+    if (this.#facts.pods === undefined) note = 'not verified: you may not see its pods';
+
+    const row: WorkloadRow = {
+      namespace: this.#facts.name,
+      kind,
+      name: name.join('/'),
+      state,
+      note,
+      pods: group?.pods.length ?? 0,
+      policies,
+      proposal: proposal?.metadata.name,
+      unboundPolicy,
+      allowList: this.#allowListOf(key, policies),
+      shell: leastClosed(judged.map(({ shell }) => shell)),
+    };
+    const [openUntil] = judged.flatMap((pod) => pod.openUntil ?? []).sort(byTime);
+    return openUntil === undefined ? row : { ...row, openUntil };
+  }
+
+  #allowListOf(key: WorkloadKey, policies: readonly WorkloadPolicyUse[]): WorkloadRow['allowList'] {
+    const bound = policies.find(({ role, name }) => role === 'named' && this.#findExplicit(name));
+    if (bound !== undefined) return bound.mode;
+    if (this.#findExplicit(this.#intendedNames.get(key)) !== undefined) return 'unbound';
+    return this.#proposals.has(key) ? 'learning' : 'none';
+  }
+
+  /** Returns the policy of this name, unless it is a namespace's default policy or a policy for all pods. */
+  #findExplicit(name: string | undefined): WorkloadPolicy | undefined {
+    const policy = this.#policiesByName.get(name ?? '');
+    return policy && !isImplicit(policy) ? policy : undefined;
+  }
+}
+
+/** Returns the pods whose states make up the workload's state. For a workload without pods, that is its template. */
+function podsToJudge({ pods, template }: WorkloadPods): readonly Pod[] {
+  return pods.length > 0 || template === undefined ? pods : [template];
+}
+
+function byTime(one: string, other: string): number {
+  return Date.parse(one) - Date.parse(other);
+}
+
+/** Returns the policy names in the labels of a workload's template and pods, beginning with that of the template. */
+function namedPolicies({ template, pods }: WorkloadPods): readonly string[] {
+  const labels = [template, ...pods].map((pod) => pod?.metadata.labels?.[POLICY_LABEL] ?? '');
+  return [...new Set(labels)].filter(Boolean);
+}
+
+/**
+ * Returns the policies of these pods, each with its mode, or `mixed` if the mode differs among them. A policy that a
+ * pod names is included even if it restricts none of the pod's containers.
+ */
+function policiesOf(pods: readonly JudgedPod[]): readonly WorkloadPolicyUse[] {
+  const uses = new Map<string, WorkloadPolicyUse>();
+  for (const { policy: first, policies } of pods) {
+    const isIdle = first !== undefined && !policies.some(({ policy }) => policy === first);
+    const idle = isIdle ? [{ policy: first, role: 'named', mode: first.spec.mode } as const] : [];
+    for (const { policy, role, mode } of [...idle, ...policies]) {
+      const { name } = policy.metadata;
+      uses.set(name, { name, role, mode: (uses.get(name)?.mode ?? mode) === mode ? mode : 'mixed' });
+    }
+  }
+  return [...uses.values()];
+}
+
+export function isOfWorkload(
+  record: Pick<ViolationRecord, 'podName' | 'workloadKind' | 'workloadName'>,
+  workload: WorkloadReference,
+): boolean {
+  return isSameWorkload(workload, workloadOfRecord(record) ?? { kind: 'Pod', name: record.podName });
+}
