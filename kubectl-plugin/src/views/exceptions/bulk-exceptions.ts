@@ -1,5 +1,5 @@
-// Collects the facts about a namespace that `policy allow --from-violations -A` needs. From them, `findBulkExceptions` in
-// lib/api decides which recorded shell commands to allow.
+// Collects the facts about a namespace that `policy allow --from-violations -A` needs. From them, `findBulkExceptions`
+// in lib/api decides which recorded shell commands to allow.
 import {
   type BulkException,
   findBulkExceptions,

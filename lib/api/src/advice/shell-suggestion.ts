@@ -1,6 +1,6 @@
-// Suggests rules for the shells that a container's application has started. command-suggestion.ts derives a rule for the
-// recorded commands. This file checks each rule against the policy, adds counts and times, and reports the shells whose
-// command was not recorded.
+// Suggests rules for the shells that a container's application has started. command-suggestion.ts derives a rule for
+// the recorded commands. This file checks each rule against the policy, adds counts and times, and reports the shells
+// whose command was not recorded.
 import type { ShellStart } from '../learning/shell-starts.ts';
 import { type EffectiveRules, withSettings } from '../policy/effective-rules.ts';
 import { asViolation, decideRecorded, type RecordedExec } from '../policy/recorded-exec.ts';

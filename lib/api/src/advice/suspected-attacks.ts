@@ -34,7 +34,9 @@ export function isSuspectedAttack(exec: AdvisedExec, { policy, policies, workloa
   return !isAllowedBy(rulesForRecord(policy.spec, exec, AFTER_ALL_ENDS), exec);
 }
 
-/** Returns the violations and learned execs of a namespace that are suspected attacks (see {@link isSuspectedAttack}). */
+/**
+ * Returns the violations and learned execs of a namespace that are suspected attacks (see {@link isSuspectedAttack}).
+ */
 export function findSuspectedAttacks(evidence: Evidence): AdvisedExec[] {
   return listKnownExecs(evidence).filter((exec) => isSuspectedAttack(exec, evidence));
 }

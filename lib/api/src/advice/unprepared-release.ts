@@ -108,8 +108,8 @@ export function findLeftStarts({ policy, container, scope }: AllowedScope): Viol
 
 /**
  * Whether a workload shows any sign of an attack that speaks against temporary monitor mode. Monitor mode lets every
- * file run, so this is stricter than `isSuspectedAttack`. It also counts an active violation whose file is a library that the
- * container may have written, is listed in `denied`, or is from outside the container.
+ * file run, so this is stricter than `isSuspectedAttack`. It also counts an active violation whose file is a library
+ * that the container may have written, is listed in `denied`, or is from outside the container.
  */
 function hasSignOfAttack(advice: Advice, scope: NarrowScope): boolean {
   const isSuspect = (record: ViolationRecord): boolean =>

@@ -62,7 +62,10 @@ export type Obstacle =
   | { readonly kind: 'noCallers'; readonly paths: readonly ExecutablePath[] }
   | { readonly kind: 'noStart' | 'noPodSpec' | 'injected' | 'hostFiles' | 'tooManyCommands' };
 
-/** A warning that a user should read before applying `--restrict`. restriction-messages.ts has the message for each kind. */
+/**
+ * A warning that a user should read before applying `--restrict`. restriction-messages.ts has the message for each
+ * kind.
+ */
 export type ConditionFinding =
   | {
       readonly kind: 'openShell';

@@ -117,8 +117,8 @@ export function suggestCommands<Seen extends SeenCommand>(
 }
 
 /**
- * Returns the suggestion that {@link suggestCommands} makes for one command. If the command looks like an injection into
- * another one, the suggestion is computed again from only the commands that differ from it in nothing but values.
+ * Returns the suggestion that {@link suggestCommands} makes for one command. If the command looks like an injection
+ * into another one, the suggestion is computed again from only the commands that differ from it in nothing but values.
  */
 export function answerFor(command: SeenCommand, others: readonly SeenCommand[], rules?: Settings): Answer {
   const { shape } = structureOf(command);
