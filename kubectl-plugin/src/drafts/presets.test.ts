@@ -6,7 +6,7 @@ import { POLICIES } from '../cluster/objects.ts';
 import { createFakeCluster } from '../testing/fake-cluster.ts';
 import { PRESETS } from './presets.ts';
 
-const PAGE = readFileSync(join(import.meta.dirname, '../../../docs/reference/drafts.md'), 'utf8');
+const PAGE = readFileSync(join(import.meta.dirname, '../../../docs/guides/policies-in-ci.md'), 'utf8');
 
 it.each(PRESETS)('creates and documents $name', async ({ name, container, allowed, source, version }) => {
   const cluster = createFakeCluster();

@@ -30,7 +30,7 @@ import {
   withoutPath,
 } from './shop-files.ts';
 
-const PAGE = 'operate/argo-cd.md';
+const PAGE = 'guides/policies-in-git.md';
 const NODE = 'node-1';
 const PRODUCT = 'runtime-enforcer';
 const ONLY_IMAGES = { executables: { imageFiles: 'All', drift: 'Deny' } };
@@ -81,7 +81,10 @@ beforeAll(async () => {
   await plane.startControllers();
   argo = await startArgoCd(plane, shell);
   cleanUp.defer(() => argo.stop());
-  await writeFile(join(shell.directory, 'health.yaml'), await readYaml('Health check'));
+  await writeFile(
+    join(shell.directory, 'health.yaml'),
+    await readYaml('Show the health of policies in Argo CD'),
+  );
   await run('kubectl -n argocd patch configmap argocd-cm --patch-file health.yaml');
   repository = join(shell.directory, 'repository');
   await mkdir(join(repository, 'shop'), { recursive: true });
@@ -111,7 +114,10 @@ async function patchApplication(name: string, body: unknown): Promise<void> {
 
 /** Creates the Application of the page, with changes. */
 async function createApplication(name: string, source: object, more: object = {}): Promise<void> {
-  const given = parse(await readYaml('Install the chart')) as { metadata: object; spec: { source: object } };
+  const given = parse(await readYaml('Install Runtime Enforcer with Argo CD')) as {
+    metadata: object;
+    spec: { source: object };
+  };
   const spec = {
     ...given.spec,
     source: { ...given.spec.source, repoURL: `file://${repository}`, ...source },
@@ -215,7 +221,7 @@ async function startProduct(): Promise<void> {
 }
 
 it('has a health check for both kinds of policy', async () => {
-  const { data } = parse(await readYaml('Health check')) as { data: object };
+  const { data } = parse(await readYaml('Show the health of policies in Argo CD')) as { data: object };
   const settings = join(shell.directory, 'argocd-cm.json');
   await writeFile(
     settings,
@@ -340,7 +346,7 @@ it('renames a policy with the sync option that the refusal names', async () => {
     message: expect.stringMatching(/still use it: web-.*PruneLast=true/),
     conditions: expect.toSatisfy(() => true),
   });
-  const { spec } = parse(await readYaml('Prune policies')) as {
+  const { spec } = parse(await readYaml('Rename or remove a policy with Argo CD')) as {
     spec: { syncPolicy: { syncOptions: string[] } };
   };
   const syncOptions = ['ServerSideApply=true', ...spec.syncPolicy.syncOptions];
@@ -368,7 +374,9 @@ it('keeps an opening through a sync, without drift', async () => {
 });
 
 it('breaks glass without automatic syncs, and the next one restores git', async () => {
-  const [stopSyncs = 'false'] = (await readSection(PAGE, 'Break glass')).flatMap(typedCommands);
+  const [stopSyncs = 'false'] = (await readSection(PAGE, 'Stop enforcement under Argo CD')).flatMap(
+    typedCommands,
+  );
   await run(stopSyncs);
   await run(stopSyncs.replace('shop', PRODUCT));
   await run(`${PLUGIN} unprotect deploy/web --mode monitor --yes`);
@@ -392,7 +400,9 @@ it('deletes the Application of the workloads with its policies', async () => {
 
 it('uninstalls with the Application of the chart, and keeps the policies', async () => {
   await shop.policy('kept', { app: ['/app/server'] });
-  const [, uninstall = 'false'] = (await readSection(PAGE, 'Break glass')).flatMap(typedCommands);
+  const [, uninstall = 'false'] = (await readSection(PAGE, 'Stop enforcement under Argo CD')).flatMap(
+    typedCommands,
+  );
   await run(uninstall);
   const kinds = 'daemonsets,deployments,validatingwebhookconfigurations,validatingadmissionpolicies';
   expect(await run(`kubectl get ${kinds} -A -o name`)).toBe('');

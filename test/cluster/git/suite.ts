@@ -4,7 +4,7 @@
 // test defines Argo CD's two CRDs without their schemas. After the installation, the webhooks get the
 // controller's local address, which Argo CD is set to ignore.
 //
-// The suite follows docs/operate/argo-cd.md. After each step the cluster must equal git, and the Application
+// The suite follows docs/guides/policies-in-git.md. After each step the cluster must equal git, and the Application
 // must have the health of its policies.
 //
 // The same way into git, and the repair of a promoted policy, also run under Helm 4 and under a stand-in for

@@ -9,6 +9,9 @@ import { useCluster } from '../../harness/whole-cluster/file-cluster.ts';
 import { defaultInterval, install } from '../../harness/whole-cluster/installation.ts';
 import { pageSections, playSection } from '../../harness/whole-cluster/page-player.ts';
 
+/** The page leaves this line of `policy prune` out, because it can also list the digests that a node reports. */
+const PRUNED_IMAGES = 'Container app: …example.org/shop:1.0, example.org/shop:1.1…';
+
 const started = useCluster('shop');
 /** The cluster has no registry. */
 let archives: string;
@@ -31,7 +34,7 @@ it.each(await pageSections('guides/policies-in-ci.md'))('$title', async ({ title
     .filter((part) => typeof part !== 'string')
     .map(({ command, expected }) => ({
       command: `cd; PATH=$PATH:$HOME; ${command.replace(/ (generate workload|check|prune) /, `$&--image-src file ${archives} `)}`,
-      expected,
+      expected: command.includes(' prune ') ? [PRUNED_IMAGES, ...expected] : expected,
     }));
   await playSection(
     started().cluster,

@@ -1,7 +1,7 @@
 // Follows the README and the guides on one cluster, as a reader does. A command that differs from its page fails its
 // section, and the other commands still run.
 
-import { beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { assert, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { scrapeController } from '../../harness/whole-cluster/controller-scrape.ts';
 import { useCluster } from '../../harness/whole-cluster/file-cluster.ts';
 import { install } from '../../harness/whole-cluster/installation.ts';
@@ -32,6 +32,12 @@ async function startOver(): Promise<void> {
  */
 function toReviewRow(line: string): string {
   return line.replace(/^app .* entrypoint .* (\S+)$/, 'app …entrypoint… $1').replace('/usr/local/bin/', '…/');
+}
+
+/** The pages show no output of `policy ack`, because the IDs in it vary. `words` are a part of that command. */
+function expectAcknowledged(words: string): void {
+  const [, printed] = [...reader.printed].find(([command]) => command.includes(words)) ?? [];
+  expect(printed).toContain('Successfully acknowledged');
 }
 
 describe('README', async () => {
@@ -70,6 +76,8 @@ describe('guides', () => {
     beforeAll(async () => await reader.type(PROTECT_CLUSTER));
     it.each(await pageSections('guides/alert-a-team.md'))('$title', (section) => reader.play(section));
 
+    it('has acknowledged the violation', () => expectAcknowledged('--reason test'));
+
     it('has objects that the API server accepts', async () => {
       const blocks = await blocksOf('guides/alert-a-team.md', 'yaml');
       await reader.write(
@@ -101,8 +109,13 @@ describe('guides', () => {
     });
   });
 
-  describe('resolve violations', async () => {
-    it.each(await pageSections('guides/resolve-violations.md'))('$title', (section) => reader.play(section));
+  describe('respond to a denial', async () => {
+    // The suite `alerts` plays the earlier sections, which need a cluster policy that denies shells.
+    const sections = await pageSections('guides/respond-to-a-denial.md');
+    const first = sections.findIndex(({ title }) => title === 'Allow a program');
+    assert(first >= 0);
+    it.each(sections.slice(first))('$title', (section) => reader.play(section));
+    it('has acknowledged the violation', () => expectAcknowledged('incident 4711'));
   });
 
   describe('known software', async () => {

@@ -181,8 +181,11 @@ it('ships a prepared release with no failed rollout, no page, one commit and fou
 });
 
 it('explains the denial to the developer, and lets the developer debug', async () => {
-  for (const { command, expected } of await commandsOf('guides/for-developers.md', 'Recognise a denial'))
-    expect(await typeAs('developer', command, expected)).not.toContain('bread');
+  // The page shows only the Event's message, and the test image has its Python at another path.
+  const [message = ''] = await blocksOf('guides/for-developers.md', 'text');
+  const event = `Warning  ExecutableDenied  …  ${message.trim().replace(/\S+python\S+/, '…')}`;
+  for (const { command } of await commandsOf('guides/for-developers.md', 'Recognise a denial'))
+    expect(await typeAs('developer', command, [event])).not.toContain('bread');
   await typeAs('developer', 'kubectl get workloadpolicies -n shop -o yaml', [
     '…executablePath: /usr/bin/dash',
   ]);

@@ -25,7 +25,6 @@ const PAGES = [
   'reference/agent.md',
   'reference/commands.md',
   'reference/conditions.md',
-  'reference/drafts.md',
   'reference/exec-decision.md',
   'reference/remedies.md',
   'reference/scopes.md',
