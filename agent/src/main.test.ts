@@ -153,11 +153,13 @@ describe('agent promote', () => {
     await writeFile(file, formatProposal(learnChain(CHAINS.valkey)));
     await writeFile(workload, JSON.stringify({ spec: { template: { spec: podSpecOf(CHAINS.valkey) } } }));
     const restrict = ['promote', file, '--mode', 'protect', '--restrict'];
-    const [given, missing, wrong] = await Promise.all([
+    const [plain, given, missing, wrong] = await Promise.all([
+      agent(['promote', file, '--mode', 'protect']),
       agent([...restrict, '--workload', workload]),
       agent(restrict),
       agent([...restrict, '--workload', file]),
     ]);
+    expect(plain).toMatchObject({ code: 0, stderr: '' });
     expect(given.stdout).toMatch(/allowedInScripts:[^]*\/bin\/dash[^]*valkey-cli ping[^]*drift: Deny/);
     expect(given.stderr).toMatch(/^In protect mode, the application may not start \/bin\/dash, /);
     expect(missing.stderr).toContain('With agent promote, pass --workload');

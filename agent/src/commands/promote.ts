@@ -6,11 +6,9 @@ import {
   parseProposalDocuments,
   resourceDocuments,
 } from '@runtime-enforcer/api/resources/policy-document';
-import { describeClosed } from '@runtime-enforcer/api/learning/restriction-messages';
 import { containersOf } from '@runtime-enforcer/api/learning/hook-command';
 import { promote, strengthenProposal } from '@runtime-enforcer/api/learning/promotion';
 import { toPolicyKey } from '@runtime-enforcer/api/resources/policy-key';
-import { proposeConditions } from '@runtime-enforcer/api/learning/proposed-conditions';
 import type { WorkloadPolicyProposal } from '@runtime-enforcer/api/resources/workload-policy-proposal';
 import { isObject } from '@runtime-enforcer/api/schema/validators';
 import { readYaml } from '@runtime-enforcer/api/schema/yaml-document';
@@ -47,12 +45,6 @@ export async function promoteFile(options: PromoteOptions, note: (line: string) 
   const texts: string[] = [];
   const names: string[] = [];
   for (const proposal of parsed.values) {
-    if (restrict === undefined) {
-      for (const closed of proposeConditions(proposal, undefined).flatMap(
-        (each) => describeClosed(each) ?? [],
-      ))
-        note(`With --restrict, ${closed}.`);
-    }
     const promoted = promote(strengthen(proposal, podSpec, options, note), mode);
     if (!promoted.ok) {
       throw new CommandError(
