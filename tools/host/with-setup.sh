@@ -27,6 +27,22 @@ fail() { # fail WHAT REMEDY
   exit 1
 }
 
+# In the builder container, ARCHIVE_ARCHITECTURE names the architecture of images that are not pushed. If that is the
+# container's own architecture, the build needs neither the cross compiler nor skopeo.
+builds_only_native_archives() {
+  case "${ARCHIVE_ARCHITECTURE:-} $(uname -m)" in
+    'amd64 x86_64' | 'arm64 aarch64') return 0 ;;
+    *) return 1 ;;
+  esac
+}
+
+# Prints how many compilers may run at once: one for each processor, but only one for each GiB of available memory.
+# The virtual machine of Docker or Podman can have many processors and little memory, and would kill a compiler.
+count_jobs() {
+  awk -v processors="$(nproc)" '$1 == "MemAvailable:" { gib = int($2 / 1048576) }
+    END { print (gib < 1 ? 1 : gib < processors ? gib : processors) }' /proc/meminfo
+}
+
 # Prints one line `FILE PACKAGE` for each Debian package that is needed. A package counts as installed if its file
 # exists.
 needed_packages() {
@@ -50,11 +66,13 @@ END
 /usr/bin/unzip unzip
 END
   if [ "$cross" = yes ]; then
-    case $(uname -m) in
-      x86_64) echo /usr/bin/aarch64-linux-gnu-g++ g++-aarch64-linux-gnu ;;
-      *) echo /usr/bin/x86_64-linux-gnu-g++ g++-x86-64-linux-gnu ;;
-    esac
-    echo /usr/bin/skopeo skopeo
+    if ! builds_only_native_archives; then
+      case $(uname -m) in
+        x86_64) echo /usr/bin/aarch64-linux-gnu-g++ g++-aarch64-linux-gnu ;;
+        *) echo /usr/bin/x86_64-linux-gnu-g++ g++-x86-64-linux-gnu ;;
+      esac
+      echo /usr/bin/skopeo skopeo
+    fi
     echo /usr/sbin/update-ca-certificates ca-certificates
   fi
   [ "$purpose" != release ] || return 0
@@ -148,7 +166,7 @@ build() { # build DIRECTORY WHAT [TARGET...]
   [ -f "$directory/Makefile" ] || fail "$directory/Makefile is missing" "git restore $directory"
   make --question --no-print-directory -s -C "$directory" "$@" > /dev/null 2>&1 && return 0
   step "building $what"
-  make --no-print-directory --jobs="$(nproc)" -s -C "$directory" "$@" || fail "$what cannot be built" "make -C $directory $*"
+  make --no-print-directory --jobs="$(count_jobs)" -s -C "$directory" "$@" || fail "$what cannot be built" "make -C $directory $*"
 }
 
 # Locks the checkout, so that two commands which start at the same time do not build the same files.

@@ -141,6 +141,7 @@ it("gives the builder the proxies, npm's registry with its login and no other, a
   await runHostCommand(['env', '-i', ...env, NODE_BINARY, script, '--output', home]);
   const [build, create] = (await readFile(join(home, 'calls'), 'utf8')).split('\n');
   expect(build).toContain('--build-arg=http_proxy --build-arg=HTTPS_PROXY');
+  expect(build).toMatch(/--build-arg=ARCHIVE_ARCHITECTURE=(amd64|arm64) /);
   for (const name of [
     'http_proxy',
     'HTTPS_PROXY',

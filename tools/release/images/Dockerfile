@@ -12,6 +12,8 @@ RUN case "$RUNTIME_ENFORCER_DEBIAN_MIRROR" in http://*) \
 
 # This layer does not depend on the other sources, so the engine reuses it.
 COPY tools/host/with-setup.sh tools/host/
+ARG ARCHIVE_ARCHITECTURE
+ENV ARCHIVE_ARCHITECTURE=$ARCHIVE_ARCHITECTURE
 RUN apt-get -qq update && DEBIAN_FRONTEND=noninteractive \
   apt-get -qq install -y --no-install-recommends $(tools/host/with-setup.sh --for release --missing) > /dev/null
 

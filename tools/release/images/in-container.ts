@@ -40,9 +40,17 @@ async function runEngine(...args: readonly string[]): Promise<void> {
  *
  * @param files maps an environment variable to a file of the host. The file is copied into the container, and the
  * variable is set to the path of the copy.
+ * @param archiveArchitecture the architecture of the images if they are not pushed, so that unneeded tools are left out
  */
-async function buildInContainer(directory: string, files: Readonly<Record<string, string>>): Promise<void> {
+async function buildInContainer(
+  directory: string,
+  files: Readonly<Record<string, string>>,
+  archiveArchitecture = '',
+): Promise<void> {
   printProgress(`building in a ${ENGINE} container`);
+  printProgress(
+    'the first build installs about 1 GB of compilers and tools in the container, which takes minutes',
+  );
   // Use the host's network, so that the container can reach a registry on the host's loopback interface.
   const network = '--network=host';
   const base = BASE === undefined ? [] : [`--build-arg=BASE=${BASE}`];
@@ -51,6 +59,7 @@ async function buildInContainer(directory: string, files: Readonly<Record<string
     network,
     ...base,
     ...BUILD_VARIABLES.map((name) => `--build-arg=${name}`),
+    `--build-arg=ARCHIVE_ARCHITECTURE=${archiveArchitecture}`,
     '-t',
     BUILDER,
     '-f',
@@ -85,9 +94,9 @@ async function buildInContainer(directory: string, files: Readonly<Record<string
 }
 
 await runScript('images', USAGE, async () => {
-  const { registry, programs, directory } = parseImagesOptions(process.argv.slice(2));
+  const { registry, programs, directory, architecture } = parseImagesOptions(process.argv.slice(2));
   if (registry === undefined) {
-    await withNetworkFiles(async (files) => await buildInContainer(directory, files));
+    await withNetworkFiles(async (files) => await buildInContainer(directory, files, architecture.name));
     return;
   }
   const names = programs.map(({ program }) => program.name);
