@@ -1,34 +1,76 @@
-// The README's session with the plugin, and its whole output in the quick start, line by line. The suite
-// walk-through plays the README on a kernel.
+// Plays the plugin's commands of the README and of the quick start on the cluster in memory, and compares the output and
+// the YAML with those pages. The suites walk-through and faults play the two pages on a real kernel.
 
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { PRODUCT_VERSION } from '@runtime-enforcer/api/platform/version';
+import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { expect, it } from 'vitest';
 import { parse } from 'yaml';
 import { REPOSITORY } from '../../tools/host/repository.ts';
-import { documentBlocks } from '../harness/checks/document-blocks.ts';
+import { documentBlocks, typedCommands } from '../harness/checks/document-blocks.ts';
 import { startCluster } from '../harness/memory-cluster/cluster.ts';
 import { missingLine, parseSections, type PlayedCommand } from '../harness/whole-cluster/played-document.ts';
 
+type Cluster = Awaited<ReturnType<typeof startCluster>>;
+
 const PLUGIN = 'kubectl runtime-enforcer ';
 const README = readFileSync(join(REPOSITORY, 'README.md'), 'utf8');
-const SESSION = commandsOf(README).filter(({ command }) => command.startsWith(PLUGIN));
 const QUICK_START = readFileSync(join(REPOSITORY, 'docs/start/quick-start.md'), 'utf8');
-const IN_FULL = documentBlocks(QUICK_START.split("## The README's examples in full")[1] ?? '');
-/** The lines of each command of the session. */
-const OUTPUTS = IN_FULL.filter(({ language }) => language === 'text').map(({ text }) =>
-  text.trimEnd().split('\n'),
-);
+const PAGES = [
+  { name: 'the README', page: README },
+  { name: 'the quick start', page: QUICK_START },
+];
 
-/** The commands below the headings of the second level. */
+/** Returns the commands below the headings of the second level. */
 function commandsOf(page: string): PlayedCommand[] {
   return parseSections(page)
     .flatMap(({ parts }) => parts)
     .filter((part) => typeof part !== 'string');
 }
 
-it('shows on its first screen only commands and lines that a section plays', () => {
+function blocksOf(page: string, language: string): string[] {
+  return documentBlocks(page)
+    .filter((block) => block.language === language)
+    .map(({ text }) => text);
+}
+
+/** Runs a command of the plugin, expects the lines that the page shows, and returns the exit code. */
+async function play(cluster: Cluster, { command, expected }: PlayedCommand): Promise<number> {
+  await cluster.untilQuiet();
+  const { code, stdout, stderr } = await cluster.tryRun(command.slice(PLUGIN.length));
+  expect(missingLine(expected, stdout, stderr), `$ ${command}\n${stdout}${stderr}`).toBeUndefined();
+  return code;
+}
+
+/** Expects that the page's two YAML blocks show the stored policy and the label of the workload's pod. */
+async function expectShownObjects(cluster: Cluster, page: string): Promise<void> {
+  const [policy, label] = blocksOf(page, 'yaml').map((text) => parse(text) as { spec: unknown });
+  const exported = parse(await cluster.run('export deploy-web -n shop')) as { spec: unknown };
+  expect(exported).toMatchObject(policy ?? expect.fail('the page shows no policy'));
+  expect(exported.spec).toEqual(policy?.spec);
+  expect(label).toEqual({ spec: { template: { metadata: { labels: { [POLICY_LABEL]: 'deploy-web' } } } } });
+}
+
+/** Starts the workload as docs/examples/web.yaml does. */
+async function deployWebServer(cluster: Cluster): Promise<void> {
+  const web = await cluster.deploy('web', {
+    containers: [{ name: 'app', image: 'python:3.13-slim', command: ['/usr/bin/dash'] }],
+  });
+  web.exec('/usr/bin/mkdir');
+  web.exec('/usr/local/bin/python3.13');
+}
+
+async function playReadme(cluster: Cluster): Promise<void> {
+  await deployWebServer(cluster);
+  const codes: number[] = [];
+  for (const each of commandsOf(README))
+    if (each.command.startsWith(PLUGIN)) codes.push(await play(cluster, each));
+  expect(codes).toEqual([3, 0, 0, 0, 0]);
+  await expectShownObjects(cluster, README);
+}
+
+it("shows on the README's first screen only commands and lines that a section plays", () => {
   const [introduction = ''] = README.split(/^## /m);
   const shown = commandsOf(`## Introduction\n${introduction}`);
   expect(shown.at(-1)?.expected.join()).toContain('Operation not permitted');
@@ -47,48 +89,63 @@ it.each(['README.md', 'docs/guides/production.md'])(
   },
 );
 
-it('prints the lines that both pages show and no others, and writes the policy', async () => {
-  const cluster = await startCluster({ learning: true });
-  // As docs/examples/web.yaml starts.
-  const web = await cluster.deploy('web', {
-    containers: [{ name: 'app', image: 'python:3.13-slim', command: ['/usr/bin/dash'] }],
-  });
-  web.exec('/usr/bin/mkdir');
-  web.exec('/usr/local/bin/python3.13');
-
-  const codes: number[] = [];
-  for (const [index, { command, expected }] of SESSION.entries()) {
-    const whole = OUTPUTS[index] ?? [];
-    await cluster.untilQuiet();
-    const { code, stdout, stderr } = await cluster.tryRun(command.slice(PLUGIN.length));
-    const notes = stderr.replaceAll(/^Waiting: .*\n/gm, '');
-    const shown = `$ ${command}\n${stdout}${notes}`;
-    expect(missingLine(expected, stdout, notes), shown).toBeUndefined();
-    expect(missingLine(whole, stdout, notes), shown).toBeUndefined();
-    expect(`${stdout}${notes}`.trimEnd().split('\n'), shown).toHaveLength(whole.length);
-    codes.push(code);
-  }
-  expect(codes).toEqual([0, 0, 3, 0, 0]);
-
-  const policy = IN_FULL.find(({ language }) => language === 'yaml')?.text ?? '';
-  expect(parse(await cluster.run('export only-images'))).toEqual(parse(policy));
+it("prints the README's lines, and writes its policy", async () => {
+  await playReadme(await startCluster({ learning: true }));
 });
 
-it('begins with the same lines on the cluster that the demo on kind has protected', async () => {
+it("prints the README's lines also on the cluster that the demo on kind has protected", async () => {
   const cluster = await startCluster({ learning: true });
   const tools = await cluster.deploy('tools');
-  const { command = '', expected = [] } = SESSION[0] ?? {};
-  await cluster.run(command.slice(PLUGIN.length));
+  await cluster.run('protect cluster --restrict --mode protect --yes');
   tools.exec('/tmp/miner', { fileState: 'Created' });
-  await cluster.untilQuiet();
-  const { code, stdout, stderr } = await cluster.tryRun(command.slice(PLUGIN.length));
-  expect(missingLine(expected, stdout, stderr), stdout + stderr).toBeUndefined();
-  expect(code).toBe(0);
+  await playReadme(cluster);
 });
 
-it('continues with the next steps that the review and the promotion print', () => {
-  for (const index of [2, 3]) {
-    const step = OUTPUTS[index]?.at(-1)?.replace(/.*: (?=kubectl )/, '');
-    expect(SESSION[index + 1]?.command).toContain(step);
+it("prints the quick start's lines, writes its policy, and raises and ends its alert", async () => {
+  const cluster = await startCluster({ learning: true });
+  const web = await cluster.deploy('web', {
+    containers: [{ name: 'app', image: 'debian:stable-slim', command: ['/usr/bin/dash'] }],
+  });
+  for (const path of ['/usr/bin/ls', '/usr/bin/sleep', '/usr/bin/ls', '/usr/bin/sleep']) web.exec(path);
+
+  const codes: number[] = [];
+  for (const each of commandsOf(QUICK_START)) {
+    const { command } = each;
+    if (command.endsWith(' -- id -u')) web.exec('/usr/bin/id');
+    if (command.includes(" -- sh -c '/usr/bin/cat ")) web.exec('/usr/bin/cat');
+    if (command.includes(' rollout restart ')) await web.rollOut();
+    if (!command.startsWith(PLUGIN)) continue;
+
+    codes.push(await play(cluster, each));
+    if (command.startsWith(`${PLUGIN}bind `)) await expectShownObjects(cluster, QUICK_START);
+    if (command.startsWith(`${PLUGIN}explain `))
+      expect(await cluster.alerts()).toMatchObject([
+        { workload: 'web', executable: '/usr/bin/cat', outcome: 'denied' },
+      ]);
+    if (command.startsWith(`${PLUGIN}policy ack `)) {
+      await cluster.untilQuiet();
+      expect(await cluster.alerts()).toEqual([]);
+    }
+  }
+  // `proposal review` exits with 3 because of its warning, and `explain` because the program is denied.
+  expect(codes).toEqual([3, 0, 0, 0, 0, 0, 0, 3, 0, 0, 0]);
+});
+
+// Only the README's command and query are played with a real Prometheus.
+it('turns on and finds the alert in the quick start as the README does', () => {
+  const upgradeOf = (page: string): string[] =>
+    documentBlocks(page)
+      .flatMap(typedCommands)
+      .filter((command) => command.includes('--reuse-values'));
+  expect(upgradeOf(README)).toHaveLength(1);
+  expect(upgradeOf(QUICK_START)).toEqual(upgradeOf(README));
+  expect(blocksOf(QUICK_START, 'promql')).toEqual(blocksOf(README, 'promql'));
+});
+
+it.each(PAGES)('$name continues with the next steps that the review and the promotion print', ({ page }) => {
+  const session = commandsOf(page).filter(({ command }) => command.startsWith(PLUGIN));
+  for (const index of [0, 1]) {
+    const step = session[index]?.expected.at(-1)?.replace(/.*: (?=kubectl )/, '');
+    expect(session[index + 1]?.command).toContain(step);
   }
 });

@@ -1,4 +1,4 @@
-// Draws the quick start's picture from the output of `npm run demo`, read from standard input.
+// Draws the README's picture from the output of `npm run demo`, read from standard input.
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';

@@ -7,7 +7,7 @@ import { KindDemo } from './kind-demo.ts';
 
 const CLUSTER = 'runtime-enforcer-demo';
 const USAGE = `usage: npm run demo:kind
-Installs Runtime Enforcer on the kind cluster ${CLUSTER}, and denies a dropped program.
+Installs Runtime Enforcer on the kind cluster ${CLUSTER}, and shows that a program in /tmp is denied.
 It needs Docker or Podman, kind, kubectl and Helm, and does not use your kubeconfig.`;
 
 await runScript('demo:kind', USAGE, async () => {
@@ -21,7 +21,7 @@ await runScript('demo:kind', USAGE, async () => {
     'Load the images': () => demo.loadImages(),
     'Check the nodes': () => demo.checkNodes(),
     'Install the chart': () => demo.install(),
-    'Protect the cluster, and start a dropped program': () => demo.denyDroppedProgram(),
+    'Protect the cluster, and try a program that is not in the image': () => demo.denyDroppedProgram(),
   });
   const removal = `To remove the cluster:\n  ${shell.assignments} kind delete cluster --name ${CLUSTER}`;
   try {
@@ -36,7 +36,7 @@ await runScript('demo:kind', USAGE, async () => {
   shell.print(`
 The kernel denied /tmp/miner, because the image does not have that file.
 
-To continue, with "Deny an injection" in README.md:
+To continue, run these commands, and then follow README.md from the section "Learn":
   ${shell.setUp}
   kubectl runtime-enforcer violations -n demo
 ${removal}`);

@@ -17,16 +17,15 @@ const WEB = { workloadKind: 'Deployment', workloadName: 'web' } as const;
 const LEARNED = ['/usr/bin/dash', '/usr/bin/ls', '/usr/bin/sleep'];
 /** What the node reports before the quick start lists violations, by section. */
 const REPORTED: Readonly<Record<string, readonly [policy: string, path: string, action: PolicyMode]>> = {
-  'Protect the cluster': ['cluster-policy', '/tmp/id', 'monitor'],
-  'Allow what is missing': ['deploy-web', '/usr/bin/id', 'monitor'],
-  'Deny everything else': ['deploy-web', '/usr/bin/cat', 'protect'],
+  'Monitor the workload': ['deploy-web', '/usr/bin/id', 'monitor'],
+  'Get the alert': ['deploy-web', '/usr/bin/cat', 'protect'],
 };
 
 let node: SimulatedNode;
 beforeAll(async () => {
   node = await startSimulatedNode('shop');
   node.loadEveryPolicy();
-  await node.learned('web', [...LEARNED, '/usr/bin/cp', '/tmp/id']);
+  await node.learned('web', LEARNED);
 });
 afterAll(async () => await node.stop());
 

@@ -1,3 +1,6 @@
+// The steps from learning to protection, once with the plugin's commands for a single policy and once with kubectl alone.
+// The commands of the page docs/start/quick-start.md are played by manual.api.test.ts.
+
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
@@ -20,8 +23,8 @@ beforeAll(async () => {
 });
 afterAll(async () => await node.stop());
 
-describe('the quick start', () => {
-  it('works with the plugin and matches the documented output', async () => {
+describe('learning, promoting, binding and protecting', () => {
+  it('works with the plugin, and prints the recorded session', async () => {
     const { learned, loaded, violated, cleared, podOf, violationsOf } = node;
     const session = createSession(shell);
     const { enforcer } = session;

@@ -210,10 +210,12 @@ it('protects the cluster, and names the gVisor pod that will be refused', async 
     /sandboxed: protect mode refuses .*RuntimeClass gvisor.*\n +(kubectl .*)/.exec(printed) ??
     expect.fail(printed);
   await run(exemption);
-  await play(takeCommands('Deny an injection'));
 });
 
-it('promotes what was learned, and labels the pods', async () => {
+it("allows the web server's shell command, promotes what was learned, and labels the pods", async () => {
+  // The simulated agent learns nothing, so the test writes the proposal before the section's last command reviews it.
+  const learning = takeCommands('Learn');
+  await play([...learning.slice(0, -1), ...takeCommands('Deny an injection')]);
   const shop = await createClusterContents(plane.admin.client, 'shop');
   const ownerReferences = [{ apiVersion: '', kind: 'Deployment', name: 'web', uid: '' }];
   const learned = { app: ['/usr/bin/dash', '/usr/bin/mkdir', '/usr/local/bin/python3.13'] };
@@ -229,7 +231,7 @@ it('promotes what was learned, and labels the pods', async () => {
   };
   const observations = learned.app.map((executablePath) => ({ ...seen, executablePath }));
   await shop.proposal('deploy-web', learned, { metadata: { ownerReferences }, status: { observations } });
-  await play([...takeCommands('Promote what was learned'), ...takeCommands('Label the pods')]);
+  await play([...learning.slice(-1), ...takeCommands('Promote'), ...takeCommands('Label the pods')]);
 });
 
 it('gets the alert from a Prometheus that loads only what the stack selects', async () => {

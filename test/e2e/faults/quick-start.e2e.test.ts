@@ -1,11 +1,16 @@
 import { afterAll, afterEach, beforeAll, expect, it } from 'vitest';
 import { type Narration, narration } from '../../harness/runner/narration.ts';
 import { noteState } from '../../harness/whole-cluster/diagnosis.ts';
-import { pageSections, playSection, withMergedOutput } from '../../harness/whole-cluster/page-player.ts';
+import {
+  pageSections,
+  playSection,
+  quickStartSections,
+  withMergedOutput,
+} from '../../harness/whole-cluster/page-player.ts';
 import type { PlayedSection } from '../../harness/whole-cluster/played-document.ts';
 import { startWholeCluster, type WholeCluster } from '../../harness/whole-cluster/whole-cluster.ts';
 
-const SECTIONS = await pageSections('start/quick-start.md');
+const SECTIONS = await quickStartSections();
 const TROUBLESHOOTING = await pageSections('operate/troubleshooting.md');
 const BREAK_GLASS = await pageSections('operate/break-glass.md');
 /** The last section of the quick start uninstalls the product. */

@@ -15,7 +15,7 @@ import { narration } from '../../harness/runner/narration.ts';
 import { APPLICATIONS } from '../../harness/images/application-clients.ts';
 import { TOOLBOX_IMAGE } from '../../harness/images/names.ts';
 import { useCluster } from '../../harness/whole-cluster/file-cluster.ts';
-import { pageSections, playSection } from '../../harness/whole-cluster/page-player.ts';
+import { playSection, quickStartSections } from '../../harness/whole-cluster/page-player.ts';
 import { STARTS, STARTS_MS, createKubectlUser } from '../../harness/whole-cluster/kubectl-user.ts';
 import { SHELL, SLEEP } from '../../harness/whole-cluster/workload.ts';
 
@@ -27,7 +27,7 @@ const DENIED = 'exit code 126';
 const TENANT_RESOURCES = 'pods,pods/ephemeralcontainers,configmaps,workloadpolicies';
 const WITHIN = { timeout: 120_000, interval: 1_000 };
 /** The last section uninstalls the product. */
-const QUICK_START = (await pageSections('start/quick-start.md')).slice(0, -1);
+const QUICK_START = (await quickStartSections()).slice(0, -1);
 const started = useCluster('other');
 const shop = () => createKubectlUser(started().cluster, 'shop');
 

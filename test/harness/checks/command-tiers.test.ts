@@ -45,8 +45,7 @@ describe('the everyday commands', () => {
   });
 
   it.each([
-    // The quick start drops a program into the workload, which must not get into its allow-list.
-    { page: 'docs/start/quick-start.md', further: ['proposal deny'] },
+    { page: 'docs/start/quick-start.md', further: [] },
     { page: 'docs/operate/break-glass.md', further: [] },
     // The way to production needs no proposal and no label.
     { page: 'docs/guides/production.md', further: ['policy set', 'export', 'policy exceptions'] },
@@ -54,9 +53,10 @@ describe('the everyday commands', () => {
     { page: 'README.md', further: ['policy set'] },
   ])('suffice for $page', ({ page, further }) => {
     const commands = [...EVERYDAY, ...further];
-    // The quick start ends with the output of the README's commands.
-    const [steps = ''] = read(page).split("## The README's examples in full");
-    const typed = Array.from(steps.matchAll(/kubectl runtime-enforcer (\w.*)/g), ([, line = '']) => line);
+    const typed = Array.from(
+      read(page).matchAll(/kubectl runtime-enforcer (\w.*)/g),
+      ([, line = '']) => line,
+    );
     expect(typed.length).toBeGreaterThan(1);
     expect(
       typed.filter((line) => !commands.some((command) => new RegExp(`^${command}(?![\\w-])`).test(line))),

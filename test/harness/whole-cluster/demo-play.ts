@@ -2,7 +2,7 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { delimiter } from 'node:path';
 import { narration } from '../runner/narration.ts';
-import { pageSections, playSection, withMergedOutput } from './page-player.ts';
+import { playSection, quickStartSections, withMergedOutput } from './page-player.ts';
 import { startWholeCluster } from './whole-cluster.ts';
 
 const SHELL = '/bin/bash';
@@ -13,7 +13,7 @@ const INTERRUPTED_EXIT_CODE = 130;
  */
 async function main(withShell: boolean): Promise<void> {
   const narrator = narration((line) => process.stdout.write(`${line}\n`));
-  const sections = await pageSections('start/quick-start.md');
+  const sections = await quickStartSections();
   narrator.step(
     'A cluster: the control plane on this machine, a node with kubelet and containerd in a guest',
   );

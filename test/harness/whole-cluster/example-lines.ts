@@ -16,6 +16,8 @@ const VARYING_VALUES: readonly string[] = [
   String.raw`\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(?:\.\d+)?Z`,
   String.raw`\d{4}-\d\d-\d\d`,
   String.raw`(?<=\bover )${AGE}|${AGE}(?= ago\b)`,
+  // A review adds "seen once" to a program only after other programs have run repeatedly.
+  String.raw`\bdangerous(?:, seen once)?`,
   // The ID of a container or of an exec.
   String.raw`\b[\da-f]{12,}\b`,
   // The end of a pod's name. The pod of a Deployment also has the hash of its template.

@@ -9,7 +9,7 @@ import { writeTestValues } from './installation.ts';
 import { missingLine, type PlayedCommand, type PlayedSection, parseSections } from './played-document.ts';
 import type { WholeCluster } from './whole-cluster.ts';
 
-/** The image used in the documents. The test image has the same program paths. */
+/** The image used in the documents. The test image has the same program paths, except for the shell. */
 const PAGE_IMAGE = 'debian:stable-slim';
 const COMMAND_LIMIT_MS = 300_000;
 /** How long to retry a read-only command until it prints the documented output. */
@@ -24,6 +24,24 @@ const QUESTION = new RegExp(
 /** Reads the sections of a file in `docs`. */
 export async function pageSections(file: string): Promise<readonly PlayedSection[]> {
   return parseSections(await readFile(join(REPOSITORY, 'docs', file), 'utf8'));
+}
+
+/**
+ * Reads the sections of the quick start, and adapts their output to the test image. The page shows the output of
+ * Debian's image, whose shell is dash, while the shell of the test image is busybox.
+ */
+export async function quickStartSections(): Promise<readonly PlayedSection[]> {
+  const forTestImage = (line: string): string =>
+    line
+      .replace('/usr/bin/dash', '/bin/sh')
+      .replace(/^sh: 1: /, 'sh: ')
+      .replace(':/root:/bin/bash', ':/root:/bin/sh');
+  return (await pageSections('start/quick-start.md')).map(({ title, parts }) => ({
+    title,
+    parts: parts.map((part) =>
+      typeof part === 'string' ? part : { command: part.command, expected: part.expected.map(forTestImage) },
+    ),
+  }));
 }
 
 /** Sends each command's standard error to its standard output, so that the lines keep the order of a terminal. */
