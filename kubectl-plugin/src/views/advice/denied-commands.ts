@@ -1,7 +1,7 @@
 // Builds the warning that lists the recorded shell commands which a change will begin to deny. All commands that start
 // denying print this warning.
-import { findNewlyDeniedCommands } from '@runtime-enforcer/api/advice/denied-commands';
-import { shellCommandOf } from '@runtime-enforcer/api/advice/suspicion';
+import { findNewlyDeniedCommands } from '@runtime-enforcer/api/policy/changes/denied-commands';
+import { shellCommandOf } from '@runtime-enforcer/api/policy/suggestions/command-suggestion';
 import { isTrial } from '@runtime-enforcer/api/policy/applied-policies';
 import { toPolicyCopy } from '@runtime-enforcer/api/policy/cluster-policy';
 import type { ClusterWorkloadPolicy } from '@runtime-enforcer/api/resources/cluster-workload-policy';

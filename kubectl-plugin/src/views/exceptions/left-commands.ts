@@ -2,7 +2,7 @@
 // command that allows it.
 import type { AdvisedExec } from '@runtime-enforcer/api/advice/adviser';
 import type { BulkException, LeftCause, LeftEntry } from '@runtime-enforcer/api/advice/bulk-exceptions';
-import { shellCommandOf } from '@runtime-enforcer/api/advice/suspicion';
+import { shellCommandOf } from '@runtime-enforcer/api/policy/suggestions/command-suggestion';
 import { isTrial } from '@runtime-enforcer/api/policy/applied-policies';
 import { mayBeDropped } from '@runtime-enforcer/api/policy/recorded-exec';
 import type { Settings } from '@runtime-enforcer/api/resources/rule-settings';

@@ -6,7 +6,7 @@ import { isTrial, managerOf } from '../policy/applied-policies.ts';
 import { rulesForRecord } from '../policy/effective-rules.ts';
 import { recordsOf } from '../policy/links.ts';
 import { isInScope, type NarrowScope } from '../policy/exceptions/narrow-scope.ts';
-import { mayBeDropped, toCallFacts } from '../policy/recorded-exec.ts';
+import { isAllowedBy, mayBeDropped, toCallFacts } from '../policy/recorded-exec.ts';
 import { describeChange, describeCosts } from '../policy/setting-texts.ts';
 import { hasRoomForSignedEntries } from '../policy/suggestions/signed-entries.ts';
 import { isReadable } from '../resources/policy-outline.ts';
@@ -18,7 +18,7 @@ import { describeCondition, describeUnrestricted } from './condition-remedy.ts';
 import { findDoubtsOnCommand, findDoubtsOnFile, isDeniedToday } from './doubts.ts';
 import type { Option, OptionKind } from './outlets.ts';
 import { describeRemedy, describeWritable, findHint, findDirectoryRemedy, findRemedy } from './remedy.ts';
-import { suggestShellRules, isAllowedBy, type SuggestedEntry, passes } from './shell-suggestion.ts';
+import { suggestShellRules, type SuggestedEntry, passes } from './shell-suggestion.ts';
 import {
   findInjections,
   findInjection,

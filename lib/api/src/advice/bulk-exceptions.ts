@@ -5,7 +5,7 @@ import { findListedTokens } from '../credentials/token-shape.ts';
 import { AFTER_ALL_ENDS, rulesForRecord, withSettings } from '../policy/effective-rules.ts';
 import { isInScope, narrowestScope, type NarrowScope } from '../policy/exceptions/narrow-scope.ts';
 import { recordsOf } from '../policy/links.ts';
-import { mayBeDropped } from '../policy/recorded-exec.ts';
+import { isAllowedBy, mayBeDropped } from '../policy/recorded-exec.ts';
 import { hasOpenCommand, shellAccessOf } from '../policy/shell-access.ts';
 import { isPerRunKind } from '../resources/pod-workload.ts';
 import type { PolicyException } from '../resources/policy-exception.ts';
@@ -20,7 +20,7 @@ import { addsToAny, hasOperator } from './possible-injections.ts';
 import { listKnownExecs } from './suspected-attacks.ts';
 import { hasLostCommands } from './lost-commands.ts';
 import { findApplied, listPrinted, type Option } from './outlets.ts';
-import { isAllowedBy, type SuggestedEntry } from './shell-suggestion.ts';
+import type { SuggestedEntry } from './shell-suggestion.ts';
 import { suggestWithoutTokens, type TokenSuggestion } from './token-suggestion.ts';
 
 export type { WorkloadEvidence };

@@ -3,7 +3,7 @@
 import { isImplicit, isTrial } from '../policy/applied-policies.ts';
 import { rulesForRecord } from '../policy/effective-rules.ts';
 import { isInScope } from '../policy/exceptions/narrow-scope.ts';
-import { asViolation, decideRecorded, mayBeDropped } from '../policy/recorded-exec.ts';
+import { asViolation, decideRecorded, isAllowedBy, mayBeDropped } from '../policy/recorded-exec.ts';
 import { isChanged } from '../resources/file-state.ts';
 import type { Settings } from '../resources/rule-settings.ts';
 import type { ViolationRecord } from '../resources/violation.ts';
@@ -12,7 +12,7 @@ import { outcomeOf } from '../status/violations/violation-alerts.ts';
 import { type AdvisedExec, type Case, isSameExec, type Question } from './case.ts';
 import { findSuspectedAttacks, isUsualFile } from './suspected-attacks.ts';
 import type { Doubt } from './outlets.ts';
-import { isAllowedBy, passes } from './shell-suggestion.ts';
+import { passes } from './shell-suggestion.ts';
 import type { Suspicion } from './suspicion.ts';
 
 type CoveredPlace = Pick<Case, 'exec' | 'scope' | 'all'>;

@@ -3,7 +3,7 @@
 // whose command was not recorded.
 import type { ShellStart } from '../learning/shell-starts.ts';
 import { type EffectiveRules, withSettings } from '../policy/effective-rules.ts';
-import { asViolation, decideRecorded, type RecordedExec } from '../policy/recorded-exec.ts';
+import { asViolation, decideRecorded, isAllowedBy, type RecordedExec } from '../policy/recorded-exec.ts';
 import {
   type Answer,
   listedCommands,
@@ -128,10 +128,6 @@ function findLastResort(rules: EffectiveRules, exec: RecordedExec): Settings | u
 
 export function passes(rules: EffectiveRules, added: Settings, exec: RecordedExec): boolean {
   return isAllowedBy(withSettings(rules, added), exec);
-}
-
-export function isAllowedBy(rules: EffectiveRules, exec: RecordedExec): boolean {
-  return decideRecorded(rules, asViolation(exec)).outcome !== 'violation';
 }
 
 function toEntry(

@@ -3,15 +3,15 @@
 import { isWorldWritable } from '../paths/world-writable.ts';
 import { AFTER_ALL_ENDS, rulesForRecord } from '../policy/effective-rules.ts';
 import { recordsOf } from '../policy/links.ts';
-import { mayBeDropped } from '../policy/recorded-exec.ts';
+import { isAllowedBy, mayBeDropped } from '../policy/recorded-exec.ts';
+import { shellCommandOf } from '../policy/suggestions/command-suggestion.ts';
 import type { ViolationRecord } from '../resources/violation.ts';
 import type { WorkloadPolicy } from '../resources/workload-policy.ts';
 import { hasShellName } from '../shell/known-programs.ts';
 import { judgeSession } from '../status/violations/session-verdict.ts';
 import { causeOf, workloadKey } from '../status/violations/violation-alerts.ts';
 import type { AdvisedExec, Question } from './case.ts';
-import { isAllowedBy } from './shell-suggestion.ts';
-import { findInjectionsAmong, shellCommandOf } from './suspicion.ts';
+import { findInjectionsAmong } from './suspicion.ts';
 
 type Evidence = Omit<Question, 'nowMs'>;
 

@@ -6,6 +6,7 @@ import {
   listedCommands,
   suggestCommands,
   type SeenCommand,
+  shellCommandOf,
   showCommand,
 } from '../policy/suggestions/command-suggestion.ts';
 import { findAddedPart, structureOf, toShellCommand } from '../policy/suggestions/command-structure.ts';
@@ -181,9 +182,4 @@ function findAncestors(exec: SuspectedExec, all: readonly ViolationRecord[]): Vi
     for (const each of running) if (each.executablePath === caller) callers.add(each.caller);
   }
   return running.filter(({ executablePath }) => callers.has(executablePath));
-}
-
-export function shellCommandOf(exec: WorkloadExec): string | undefined {
-  const command = toShellCommand(exec);
-  return command && showCommand(command);
 }

@@ -218,3 +218,7 @@ export function mayBeDropped(exec: RecordedExec): boolean {
 export function isOnWritableVolume({ fileState, readOnlyVolume }: RecordedExec): boolean {
   return fileState === 'Volume' && readOnlyVolume !== true;
 }
+
+export function isAllowedBy(rules: EffectiveRules, exec: RecordedExec): boolean {
+  return decideRecorded(rules, asViolation(exec)).outcome !== 'violation';
+}

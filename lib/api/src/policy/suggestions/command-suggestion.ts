@@ -16,6 +16,7 @@ import {
   shellCommandIn,
 } from '../../shell/shell-entry.ts';
 import { findShellCommand } from '../matcher.ts';
+import type { RecordedExec } from '../recorded-exec.ts';
 import { kindOfCommand } from '../shell-command.ts';
 import { findChosenCode, listApplicationCommands } from '../shell-scripts.ts';
 import { SAMPLE_OF_SHAPE } from './command-sample.ts';
@@ -27,6 +28,7 @@ import {
   programsOf,
   type ShellCommand,
   structureOf,
+  toShellCommand,
 } from './command-structure.ts';
 import { findPatterns, type ValuePattern } from './value-patterns.ts';
 import { toPrefixEntry, toShellEntry, type WideEntry } from './varying-entry.ts';
@@ -143,6 +145,12 @@ export function listedCommands({ allowedCommands = [], allowedShellCommands = []
 /** Formats a command for display: the string after `sh -c`, or all arguments if the command has another form. */
 export function showCommand({ command }: ShellCommand): string {
   return showMarks(shellCommandIn(command) ?? command.join(' '));
+}
+
+/** Returns the shell command of an exec as it is shown to a user, or undefined if no shell command was recorded. */
+export function shellCommandOf(exec: RecordedExec): string | undefined {
+  const command = toShellCommand(exec);
+  return command && showCommand(command);
 }
 
 /** Returns an example for each shell command that the rules allow, with `x` in place of each placeholder. */

@@ -1,11 +1,10 @@
 // Finds the recorded shell commands that a change of a policy starts to deny.
-import { AFTER_ALL_ENDS, rulesForRecord } from '../policy/effective-rules.ts';
-import { recordsOf } from '../policy/links.ts';
-import { isHiddenByRedaction } from '../policy/recorded-exec.ts';
-import type { ViolationRecord } from '../resources/violation.ts';
-import type { WorkloadPolicy, WorkloadPolicySpec } from '../resources/workload-policy.ts';
-import { hasShellName } from '../shell/known-programs.ts';
-import { isAllowedBy } from './shell-suggestion.ts';
+import { AFTER_ALL_ENDS, rulesForRecord } from '../effective-rules.ts';
+import { recordsOf } from '../links.ts';
+import { isAllowedBy, isHiddenByRedaction } from '../recorded-exec.ts';
+import type { ViolationRecord } from '../../resources/violation.ts';
+import type { WorkloadPolicy, WorkloadPolicySpec } from '../../resources/workload-policy.ts';
+import { hasShellName } from '../../shell/known-programs.ts';
 
 /**
  * Returns the violations of a policy, also the acknowledged ones, whose recorded shell command is denied only after the
