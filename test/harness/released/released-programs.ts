@@ -58,6 +58,17 @@ export async function releasedAgent(release: UntaggedRelease): Promise<string> {
   return join(await bundle(release, 'agent', script), 'agent.mjs');
 }
 
+/** Returns a directory with the agent of a release as its image has it, for a guest. Works from 0.2.0 on. */
+export async function releasedGuestAgent(release: UntaggedRelease): Promise<string> {
+  const script = `
+    import { execFileSync } from 'node:child_process';
+    import { AGENT } from './tools/release/bundle/agent-program.ts';
+    import { bundleProgram } from './${BUNDLERS[release.version].program}';
+    for (const folder of ['bpf', 'agent/native']) execFileSync('make', ['-s', '-j2', '-C', folder]);
+    await bundleProgram(AGENT, process.argv[1]);`;
+  return await bundle(release, 'guest-agent', script);
+}
+
 /** Runs the script in the sources of the release. Its argument is the output directory. */
 async function bundle(release: UntaggedRelease, part: string, script: string): Promise<string> {
   const make = async (output: string): Promise<void> => {

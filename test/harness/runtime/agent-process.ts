@@ -8,8 +8,8 @@ import { logIfFailed } from '../runner/failed-commands.ts';
 /** The bundled agent in a guest. */
 export const AGENT_PROGRAM = '/run/payload/agent/agent.mjs';
 
-/** Node's arguments, as in the agent's image. */
-const AGENT_COMMAND = [...(AGENT.nodeFlags ?? []), AGENT_PROGRAM];
+/** Node's flags, as in the agent's image. */
+const NODE_FLAGS = AGENT.nodeFlags ?? [];
 const READY = 'agent is ready';
 const START_BUDGET_MS = 600_000;
 const TAIL_LINES = 12;
@@ -40,8 +40,9 @@ export interface AgentProcess {
 export function spawnAgent(
   args: readonly string[],
   env: Readonly<Record<string, string>> = {},
+  program = AGENT_PROGRAM,
 ): AgentProcess {
-  const child = spawn(process.execPath, [...AGENT_COMMAND, ...args], {
+  const child = spawn(process.execPath, [...NODE_FLAGS, program, ...args], {
     env: { ...process.env, ...env },
     stdio: ['ignore', 'pipe', 'pipe'],
   });
@@ -105,7 +106,9 @@ export async function startAgent(
 export async function runAgentCommand(
   args: readonly string[],
 ): Promise<{ exitCode: number | null; stdout: string; stderr: string }> {
-  const child = spawn(process.execPath, [...AGENT_COMMAND, ...args], { stdio: ['ignore', 'pipe', 'pipe'] });
+  const child = spawn(process.execPath, [...NODE_FLAGS, AGENT_PROGRAM, ...args], {
+    stdio: ['ignore', 'pipe', 'pipe'],
+  });
   const ended = once(child, 'close') as Promise<[number | null]>;
   const [stdout, stderr] = await Promise.all([textOf(child.stdout), textOf(child.stderr)]);
   const [exitCode] = await ended;

@@ -207,11 +207,15 @@ function failedInContainer({ exitCode, stdout, stderr }: Started): Execution | u
   return isRuntimeCode && isRuntimeText ? { started: false, reason: stdout + stderr } : undefined;
 }
 
-export async function awaitExit(cri: Cri, containerId: string): Promise<ContainerStatus> {
-  return await eventually(`container ${containerId} exits`, async () => {
-    const { status } = await cri.call('ContainerStatus', { containerId });
-    return status.state === 'CONTAINER_EXITED' ? status : undefined;
-  });
+export async function awaitExit(cri: Cri, containerId: string, budgetMs?: number): Promise<ContainerStatus> {
+  return await eventually(
+    `container ${containerId} exits`,
+    async () => {
+      const { status } = await cri.call('ContainerStatus', { containerId });
+      return status.state === 'CONTAINER_EXITED' ? status : undefined;
+    },
+    budgetMs,
+  );
 }
 
 /** Returns the output of the current attempt without the CRI log prefix. */

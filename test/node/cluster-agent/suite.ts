@@ -3,10 +3,13 @@ import { join } from 'node:path';
 import { issueCertificate, type CertifiedKey } from '@runtime-enforcer/certs/authority';
 import { DEBUGGER } from '../../../tools/release/bundle/debugger-program.ts';
 import { bundleProgram } from '../../../tools/release/bundle/program-bundle.ts';
+import { UNTAGGED_RELEASES } from '../../../tools/release/version.ts';
 import { type ControlPlane, startControlPlane } from '../../harness/control-plane/control-plane.ts';
 import { installCustomResources } from '../../harness/control-plane/custom-resources.ts';
 import { type Grants, requestToken } from '../../harness/control-plane/service-account.ts';
+import { releasedGuestAgent } from '../../harness/released/released-programs.ts';
 import type { RunSuite } from '../../harness/runner/report.ts';
+import { SCOPE_VARIABLE } from '../../harness/runner/scope.ts';
 import { agentPayload } from '../../harness/runtime/agent-payload.ts';
 import { collectorCertificates, startCollector, type Collector } from '../../harness/telemetry/collector.ts';
 import type { PayloadItem } from '../../harness/vm/guest-initramfs.ts';
@@ -27,27 +30,48 @@ import {
   DEBUGGER_KUBECONFIG,
   HOST_SERVICES_FILE,
   type HostServices,
+  RELEASED_AGENT_DIRECTORY,
 } from './guest-files.ts';
 
-const GUEST_BUDGET_MS = 1_800_000;
-const TEST_BUDGET_MS = 300_000;
-const VALID_MS = 3_600_000;
+const GUEST_BUDGET_MS = 5_400_000;
+const TEST_BUDGET_MS = 900_000;
+const VALID_MS = 7_200_000;
+/** In their order. `handover` is first because it needs a node without an agent, and `agent` releases the node. */
+const FILES = ['handover', 'debugger', 'oversized-list', 'agent'];
+/** The files to run, separated by commas. */
+const ONLY_VARIABLE = 'RUNTIME_ENFORCER_SUITE';
+/** The last release whose agent does not connect to the runtime before it asks for the node. */
+const REPLACED_VERSION = '0.8.0';
 
 /**
  * The cluster-agent suite: the shipped agent and debugger in a guest, with an API server and a collector on the host.
+ * Its short form only replaces the agent of 0.8.0 while containers start.
  */
 export const run: RunSuite = async (report, scope) => {
-  const payload = await agentPayload();
+  if (scope === 'part')
+    report.note(
+      'more replacements, learning, telemetry and the debugger run by name: npm test -- cluster-agent',
+    );
+  const files = scope === 'part' ? ['handover'] : selectFiles(process.env[ONLY_VARIABLE]);
+  const payload = [...(await agentPayload())];
+  if (files.includes('handover')) payload.push(await releasedPayload());
   const directory = await createRunDirectory();
-  const debuggerBundle = join(directory, 'debugger');
   let plane: ControlPlane | undefined;
   let collector: Collector | undefined;
   try {
-    await bundleProgram(DEBUGGER, debuggerBundle);
     plane = await startControlPlane();
     await installCustomResources(plane.admin.client);
-    const { agent, collector: shown, authority } = await collectorCertificates(directory);
-    collector = await startCollector(directory, shown);
+    if (files.some((file) => file !== 'handover')) {
+      const debuggerBundle = join(directory, 'debugger');
+      await bundleProgram(DEBUGGER, debuggerBundle);
+      const { agent, collector: shown, authority } = await collectorCertificates(directory);
+      collector = await startCollector(directory, shown);
+      payload.push(
+        { path: COLLECTOR_CERTIFICATES, source: agent },
+        { path: DEBUGGER_DIRECTORY, source: debuggerBundle },
+        ...(await observerCertificates(authority)),
+      );
+    }
     report.heading('an agent of a cluster, on Linux 6.12');
     await runGuestSuite(
       {
@@ -55,17 +79,9 @@ export const run: RunSuite = async (report, scope) => {
         containerd: true,
         cpus: guestCpus(scope),
         network: 'user',
-        payload: [
-          ...payload,
-          ...(await servicesPayload(plane, collector)),
-          { path: COLLECTOR_CERTIFICATES, source: agent },
-          { path: DEBUGGER_DIRECTORY, source: debuggerBundle },
-          ...(await observerCertificates(authority)),
-        ],
-        // `agent` is last because it releases the node.
-        files: ['debugger', 'oversized-list', 'agent'].map((suite) =>
-          join(import.meta.dirname, `${suite}.guest.test.ts`),
-        ),
+        env: { [SCOPE_VARIABLE]: scope },
+        payload: [...payload, ...(await servicesPayload(plane, collector))],
+        files: files.map((file) => join(import.meta.dirname, `${file}.guest.test.ts`)),
         timeoutMs: GUEST_BUDGET_MS,
         testTimeoutMs: TEST_BUDGET_MS,
       },
@@ -79,7 +95,19 @@ export const run: RunSuite = async (report, scope) => {
   }
 };
 
-async function servicesPayload(plane: ControlPlane, collector: Collector): Promise<readonly PayloadItem[]> {
+/** The variable can also name the files of another suite of the same run. Then this suite runs all of its own. */
+function selectFiles(names = ''): readonly string[] {
+  const selected = FILES.filter((file) => names.split(',').includes(file));
+  return selected.length === 0 ? FILES : selected;
+}
+
+async function releasedPayload(): Promise<PayloadItem> {
+  const release = UNTAGGED_RELEASES.find(({ version }) => version === REPLACED_VERSION);
+  if (release === undefined) throw new Error(`tools/release/version.ts has no release ${REPLACED_VERSION}`);
+  return { path: RELEASED_AGENT_DIRECTORY, source: await releasedGuestAgent(release) };
+}
+
+async function servicesPayload(plane: ControlPlane, collector?: Collector): Promise<readonly PayloadItem[]> {
   const { client } = plane.admin;
   const tokenOf = async (name: string, grants: Grants): Promise<string> => {
     await plane.serviceAccount(AGENT_NAMESPACE, name, grants);
@@ -88,8 +116,8 @@ async function servicesPayload(plane: ControlPlane, collector: Collector): Promi
   const { authority, admin } = plane.credentials;
   const services: HostServices = {
     apiPort: Number(new URL(plane.url).port),
-    collectorPort: collector.port,
-    collectorMetricsPort: collector.metricsPort,
+    collectorPort: collector?.port ?? 0,
+    collectorMetricsPort: collector?.metricsPort ?? 0,
   };
   const kubeconfig = (user: object): Uint8Array =>
     Buffer.from(
