@@ -14,7 +14,6 @@ import { fieldVersionList, findFieldVersions } from './field-versions.ts';
 import { debuggerFlagList, flagReference } from './flag-reference.ts';
 import { withSection } from './markdown.ts';
 import { metricReference } from './metric-reference.ts';
-import { adviceReference } from './advice-reference.ts';
 import { currentInterface, readReleases, RELEASED_INTERFACE } from './public-interface.ts';
 import { readResourceDefinitions } from './resource-definitions.ts';
 import { resourceReference } from './resource-reference.ts';
@@ -46,7 +45,6 @@ const FILES: Readonly<Record<string, (present: string) => string | Promise<strin
   'docs/reference/commands.md': (page) => withSection(page, 'commands', commandReference(ROOT)),
   'docs/reference/flags.md': flagReference,
   'docs/reference/metrics.md': metricReference,
-  'docs/reference/remedies.md': (page) => withSection(page, 'places', adviceReference()),
   'docs/reference/resources.md': () => resourceReference(definitions),
   'docs/reference/shell-commands.md': (page) => withSection(page, 'credentials', credentialReference()),
   'kubectl-plugin/src/doctor/gen/field-versions.ts': () =>

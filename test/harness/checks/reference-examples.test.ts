@@ -22,7 +22,6 @@ const PAGES = [
   'operate/upgrade.md',
   'reference/agent.md',
   'reference/commands.md',
-  'reference/conditions.md',
   'reference/exec-decision.md',
   'reference/older.md',
   'reference/remedies.md',

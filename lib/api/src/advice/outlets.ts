@@ -65,7 +65,7 @@ interface Row {
  * The kinds of changes that each command or page may print and apply. `applies` is in order of preference.
  * `--from-violations` and `--allow-learned` may allow arbitrary shell commands, as they did in earlier releases.
  */
-export const OUTLETS = {
+const OUTLETS = {
   explain: { prints: EXPLAINED, applies: [] },
   violations: { prints: ['record', 'program', ...OF_TEXTS], applies: [], withholds: ['intendedDenial'] },
   'policy show': { prints: ['record', 'program'], applies: [], withholds: ['intendedDenial'] },
