@@ -4,7 +4,8 @@ import type { Writable } from '../base/writable.ts';
 /**
  * How a file relates to the container's image.
  * - `Image`: unchanged. `Volume`: on another file system, so it cannot be compared.
- * - `Created`: new in the container.
+ * - `Created`: new in the container. A changed file that has several hard links in the image also gets this state,
+ *   unless the overlay is mounted with `index=on`.
  * - `Modified`: a copy of an image's file, made by a write, `chmod`, `chown` or `touch`.
  * - `Metadata`: its content is still the image's, as below a renamed directory. Only overlay mounts with `metacopy` or
  *   `redirect_dir` distinguish this.
