@@ -42,7 +42,7 @@ export function createControllerMetrics({ isLeader, promotionDepth }: MetricsSou
   });
   new Gauge({
     name: 'runtime_enforcer_controller_promotion_queue_depth',
-    help: 'The number of proposals that are waiting for the controller to check whether they are to be promoted.',
+    help: 'The number of proposals that are waiting for the controller to check whether they are to be promoted. If the value stays high, promotions are delayed.',
     registers,
     collect() {
       this.set(promotionDepth());
@@ -119,7 +119,7 @@ export function observeStartupTaints(registry: Registry, taintedNodes: () => rea
 export function observeExportLosses(registry: Registry, exporter: Pick<LogExport, 'counts'>): void {
   new Counter({
     name: 'runtime_enforcer_controller_export_lost_records_total',
-    help: 'Log records that the controller could not export over OTLP, by the reason for the loss.',
+    help: 'Log records that the controller could not export over OTLP, by the reason for the loss. If the value rises, records are missing from your OTLP collector.',
     labelNames: ['reason'],
     registers: [registry],
     collect() {

@@ -95,7 +95,7 @@ it('names an opening that 0.3.0 ends, and no container in monitor mode', async (
   await cluster.run('unprotect deploy/cart --for 1h --reason incident');
   const preview = () => cluster.run('policy prune --rollback-to 0.3.0 --dry-run=client');
   expect(await preview()).toMatch(
-    /shop\/cart, container app loses monitor mode in the rollback\n.*repeat the command with --for/,
+    /shop\/cart, container app loses monitor mode in the rollback\n.*add each temporary exception again with the option --for/,
   );
   await cluster.run('unprotect cluster --mode monitor --yes');
   expect(await preview()).not.toContain('WILL BE DENIED');

@@ -53,7 +53,7 @@ it('leads a tool that runs with and without an option to protect mode', async ()
 
   const { stderr } = await cluster.tryRun(ALLOW);
   expect(stderr).toMatchInlineSnapshot(`
-    "warning: the following shell commands were not allowed, so protect mode denies them. If you know that the application needs one of them, run the command below it.
+    "warning: the following shell commands were not allowed, so protect mode denies them. If you know that the application needs one of them, allow it with the kubectl command that is printed below that shell command.
     Left out, because the shell command may be an attack:
       container app of Deployment web in namespace shop
         shell command: hostname -f

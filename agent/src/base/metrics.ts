@@ -22,51 +22,57 @@ const COUNTERS = {
   containers_bound_late:
     'Containers that were already running when the agent applied their policy, so that their first programs were not checked.',
   containers_repaired:
-    'Containers whose entries in the eBPF maps were missing or wrong, and that the agent has repaired.',
+    'Containers for which the kernel had missing or wrong policy data, which the agent then repaired. Until the repair, such a container may not have been checked correctly.',
   strays_removed:
-    'Leftover entries that the agent removed from the eBPF maps, because they belonged to no known container.',
+    'Times that the agent removed leftover data from the kernel, because the data belonged to no known container. This cleanup needs no action.',
   containers_unbindable:
-    'Failed attempts to apply a policy to a container that was running or was allowed to start anyway.',
+    'Failed attempts to apply a policy to a container that was running or was allowed to start anyway. If the value rises, a container may be running unchecked.',
   running_unlisted:
-    'Programs that a policy does not allow, and that were already running when the agent applied the policy to their container.',
+    'Programs that a policy does not allow, and that were already running when the agent applied the policy to their container. The agent reports such programs as violations, but does not stop them.',
   policy_files_broken: 'Policy files that a standalone agent rejected as invalid.',
   policy_files_unreadable:
-    'Failed attempts of a standalone agent to read a policy file or the directory of these files.',
+    'Failed attempts of a standalone agent to read a policy file or the directory of these files. If the value rises, check the files, because changes to the policies may not have been applied.',
   policies_failed: 'Failed attempts to load a policy into the kernel.',
-  events_learned: 'Records of started programs that the agent has read from the kernel for learning.',
-  events_violation: 'Records of violations that the agent has read from the kernel.',
+  events_learned:
+    'Program starts that the kernel has reported to the agent for learning. A rising value is normal while workloads are being learned.',
+  events_violation:
+    'Reports of violations that the agent has received from the kernel. The value rises when containers start programs that a policy does not allow.',
   events_without_container:
-    'Records from the kernel whose container had already been removed when the agent read them.',
-  events_failed: 'Records from the kernel that the agent could not process because of an error.',
+    'Program starts that the kernel reported for a container that was already removed when the agent read the report. Enforcement is not affected.',
+  events_failed:
+    'Program starts that the kernel reported, but that the agent could not process because of an error. If the value rises, violations or learned programs may be missing.',
   learned_paths_refused:
-    'Programs that were left out of a proposal, because their path is invalid or the proposal has reached a size limit.',
+    'Programs that were left out of a proposal, because their path is invalid or the proposal has reached a size limit. A policy that is promoted from the proposal does not allow those programs.',
   learned_workloads_refused:
     'Containers whose programs are not learned, because no proposal can be created for their workload.',
   learned_containers_lost:
     'Containers whose programs were not learned, because their pod was deleted before the agent had looked up its workload.',
   learned_paths_lost:
-    'Programs that were not learned, because their pod or workload was deleted or a queue of the agent was full.',
+    'Programs that were not learned, because their pod or workload was deleted or a queue of the agent was full. If the value rises, proposals may be incomplete.',
   learned_callers_lost:
-    'Learned programs whose callers could not be recorded, because a caller has no usable path or there are too many callers.',
-  learning_lookup_failures: 'Requests to the API server that the agent made for learning and that failed.',
+    'Learned programs whose callers could not be recorded, because a caller has no usable path or there are too many callers. The proposal then lacks some of the callers of those programs.',
+  learning_lookup_failures:
+    'Requests to the API server that the agent made for learning and that failed. If the value keeps rising, proposals may be late or incomplete.',
   observations_refused:
-    'Reports on how a learned program was started that the agent dropped, because it had reached its limit for the node.',
+    'Times that the agent could not record how a learned program was started, such as its caller, because the agent had reached its limit for the node. If the value rises, proposals lack some of these details.',
   proposal_writes: 'Times that the agent wrote newly learned programs to a proposal.',
   proposal_failures: 'Failed attempts to read or write a proposal.',
   violations_over_quota:
     "Violations that were counted without the program's path, because their container already had too many different violations.",
-  violation_lines_written: 'Lines that the agent has written to the violations file.',
-  violation_lines_dropped: 'Lines that the agent could not write to the violations file.',
+  violation_lines_written:
+    'Lines that the agent has written to the file on the node in which it logs violations.',
+  violation_lines_dropped:
+    'Lines that the agent could not write to the file on the node in which it logs violations. If the value rises, violations are missing from that file.',
   violation_lines_dropped_stdout:
-    'Lines about violations that the agent dropped, because its standard output was blocked.',
+    'Lines about violations that the agent dropped, because its standard output was blocked. If the value rises, violations are missing from the log of the agent.',
   violation_write_errors: 'Failed attempts to write to the violations file.',
   journal_write_errors:
     "Failed writes to the violation log, in which the agent keeps violations on the node's disk for the controller.",
   journal_lines_broken: "Corrupt lines that the agent found in its violation log on the node's disk.",
   journal_entries_forgotten:
-    'Violations of ended containers that the agent dropped from its violation log before the controller had read them.',
+    'Violations of ended containers that the agent dropped from its violation log before the controller had read them. These violations are missing from the status of their policy.',
   journal_entries_not_kept:
-    'Violations that the agent keeps only in memory, because its violation log on disk has reached its size limit.',
+    'Violations that the agent keeps only in memory, because its violation log on disk has reached its size limit. If the agent restarts before the controller has stored these violations, they are lost.',
   log_lines_dropped: 'Log lines that the agent dropped, because its standard error was blocked.',
   output_errors: "Errors while writing to the agent's standard output or standard error.",
   flush_failures:
@@ -182,7 +188,7 @@ export function startMetrics(): AgentMetrics {
   const owned = new Registry();
   const failureCounter = new Counter({
     name: 'runtime_enforcer_failures_total',
-    help: 'Errors after which the agent kept running, by the part of the agent in which they occurred.',
+    help: 'Errors after which the agent kept running, by the part of the agent in which they occurred. If the value keeps rising, read the log of the agent.',
     labelNames: ['place'],
     registers: [registry],
   });
@@ -235,7 +241,7 @@ export function startMetrics(): AgentMetrics {
       observeEnforcer(addOwned, source);
       addOwned(
         'drops_total',
-        'Records and log lines that were dropped, by the buffer or output that could not take them. Dropping a record does not affect enforcement.',
+        'Reports of program starts, and log lines, that were lost because a buffer or an output could not take them. The label place names that buffer or output. Policies are still enforced, but violations or learned programs may be missing.',
         ['place'],
         async () => {
           const outcomes = await source.outcomes().catch(() => failures('metrics'));
@@ -297,13 +303,13 @@ function observeEnforcer(add: AddMetric, source: MetricsSource): void {
   );
   add(
     'recursion_misses_total',
-    'Times that the kernel skipped an eBPF program of the agent. Each time, a program may have started unchecked.',
+    'Times that the kernel did not run an eBPF program of the agent when it should have. If the value rises, a container may have started an executable without a check against its policy.',
     [],
     () => source.recursionMisses(),
   );
   add(
     'program_misses_total',
-    'Times that the kernel skipped each eBPF program of the agent. A program can start unchecked only if the kernel skips all eBPF programs whose names begin with check_.',
+    'Times that the kernel did not run an eBPF program of the agent when it should have, by eBPF program. The value should stay at 0. A container can start an executable unchecked only if the kernel leaves out all eBPF programs named check_* for the same exec.',
     ['program'],
     () => source.missesByProgram(),
   );
@@ -378,7 +384,7 @@ function observeEnforcer(add: AddMetric, source: MetricsSource): void {
 function observeOversizedPods(add: AddMetric, source: OversizedPodSource): void {
   add(
     'oversized_pods',
-    'The number of pods whose environment variables are too large for the NRI messages that the container runtime sends to the agent.',
+    'The number of pods whose environment variables are too large for the NRI messages that the container runtime sends to the agent. The value should be 0, because such pods can break the connection between the runtime and the agent.',
     [],
     () => source.oversizedPods(),
   );
@@ -403,19 +409,19 @@ function observeReports(add: AddMetric, { logs, store, export: exporter }: Repor
     Object.entries(logs).map(([log, { size }]) => [log, size[unit]]);
   add(
     'log_keys',
-    'The number of different violations, or of different reports on learned programs, that the agent holds for the controller.',
+    'The number of different violations that the agent keeps in memory so that the controller can collect them. A second series counts the different ways in which learned programs were started. A higher value means that the agent uses more memory.',
     ['log'],
     sizes('keys'),
   );
   add(
     'log_entries',
-    'The number of entries that the agent holds for the controller. A violation can have several entries until the controller confirms that it has stored them.',
+    'The number of reports on violations and learned programs that the agent keeps in memory so that the controller can collect them. A repeated violation can have several reports until the controller has stored them. If the value keeps rising, check that the controller can reach the agent.',
     ['log'],
     sizes('entries'),
   );
   add(
     'queue_depth',
-    'The number of items that are waiting to be written to the violation log or to be exported over OTLP, by queue.',
+    'The number of items that are waiting to be written to the violation log or to be exported over OTLP, by queue. If the value stays high, the disk or the OTLP collector is not keeping up.',
     ['queue'],
     function* () {
       if (store) yield ['journal', store.waiting];
@@ -445,7 +451,7 @@ function observeReports(add: AddMetric, { logs, store, export: exporter }: Repor
     );
     add(
       `export_lost_${unit}_total`,
-      `${EXPORT_UNITS[unit]} that the agent could not export over OTLP, by the reason for the loss.`,
+      `${EXPORT_UNITS[unit]} that the agent could not export over OTLP, by the reason for the loss. If the value rises, data is missing from your OTLP collector.`,
       ['reason'],
       () => Object.entries(exporter.counts().lost).map(([reason, lost]) => [reason, lost[unit]]),
     );
@@ -476,12 +482,12 @@ function createNriCounters(registry: Registry): NriCounters {
     ),
     errors: createCounter(
       'errors',
-      'NRI calls of the container runtime that the agent answered with an error, by method.',
+      'NRI calls of the container runtime that the agent answered with an error, by method. An error can mean that the agent refused to let a container start.',
       ['method'],
     ),
     deadline_exceeded: createCounter(
       'deadline_exceeded',
-      'NRI calls of the container runtime that the agent could not finish before their deadline, by method.',
+      'NRI calls of the container runtime that the agent could not finish before their deadline, by method. If the value rises, the agent is too slow, and containers may be refused or start unchecked.',
       ['method'],
     ),
     malformed_frames: createCounter(

@@ -133,7 +133,7 @@ it('names the caller of a denial, and never its arguments', async () => {
   notices.violation({ ...violation, reason: 'Command', caller: 'Runtime', arguments: ['id', 'secret'] });
   await notices.flush();
   expect(events[0]?.message).toMatch(
-    / denied .*\. The caller was the runtime\. Cause: .* only with a command that the policy lists\. If the workload is meant to do this, ask the policy's owner to allow the command\./,
+    / denied .*\. The caller was the runtime\. Cause: .* only with a command that the policy lists\. If the workload needs the exec that was denied, ask the policy's owner to allow the command\./,
   );
   expect(JSON.stringify(events)).not.toContain('secret');
 });
@@ -172,7 +172,7 @@ it('escapes the path of a denial and ignores overflow entries', async () => {
   expect(events.map(({ reason, message }) => [reason, message])).toEqual([
     [
       'ExecutableDenied',
-      String.raw`Policy web denied "/bin/id\n" in container main. If the workload is meant to do this, ask the policy's owner to allow the file. If not, report the denial as a possible attack. See docs/guides/for-developers.md in the manual of Runtime Enforcer.`,
+      String.raw`Policy web denied "/bin/id\n" in container main. If the workload needs the exec that was denied, ask the policy's owner to allow the file. If not, report the denial as a possible attack. See docs/guides/for-developers.md in the manual of Runtime Enforcer.`,
     ],
     [
       'ExecutableNotAllowed',

@@ -145,7 +145,7 @@ export const POLICY_COMMANDS: CommandSpec = {
       name: 'canary',
       summary: 'Let canary pods run in monitor mode for a time, while the other pods stay protected',
       details:
-        'A canary pod is a pod with the label runtimeenforcer.kubewarden.io/mode=monitor. Use one to find out which programs a new image needs before you roll the image out. When the time has passed, the label has no effect any more. The policies of the cluster and of the namespace ignore the label, and can still deny.',
+        'A canary pod is a pod with the label runtimeenforcer.kubewarden.io/mode=monitor. Use one to find out which programs a new image needs before you roll the image out. When the time that you allowed for canary pods has passed, the label has no effect any more. The policies of the cluster and of the namespace ignore the label, and can still deny.',
       operands: [POLICY],
       options: [
         {
@@ -167,7 +167,7 @@ export const POLICY_COMMANDS: CommandSpec = {
       name: 'allow',
       summary: 'Allow a program, or what the violations report',
       details:
-        'Write each path as an absolute path with all symbolic links resolved. On Debian, for example, /bin/sh is /usr/bin/dash. What the policy already allows stays allowed. The container "*" stands for defaultRules, which apply to every container that has no rules of its own.\n\nFor a cluster policy, the command adds an exception, so that the policy stays as strict for everything else. With --from-violations, the exception covers the workload that had the violation. For an injected sidecar, or a Deployment that an operator generates for each version, it covers the image instead.\n\nWith --from-violations and -A, and without --workload or --image, the command allows only shell commands. It shows the shell commands that were recorded in monitor mode, asks for confirmation, and allows each workload its own commands. To do that in one namespace, write ns/NAME instead of -A.\n\nTo change when an exception ends, repeat the command with another --for.',
+        'Write each path as an absolute path with all symbolic links resolved. On Debian, for example, /bin/sh is /usr/bin/dash. What the policy already allows stays allowed. The container "*" stands for defaultRules, which apply to every container that has no rules of its own.\n\nFor a cluster policy, the command adds an exception, so that the policy stays as strict for everything else. With --from-violations, the exception covers the workload that had the violation. For an injected sidecar, or a Deployment that an operator generates for each version, it covers the image instead.\n\nWith --from-violations and -A, and without --workload or --image, "policy allow" allows only shell commands. It shows the shell commands that were recorded in monitor mode, asks for confirmation, and allows each workload its own shell commands. To do that in one namespace, write ns/NAME instead of -A.\n\nTo change when an exception ends, repeat the command with another --for.',
       operands: [POLICY, CONTAINER, { ...EXECUTABLE, completes: 'allowablePaths' }],
       options: [
         {
@@ -226,7 +226,7 @@ export const POLICY_COMMANDS: CommandSpec = {
       name: 'deny',
       summary: 'Remove executables from the allow-list of a container',
       details:
-        'The command also removes the executables from the exceptions for that container. With --workload or --image, it changes only the exceptions for that workload or image. A program still runs if a pattern or imageFiles: All allows it.',
+        '"policy deny" also removes the executables from the exceptions for that container. With --workload or --image, it changes only the exceptions for that workload or image. A program still runs if a pattern or imageFiles: All allows it.',
       operands: [POLICY, CONTAINER, { ...EXECUTABLE, completes: 'allowedPaths' }],
       options: [
         PATTERN,
@@ -342,7 +342,7 @@ export const POLICY_COMMANDS: CommandSpec = {
       name: 'prune',
       summary: 'Remove the allowed paths that the images of a workload no longer contain',
       details:
-        'The command reads the images of the pods that use the policy, and the images in the rollout history of their workloads, so that "kubectl rollout undo" keeps working. It lists the allowed paths that none of these images contains, and asks before it removes them.\n\nWith --rollback-to, the command does another job: it prepares all policies for a rollback of Runtime Enforcer. An earlier version drops the fields that it does not know, and an exception without such a field could allow more than you meant. So the command lists those exceptions, and asks before it removes them.',
+        'The command reads the images of the pods that use the policy, and the images in the rollout history of their workloads, so that "kubectl rollout undo" keeps working. It lists the allowed paths that none of these images contains, and asks before it removes them.\n\nWith --rollback-to, "policy prune" does another job: it prepares all policies for a rollback of Runtime Enforcer. An earlier version drops the fields that it does not know, and an exception without such a field could allow more than you meant. So the command lists those exceptions, and asks before it removes them.',
       operands: [{ ...POLICY, optional: true }],
       options: [
         {

@@ -70,7 +70,7 @@ export const PROMOTE_COMMAND: CommandSpec = {
   summary: 'Turn a learned proposal into a policy',
   lead: 'The policy starts in monitor mode, unless you give --mode protect. It applies to the workload only after you have run "bind".',
   details:
-    'The command puts a label on each proposal, and waits until the controller has created the policy. The controller then deletes the proposal. To see what the policy will allow, run "proposal review" first.\n\n"protect deploy/web" does "promote --deny-drift" and "bind" in one step.',
+    '"promote" asks the controller to turn each proposal into a policy, and waits until the policy exists. The controller then deletes the proposal. To see what the policy will allow, run "proposal review" first.\n\nTo promote the proposal of a workload and bind the workload in one step, run "protect deploy/web" instead. That policy also denies drift, as with --deny-drift.',
   operands: [{ name: 'PROPOSAL', optional: true, repeated: true, completes: 'proposals' }],
   options: [
     ...PROMOTION_CHOICES,
@@ -141,7 +141,7 @@ export const PROPOSAL_COMMANDS: CommandSpec = {
     {
       name: 'allow',
       summary: 'Add executables to a proposal',
-      details: 'If you add a pattern, it replaces the paths of the proposal that it matches.',
+      details: 'If you add a pattern to a proposal, the pattern replaces the listed paths that it matches.',
       operands: ENTRIES.operands,
       options: [
         repeatable(
@@ -156,7 +156,8 @@ export const PROPOSAL_COMMANDS: CommandSpec = {
     {
       name: 'deny',
       summary: 'Remove executables from a proposal',
-      details: 'If the program runs again before you promote the proposal, the agents can learn it again.',
+      details:
+        'If a removed program runs again before you promote the proposal, the agents can add it to the proposal again.',
       ...ENTRIES,
       examples: [
         [
@@ -170,7 +171,7 @@ export const PROPOSAL_COMMANDS: CommandSpec = {
       name: 'prune',
       summary: 'Remove the programs that have not run for some time from a proposal',
       details:
-        'Choose a time that is longer than the interval of your rarest job. The command keeps the programs that running pods needed for their start, the programs of probes and hooks, and the paths that you added yourself.',
+        'Choose a time that is longer than the interval of your rarest job, or the programs of that job are removed from the proposal. The command keeps the programs that running pods needed for their start, the programs of probes and hooks, and the paths that you added yourself.',
       operands: [{ name: 'PROPOSAL', completes: 'proposals' }],
       options: [
         {

@@ -196,7 +196,7 @@ export const PROTECT_COMMANDS: readonly CommandSpec[] = [
     summary: 'Remove a policy, or only stop it from denying',
     lead: 'For a cluster or a namespace, the command without options deletes the policy that "protect" created. For a workload, it removes the policy label, which replaces the pods. To stop only the denials, give --mode monitor or --for.',
     details:
-      'A pod can be under three policies at once: that of the cluster, that of its namespace, and that of its workload. Each of them can deny a program. --for switches all policies of a workload or a namespace that you may change. Otherwise, the command changes only the scope that you name, and lists the other policies that remain.',
+      'A pod can be under three policies at once: that of the cluster, that of its namespace, and that of its workload. Each of them can deny a program. With --for, "unprotect" temporarily switches all policies of a workload or a namespace to monitor mode, as far as your permissions allow. Without --for, it changes only the scope that you name, and lists the other policies that remain.',
     implied: 'workloads',
     examples: [
       [
@@ -274,7 +274,7 @@ export const PROTECT_COMMANDS: readonly CommandSpec[] = [
         summary: 'Unbind workloads from their policies, or only stop the denials',
         lead: 'Without options, the command removes the policy label from each workload, which replaces the pods. The policy is kept, and is switched to monitor mode. If you name no workload, the command changes every workload of the namespace.',
         details:
-          'The policies of the cluster and of the namespace stay in force, except with --for. That option switches every policy of the workload that you may change to monitor mode, until the time has passed. Neither --for nor --mode monitor replaces a pod.\n\nThe command first shows its plan, and asks for confirmation.',
+          'The policies of the cluster and of the namespace stay in force, except with --for. That option switches every policy of the workload that you may change to monitor mode, for the time that you give. Neither --for nor --mode monitor replaces a pod.\n\nThe command first shows its plan, and asks for confirmation.',
         operands: [{ ...WORKLOADS, completes: 'boundWorkloads' }],
         options: [RELAX, OPEN_FOR, OPEN_REASON, ...ROLLOUT],
         mainOptions: ['--for', '--reason', '--mode', '--dry-run'],

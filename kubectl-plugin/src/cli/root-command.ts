@@ -48,7 +48,7 @@ export const ROOT: CommandSpec = {
       name: 'violations',
       summary: 'List the execs that policies reported or denied',
       details:
-        'A violation stays in the list until you allow its program with "policy allow", or acknowledge it with "policy ack".\n\nThe origin of a violation shows where its process came from. "entrypoint" is the entrypoint of the container, and everything that it starts. "exec" is kubectl exec, a probe or a hook. "snapshot" is a program that the agent found already running. --origin also accepts "probe", but no violation has that origin.',
+        'A violation stays in the list until you allow its program with "policy allow", or acknowledge it with "policy ack".\n\nThe origin of a violation shows how its program was started, and --origin filters by it. The origin "entrypoint" means that the entrypoint of the container, or a process below it, started the program. The origin "exec" means that kubectl exec, a probe or a hook did. The origin "snapshot" means that the agent found the program already running. To find the violations of probes, use --origin exec, because --origin probe matches nothing.',
       operands: [{ name: 'POLICY', optional: true, completes: 'policies' }],
       options: [
         { flags: '-w, --watch', help: 'after the list, keep printing new violations' },
@@ -95,7 +95,7 @@ export const ROOT: CommandSpec = {
       name: 'unbind',
       summary: 'Remove the policy label from a workload, which replaces its pods',
       details:
-        'The policy itself is kept, and the policies of the cluster and of the namespace still apply to the new pods. The command asks for confirmation first.',
+        'When a workload is unbound, its policy is kept, and the policies of the cluster and of the namespace still apply to the new pods. The command asks for confirmation first.',
       operands: [{ name: 'WORKLOAD', completes: 'boundWorkloads' }],
       options: [YES, DRY_RUN, ...WAIT],
       examples: [['unbind deployment/web --yes', 'Unbind a Deployment without being asked for confirmation']],
@@ -113,7 +113,7 @@ export const ROOT: CommandSpec = {
       name: 'explain',
       summary: 'Show whether a program would run in a pod, and why',
       details:
-        'The command starts nothing in the pod. Its answer is "Runs" or "Denied", or "Not confirmed" if it is not known which rules the node enforces. POD can also be a workload, such as deploy/web.\n\nSome policies also check who starts a program, and with which arguments. To ask about such a rule, name the caller with --caller, and write the whole command after --, as for kubectl exec.\n\nThe exit code is 3 if the exec would be a violation, in either mode.',
+        'The command starts nothing in the pod. Its answer is "Runs" or "Denied", or "Not confirmed" if it is not known which rules the node enforces. POD can also be a workload, such as deploy/web.\n\nSome policies also check who starts a program, and with which arguments. To ask about such a rule, name the caller with --caller, and write the program and its arguments after --, as for kubectl exec.\n\nThe exit code is 3 if the exec would be a violation, in either mode.',
       operands: [
         { name: 'POD', completes: 'pods' },
         { name: 'EXECUTABLE' },
@@ -225,7 +225,7 @@ export const ROOT: CommandSpec = {
       name: 'workloads',
       summary: 'Show how each workload is protected, and its next step',
       details:
-        'The least protected workloads come first. To take the next step of a workload, type "kubectl runtime-enforcer" before it. A step that already begins with kubectl is a complete command.',
+        'The least protected workloads come first. The column NEXT STEP suggests a command for each workload. To run that command, type "kubectl runtime-enforcer" before it. A step that already begins with kubectl is a complete command.',
       options: [
         {
           flags: '--state <state>',

@@ -69,7 +69,7 @@ export function withGitWarnings(
     if (POLICY_KINDS.has(before.kind) && isKubeObject(response))
       return { warning: `${warning}, so commit this file:`, details: await toFileLines(response) };
     return {
-      warning: `${warning}${describeBinding(response)}. To see such a change before it is made, add --dry-run.`,
+      warning: `${warning}${describeBinding(response)}. To see what a command would change before it changes anything, add --dry-run.`,
     };
   };
   const request: ApiClient['request'] = async (given) => {

@@ -138,7 +138,7 @@ export function describeRollout({ spec, status }: Workload, { kind }: WorkloadRe
     kind === 'DaemonSet' ? (numberOf(status?.desiredNumberScheduled) ?? 0) : (numberOf(spec?.replicas) ?? 1);
   if (kind === 'CronJob') return 'Running Jobs are unchanged; the change applies from the next run.';
   if (!WORKLOADS.some((each) => each.kind === kind))
-    return 'The operator of the workload decides when the pods are replaced.';
+    return 'A Kubernetes operator manages the workload, and decides when the pods are replaced. The change applies only to the new pods.';
   if (spec?.paused === true)
     return 'The rollout is paused, so no pod is replaced until you resume the rollout.';
   if (count === 0) return 'The workload has no pods; the change applies to new pods.';

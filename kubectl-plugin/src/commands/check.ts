@@ -279,7 +279,7 @@ function printAcknowledgements(terminal: Terminal, reports: readonly Report[]): 
     );
     if (entries.length === 0) continue;
     const lines = [
-      `The plugin cannot determine which programs ${subject} starts at the places below. Review each place, and allow the programs that it starts. Then add this annotation to the policy to acknowledge the warnings:`,
+      `The plugin cannot determine which programs ${subject} starts at the places that are listed below. Review each place, and allow the programs that it starts. Then add this annotation to the policy to acknowledge the warnings:`,
       { verbatim: `  ${GAPS_ANNOTATION}: |` },
       ...Array.from(new Set(entries), (entry) => ({ verbatim: `    ${entry}` })),
     ];

@@ -204,7 +204,8 @@ function* findingNotes(
   { proposal, podSpec, full, containers, patterns, risks }: Review,
   { hasDraft }: { readonly hasDraft: boolean },
 ): Generator<string> {
-  if (full) yield 'The proposal is full: some executables of the workload were not recorded.';
+  if (full)
+    yield 'The proposal is full: some executables of the workload were not recorded. Protect mode would deny those executables, so run the policy in monitor mode first.';
   yield* coverageNotes(containers);
   yield* suggestionNotes(patterns.filter(hasVaried));
   const gaps = hasDraft ? [] : volumeGaps(containers);

@@ -89,8 +89,8 @@ function reportUnreachableNodes(names: readonly string[]): Finding[] {
   const isOne = names.length === 1;
   const message =
     `${isOne ? 'The node is' : 'These nodes are'} unreachable. Policies cannot be confirmed on an unreachable node, so commands that wait for its pods fail, ` +
-    'and their workloads do not become ready for protect mode. Start the node again. If the node will stay switched off, ' +
-    'delete its Node object, which also removes its pods. To see when the node last reported:';
+    'and their workloads do not become ready for protect mode. Start the node again. ' +
+    'If the node will stay switched off, delete its Node object, which also removes its pods. To see when the node last reported:';
   const subject = isOne ? `node ${first}` : `${names.length} nodes (${shortList(names)})`;
   return [
     {
@@ -215,7 +215,7 @@ export function checkAgentMetrics(facts: ClusterFacts): readonly Finding[] {
     .map((agent) => ({ agent, samples: parseMetrics(facts.agentMetrics.get(objectKey(agent))) }));
   const [first] = scraped;
   if (first !== undefined && !first.samples.ok && scraped.every(({ samples }) => !samples.ok)) {
-    const message = `The plugin cannot read the metrics of any agent, so it cannot verify that policies are enforced (${first.samples.why}). To check that you may read them:`;
+    const message = `The plugin cannot read the metrics of any agent, so it cannot verify that policies are enforced (${first.samples.why}). To check that you may read the metrics:`;
     const repair = `${kubectlPrefix()} auth can-i get pods --subresource=proxy -n ${first.agent.metadata.namespace ?? ''}`;
     return [{ check, severity: 'warning', subject: counted(scraped.length, 'agent'), message, repair }];
   }
@@ -313,7 +313,7 @@ export function checkRuntimes({ nodes }: ClusterFacts): readonly Finding[] {
     const old = runtimes.filter((runtime) => runtime.name === name && hasValidator(runtime) === false);
     const subject = `${counted(old.length, 'node')} with ${name} before ${since.join('.')}`;
     const message =
-      'This version of the runtime cannot make containers wait for the agent. A container that starts while the agent is down runs unchecked until the agent is back.';
+      'This version of the container runtime cannot make containers wait for the agent. A container that starts while the agent is down runs unchecked until the agent is back.';
     return old.length === 0 ? [] : [{ check: 'runtime-validator', severity: 'note', subject, message }];
   });
 }

@@ -38,7 +38,7 @@ export function withChartRepair(
   if (values !== undefined)
     remedy = `Set the chart's values ${values.option === '-f' ? 'from ' : ''}${values.text}`;
   return {
-    message: `${problem} ${remedy}, with the tool that installed the chart. These annotations name that tool:`,
+    message: `${problem} ${remedy}, with the tool that installed the chart. To find out which tool that was, read the annotations that this command prints:`,
     repair: `${kubectlPrefix()} get deployments,daemonsets -A -l ${PRODUCT_SELECTOR} -o ${shellWord('jsonpath={.items[*].metadata.annotations}')}`,
   };
 }

@@ -551,9 +551,9 @@ describe('diagnose', () => {
           annotated('one', { [`${KEY}/container.app`]: agent }),
         ),
       ).toEqual([
-        `warning | Pod shop/pod | An annotation of the pod requires the agent, but the runtime starts containers init, app even while no agent is connected, because the annotation ${KEY}/pod applies to them and does not list runtime-enforcer-agent.`,
-        `warning | Pod shop/container | An annotation of the pod requires the agent, but the runtime starts container app even while no agent is connected, because the annotation ${KEY}/container.app applies to it and does not list runtime-enforcer-agent.`,
-        'warning | Pod shop/one | An annotation of the pod requires the agent, but the runtime starts container init even while no agent is connected, because no annotation required-plugins.noderesource.dev applies to it.',
+        `warning | Pod shop/pod | An annotation of the pod requires the agent, but the runtime starts containers init, app even while no agent is connected, because the annotation ${KEY}/pod applies to them and does not list runtime-enforcer-agent. Such a container runs unchecked until the agent is back.`,
+        `warning | Pod shop/container | An annotation of the pod requires the agent, but the runtime starts container app even while no agent is connected, because the annotation ${KEY}/container.app applies to it and does not list runtime-enforcer-agent. Such a container runs unchecked until the agent is back.`,
+        'warning | Pod shop/one | An annotation of the pod requires the agent, but the runtime starts container init even while no agent is connected, because no annotation required-plugins.noderesource.dev applies to it. Such a container runs unchecked until the agent is back.',
       ]);
     });
 

@@ -23,7 +23,7 @@ import { kubectlPrefix } from '../base/programs.ts';
 
 const WEBHOOK_KINDS = ['MutatingWebhookConfiguration', 'ValidatingWebhookConfiguration'] as const;
 const WITHOUT_CONTROLLER =
-  'The nodes keep enforcing their policies, but new violations are not collected, and cluster policies are not applied.';
+  'The nodes keep enforcing their policies without the controller, but new violations are not collected, and cluster policies are not applied.';
 
 /** Checks that the CRDs are established and serve this API version. */
 export function checkCustomResources(facts: ClusterFacts): readonly Finding[] {
@@ -184,6 +184,6 @@ export function checkExpiry(endsAtMs: number, nowMs: number): Problem | undefine
   const when = days === 0 ? 'within a day' : `in ${counted(days, 'day')}`;
   return {
     severity: 'warning',
-    message: `The certificate expires ${when}, and should have been renewed by now.`,
+    message: `The certificate expires ${when}, and should have been renewed by now. Find out why it was not renewed, because connections that depend on the certificate fail once it has expired.`,
   };
 }

@@ -130,7 +130,7 @@ function problemsOf(pod: Pod): readonly Problem[] {
       annotation === undefined
         ? `no annotation ${REQUIRED_PLUGINS_ANNOTATION} applies to ${them}`
         : `the annotation ${annotation} applies to ${them} and does not list ${AGENT_PLUGIN}`;
-    const message = `An annotation of the pod requires the agent, but the runtime starts ${who} even while no agent is connected, because ${cause}.`;
+    const message = `An annotation of the pod requires the agent, but the runtime starts ${who} even while no agent is connected, because ${cause}. Such a container runs unchecked until the agent is back.`;
     return [{ severity: 'warning', message }];
   });
 }

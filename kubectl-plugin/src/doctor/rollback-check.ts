@@ -130,7 +130,7 @@ function findTemporaryInitFiles(policy: KubeObject, version: string): Finding | 
     check: 'rollback',
     severity: 'error',
     subject: `${policy.kind ?? ''} ${objectKey(policy)}`,
-    message: `Version ${version} refuses initFiles in a temporary exception. That version would then ignore all temporary exceptions of the policy, including temporary monitor mode.`,
+    message: `Version ${version} refuses the setting initFiles in a temporary exception. That version would then ignore all temporary exceptions of the policy, including temporary monitor mode.`,
     repair: pruneCommand(version),
   };
 }
@@ -167,7 +167,7 @@ function findChangingExceptions(
   }
   if (ending.length > 0)
     effects.push(
-      `Version ${version} ignores the temporary exceptions of ${shortList(ending.map(titleOf))}, so they end with the rollback.`,
+      `Version ${version} ignores the temporary exceptions of ${shortList(ending.map(titleOf))}, so those exceptions end with the rollback.`,
     );
   if (effects.length === 0) return undefined;
   return {

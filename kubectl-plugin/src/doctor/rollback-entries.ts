@@ -70,7 +70,7 @@ export function findRefusedEntries(object: KubeObject, version: string): Finding
     ({ executables }) => executables?.allowedShellCommands ?? [],
   );
   const ending =
-    'That version would then ignore all temporary exceptions of the policy, including temporary monitor mode.';
+    'After the rollback, the older version would therefore ignore all temporary exceptions of the policy, including temporary monitor mode.';
   addEach([...new Set(temporary)], 'a temporary exception', ending, prune);
   if (loadedPolicies(object).some(({ spec }) => exceedsReleasedLimits(spec))) {
     const cause = `The allowedShellCommands exceed the limits of ${RELEASE}, because that version counts the shell commands of all exceptions for each container`;

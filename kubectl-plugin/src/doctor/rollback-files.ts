@@ -97,7 +97,7 @@ function describePolicies(objects: readonly KubeObject[]): Finding[] {
     allowsSharedMappings,
     (titles) =>
       `Version ${RELEASE} denies shared mappings of memory files under ${titles}, where memoryFiles is absent. .NET and Erlang then need memoryFiles: Allow. ` +
-      'This check warns only about running workloads in which learning has seen such a mapping.',
+      'This check warns only about running workloads in which learning has seen such a mapping. Other workloads that map shared memory as executable code can be denied too.',
   );
   return findings;
 }
@@ -121,7 +121,7 @@ function findInitFiles(checked: CheckedContainer): Finding | undefined {
     subject: titleOf(checked),
     message:
       `Version ${RELEASE} denies the programs and libraries that this workload's init containers leave in ${names}. ` +
-      'If the workload uses such files, keep it in monitor mode until you have allowed its violations.',
+      'If the workload runs files that its init containers leave, keep it in monitor mode until you have allowed its violations.',
     repair: keepMonitorCommand(checked),
   };
 }

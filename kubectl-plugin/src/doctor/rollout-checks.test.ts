@@ -133,7 +133,7 @@ it.each([
   [
     600,
     [
-      'The controller has not reported the latest change of these policies for more than two minutes, so their statuses are out of date: shop/web.',
+      'The controller has not reported the latest change of these policies for more than two minutes, so their statuses are out of date: shop/web. To find the cause, read the log of the controller.',
     ],
   ],
 ])('judges a policy that has no status after %i s', async (seconds, messages) => {

@@ -81,7 +81,7 @@ export function checkRollouts(facts: ClusterFacts, explained: readonly Finding[]
       check: 'controller',
       severity: 'error',
       subject: 'controller',
-      message: `The controller has not reported the latest change of these policies for more than two minutes, so their statuses are out of date: ${names}.`,
+      message: `The controller has not reported the latest change of these policies for more than two minutes, so their statuses are out of date: ${names}. To find the cause, read the log of the controller.`,
       repair: controller && logsOf(controller),
     });
   }
@@ -196,7 +196,7 @@ export function checkClusterPolicies(facts: ClusterFacts): readonly Finding[] {
     if (selectedNamespaces > overriddenNamespaces) return [];
     const message =
       selectedNamespaces === 0
-        ? 'The cluster policy selects no namespace, so it has no effect.'
+        ? 'The cluster policy selects no namespace, so it has no effect. Check its namespace selector.'
         : 'The cluster policy has no effect, because other cluster policies override it in every namespace.';
     return [{ ...base, severity: 'note', message, repair }];
   });

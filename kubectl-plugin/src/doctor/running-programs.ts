@@ -44,7 +44,7 @@ export function checkRunningPrograms(facts: ClusterFacts): readonly Finding[] {
     const message =
       `The agent found programs running that are not from the image, although protect mode denies them: ${paths}. This may be an attack. ` +
       'The programs started before the policy was enforced in the container, and may still be running. ' +
-      'Investigate, and then delete the affected pods or acknowledge the violations. To see the violations:';
+      'Find out who started the programs, and then delete the affected pods or acknowledge the violations. To see the violations:';
     return { ...base, severity: 'warning', message };
   });
 }

@@ -28,7 +28,7 @@ export function checkStartupTaints(facts: ClusterFacts): readonly Finding[] {
   if (tainted.length === 0) return [];
   const subject = tainted.length === 1 ? `node ${tainted.join('')}` : counted(tainted.length, 'node');
   const base = { check: 'startup-taint', severity: 'warning', subject } as const;
-  const effect = `The taint ${key} keeps workloads away although the agent is ready.`;
+  const effect = `The taint ${key} keeps workloads away although the agent is ready. New pods cannot be scheduled on a node until that startup taint is removed from it.`;
   if (configured === undefined)
     return [
       {

@@ -15,7 +15,7 @@ it('does not advise the label for the pods of an operator if automatic binding i
   });
   expect(findings).toMatchObject([
     {
-      message: expect.stringContaining('do not set the label through the operator') as string,
+      message: expect.stringContaining('do not set the policy label through the operator') as string,
       repair: 'kubectl runtime-enforcer protect namespace shop',
     },
   ]);

@@ -90,7 +90,7 @@ export function checkAutoBinding(facts: ClusterFacts): readonly Finding[] {
     );
     const object = found && toWorkloadObject(found.object, found.resource);
     if (isUnavailable && (object === undefined || object.keeper !== undefined)) {
-      const remedy = `The chart is installed without automatic binding. If an operator creates these pods, do not set the label through the operator while the pods run. ${OPERATOR_LABEL_DANGER} Use a policy that needs no label instead.`;
+      const remedy = `The chart is installed without automatic binding. If a Kubernetes operator creates these pods, do not set the policy label through the operator while the pods run. ${OPERATOR_LABEL_DANGER} Use a policy that needs no label instead.`;
       return [
         {
           ...base,
@@ -109,7 +109,7 @@ export function checkAutoBinding(facts: ClusterFacts): readonly Finding[] {
     return [
       {
         ...base,
-        message: `${problem} Only new pods get the label, so replace the pods:`,
+        message: `${problem} Only new pods get the policy label, so replace the pods:`,
         repair: formatClusterCommand(command),
       },
     ];

@@ -48,7 +48,7 @@ export function checkUncheckedContainers(facts: ClusterFacts): readonly Finding[
   if (first === undefined) return findings;
   const message =
     `The node's agent was not running at the start of ${nameContainers(unseen)}. ` +
-    'Until the agent is back, any program may be able to start there. To see why the agent is not running:';
+    'Until the agent is back, any program may be able to start in the affected containers. To see why the agent is not running:';
   const repair = `${kubectlPrefix()} describe pod ${targetOf(first.agent)}`;
   return [...findings, { check: CHECK, severity: 'warning', subject: subjectOf(unseen), message, repair }];
 }

@@ -129,6 +129,6 @@ function describeFinishedRollout(
   let result = `all ${total} pods are new`;
   if (total === 0) result = 'it has no pods';
   if (total === 1) result = 'its pod is new';
-  const warning = `these pods still name a policy: ${names}. If a policy of the workload has spec.binding.autoBind, every new pod gets the label.`;
+  const warning = `these pods still name a policy: ${names}. If a policy of the workload has spec.binding.autoBind, every new pod gets the policy label again.`;
   return { notes: others.length > 0 ? [{ warning }] : [], done: [`${title}: ${result}.`] };
 }

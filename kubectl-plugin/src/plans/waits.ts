@@ -104,7 +104,7 @@ export function awaitPolicy(
         notes,
         done: [
           ...done,
-          `The policy is not enforced for its pods on ${excluded}, because no agent runs there.`,
+          `The policy is not enforced for its pods on ${excluded}, because no agent runs there. To find out why, run "doctor".`,
         ],
       };
     },

@@ -316,7 +316,7 @@ describe('the runtime of a node', () => {
     };
     await runtime('containerd://1.7.24');
     const finding = await doctor.found(
-      '1 node with containerd before 2.2: This version of the runtime cannot make containers wait',
+      '1 node with containerd before 2.2: This version of the container runtime cannot make containers wait',
     );
     expect(finding.severity).toBe('note');
     expect((await shell.plugin('doctor')).code).toBe(0);

@@ -52,7 +52,7 @@ describe.each(['cluster', 'namespace shop'])('"protect %s"', (scope) => {
     const { cluster, old, web } = await startScene(scope);
     const pods = cluster.pods().map(({ name }) => name);
     const output = await round(cluster, line);
-    expect(output).toMatch(/created later is protected at once.*does not page for/s);
+    expect(output).toMatch(/created later is protected at once.*so they page nobody/s);
     expect(output).toContain(`run this command again later: kubectl runtime-enforcer ${line}\n`);
     expect(cluster.pods().map(({ name }) => name)).toEqual(pods);
     expect([old, web, await cluster.deploy('later')].map(isProtected)).toEqual([false, true, true]);

@@ -36,7 +36,7 @@ it('one printed command records in all namespaces, also in a later one, until th
   // The name of the cluster policy is also that of a namespace's policy.
   await cluster.run('protect namespace shop --yes');
   const started = await cluster.run(`${RECORD} --wait`);
-  expect(started).toMatch(/warning: this records the arguments of all violations.*secrets/);
+  expect(started).toMatch(/warning: the policy will record the arguments of all violations.*secrets/);
   expect(recordingCommandsIn(started)).toEqual([END]);
   const late = await cluster.deploy('late', { namespace: 'late' });
   await cluster.untilQuiet();

@@ -49,7 +49,7 @@ describe('the LSM hook', () => {
     test('gives way to three programs with preemption, and the node is degraded', () => {
       const attachment = chosen(preempting);
       expect(attachment.programs).toEqual(['check_fmod_ret', 'check_copy', 'check_late_copy']);
-      expect(attachment.reason).toContain('can skip an LSM program too');
+      expect(attachment.reason).toContain('can skip an eBPF program on the LSM hook too');
       expect(attachment.degraded).toMatch(
         /lacks a fix of Linux 6\.2: .* Update to Linux 6\.2 or later, or boot with preempt=voluntary\.$/,
       );
@@ -219,7 +219,7 @@ describe('no hook at all', () => {
   test('on arm64 below 6.4 reports the limitation for both hooks', () => {
     const arm = { ...nothing, architecture: 'arm64', release: '6.1.0' };
     expect(problem(arm)).toContain(
-      'arm64 kernels can attach programs to functions from 6.4 on, and this is 6.1.0',
+      'arm64 kernels can attach eBPF programs to functions from 6.4 on, and this is 6.1.0',
     );
     const withLsm = {
       ...EXAMPLE_FACTS,

@@ -31,7 +31,8 @@ const REMEDIES: Readonly<Record<string, string>> = {
   ESRCH: 'update to Linux 5.10 or later, whose BTF describes the hook',
   ENOTSUPP: 'use a kernel with BPF trampolines (CONFIG_DYNAMIC_FTRACE_WITH_DIRECT_CALLS=y)',
 };
-const LSM_IS_SKIPPED = 'this kernel can skip an LSM program too, and rarely skips all of three programs.';
+const LSM_IS_SKIPPED =
+  'this kernel can skip an eBPF program on the LSM hook too. The agent attaches three eBPF programs instead, because the kernel rarely skips all three for the same exec.';
 const OTHER_REMEDY = "use a distribution's stock kernel of 5.10 or later";
 
 const MOUNT_SECURITYFS = 'mount -t securityfs securityfs /sys/kernel/security';
@@ -97,18 +98,18 @@ export function chooseAttachment(facts: AttachmentFacts, forced?: AttachmentKind
     return {
       kind: 'fmod_ret',
       programs: ['check_fmod_ret'],
-      reason: `${withoutStop(instead)}; this kernel does not preempt (${preemption}), so the program is never skipped.`,
+      reason: `${withoutStop(instead)}; this kernel does not preempt (${preemption}), so the eBPF program is never skipped.`,
     };
   if (version === undefined || !isAtLeast(version, 5, 12))
     return {
       problem:
-        `Kernel ${facts.release} preempts tasks inside the kernel and is older than 5.12, so a program there ` +
-        'could be skipped or disturbed. Boot a kernel without preemption, or 5.12 or later.',
+        `Kernel ${facts.release} preempts tasks inside the kernel and is older than 5.12. ` +
+        'The kernel could skip or disturb the eBPF program that checks each exec. Boot a kernel without preemption, or 5.12 or later.',
     };
   return {
     kind: 'fmod_ret',
     programs: ['check_fmod_ret', 'check_copy', 'check_late_copy'],
-    reason: `${withoutStop(instead)}; this kernel preempts (${preemption}), so two further programs are attached.`,
+    reason: `${withoutStop(instead)}; this kernel preempts (${preemption}), so two further eBPF programs are attached.`,
     degraded: describeDegradation(facts),
   };
 }
@@ -117,7 +118,7 @@ export function chooseAttachment(facts: AttachmentFacts, forced?: AttachmentKind
 function whyNotLsm(facts: AttachmentFacts): string | undefined {
   const version = parseKernelVersion(facts.release);
   if (version === undefined || !isAtLeast(version, 5, 12))
-    return `kernel ${facts.release} is older than 5.12, which the LSM program needs for its atomics.`;
+    return `kernel ${facts.release} is older than 5.12, which the eBPF program needs for atomic operations on the LSM hook.`;
   if (facts.lsmList === undefined && !facts.lsmCalled)
     return (
       whyNotLoaded(facts, facts.lsmProgram) ??
@@ -133,7 +134,7 @@ function whyNotLoaded(facts: AttachmentFacts, attempt: Attempt): string | undefi
   if (attempt.works) return undefined;
   const version = parseKernelVersion(facts.release);
   if (facts.architecture === 'arm64' && version !== undefined && !isAtLeast(version, 6, 4))
-    return `arm64 kernels can attach programs to functions from 6.4 on, and this is ${facts.release}; update the kernel.`;
+    return `arm64 kernels can attach eBPF programs to functions from 6.4 on, and this is ${facts.release}; update the kernel.`;
   return `the probe program cannot be attached (${attempt.message}); ${REMEDIES[attempt.code] ?? OTHER_REMEDY}.`;
 }
 

@@ -54,7 +54,7 @@ describe('each missing requirement makes the node unusable and has a remedy', ()
 
 describe('limits leave the node usable', () => {
   test.each<[Finding['name'], Partial<NodeFacts>, string]>([
-    ['key-size', { largeKeys: refused('E2BIG') }, 'paths of more than 508 bytes'],
+    ['key-size', { largeKeys: refused('E2BIG') }, 'Paths of more than 508 bytes'],
     ['hook', { ftraceSwitch: '0' }, 'No exec is checked, because the kernel does not call'],
     ['lockdown', { lockdown: undefined, lsmList: undefined }, 'because securityfs is not mounted'],
     [

@@ -104,8 +104,8 @@ function judgeBtf({ kernelBtf }: NodeFacts): Finding {
     ? ok('btf', 'The kernel describes its types (BTF).')
     : missing(
         'btf',
-        'The kernel has no BTF: /sys/kernel/btf/vmlinux is missing or not readable. Use a kernel built with ' +
-          'CONFIG_DEBUG_INFO_BTF=y (every current distribution has one), and mount /sys into the container.',
+        'The kernel has no BTF: /sys/kernel/btf/vmlinux is missing or not readable. ' +
+          'Use a kernel built with CONFIG_DEBUG_INFO_BTF=y (every current distribution has one), and mount /sys into the container.',
       );
 }
 
@@ -118,8 +118,8 @@ function judgePermission({ effectiveCapabilities }: NodeFacts): Finding {
   if (holds(CAP_SYS_ADMIN) || lacking.length === 0) return ok('permission', 'This process may use BPF.');
   return missing(
     'permission',
-    `This process may not use BPF: it lacks ${lacking.join(' and ')}. Run it as root with CAP_SYS_ADMIN, or with ` +
-      'CAP_BPF and CAP_PERFMON (securityContext.capabilities.add; kernels before 5.8 know CAP_SYS_ADMIN only).',
+    `This process may not use BPF: it lacks ${lacking.join(' and ')}. ` +
+      'Run it as root with CAP_SYS_ADMIN, or with CAP_BPF and CAP_PERFMON (securityContext.capabilities.add; kernels before 5.8 know CAP_SYS_ADMIN only).',
   );
 }
 
@@ -159,7 +159,7 @@ function judgeRingBuffer({ ringBuffer, seccompFiltered }: NodeFacts): Finding {
     : '';
   const remedy =
     ringBuffer.code === 'EPERM'
-      ? `${seccomp}BPF is not permitted, or the limit on locked memory (RLIMIT_MEMLOCK) is too low: raise it, or run as root with CAP_SYS_RESOURCE.`
+      ? `${seccomp}BPF is not permitted, or the limit on locked memory (RLIMIT_MEMLOCK) is too low: raise that limit, or run as root with CAP_SYS_RESOURCE.`
       : `Update to Linux ${OLDEST_KERNEL.major}.${OLDEST_KERNEL.minor} or later.`;
   return missing('ring-buffer', `A BPF ring buffer cannot be made: ${ringBuffer.message}. ${remedy}`);
 }
@@ -189,8 +189,8 @@ function judgeKeySize({ largeKeys }: NodeFacts): Finding {
     name: 'key-size',
     state: 'limited',
     sentence:
-      `This kernel takes map keys of at most 512 bytes (${largeKeys.code}), so paths of more than 508 bytes are never ` +
-      'found in an allow-list. Update to Linux 5.11 or later if you have longer ones.',
+      `This kernel takes map keys of at most 512 bytes (${largeKeys.code}). ` +
+      'Paths of more than 508 bytes are therefore never found in an allow-list. Update to Linux 5.11 or later if you have longer paths.',
   };
 }
 

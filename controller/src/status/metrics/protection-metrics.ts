@@ -59,7 +59,7 @@ export function observeProtection(
   });
   new Gauge({
     name: 'runtime_enforcer_workloads_lost_protection',
-    help: 'The number of running workloads that were protected, as a whole or by one policy, within the last hour but not within the last five minutes. The count has no limit, but it begins at 0 when another controller becomes the leader.',
+    help: 'The number of running workloads that were protected, as a whole or by one policy, within the last hour but not within the last five minutes. A value above 0 means that a workload has recently lost protection. The count begins at 0 when another controller becomes the leader.',
     labelNames: ['k8s_namespace_name'],
     registers: [registry],
     async collect() {

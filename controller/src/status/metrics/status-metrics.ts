@@ -157,22 +157,22 @@ export function createStatusMetrics(
   };
   gauge(
     'unstored_entries',
-    'The number of violations and reports on learned programs that the controller has read from agents, but has not yet stored in a status.',
+    'The number of violations and reports on learned programs that the controller has read from agents, but has not yet stored in a status. If the value keeps rising, new violations appear late in the statuses of policies.',
     ({ pending }) => pending,
   );
   gauge(
     'oldest_unstored_entry_seconds',
-    'How long the oldest violation or report on a learned program has been waiting to be stored in a status, in seconds.',
+    'How long the oldest violation or report on a learned program has been waiting to be stored in a status, in seconds. A value of several minutes means that the statuses of policies are out of date.',
     ({ oldestPendingMs }) => oldestPendingMs / MS_PER_SECOND,
   );
   gauge(
     'waiting_policies',
-    'The number of policies that are waiting for the controller to update their status.',
+    'The number of policies that are waiting for the controller to update their status. If the value stays high, new violations appear late.',
     ({ waitingPolicies }) => waitingPolicies,
   );
   const rounds = new Histogram({
     name: 'runtime_enforcer_controller_status_round_duration_seconds',
-    help: 'How long the controller took to work through all policies that were waiting for a status update, in seconds.',
+    help: 'How long the controller took to work through all policies that were waiting for a status update, in seconds. The longer that takes, the later new violations appear.',
     buckets: SECONDS,
     registers,
   });
@@ -196,7 +196,7 @@ export function createStatusMetrics(
   });
   const rejected = new Counter({
     name: 'runtime_enforcer_controller_entries_refused_total',
-    help: 'Violations and reports on learned programs that the controller received from an agent and discarded, by reason. For example, UnknownPod means that the report names a pod that the controller does not know.',
+    help: 'Violations and reports on learned programs that the controller received from an agent and discarded, by reason. For example, UnknownPod means that the report names a pod that the controller does not know. A discarded report does not appear in any status.',
     labelNames: ['reason'],
     registers,
   });

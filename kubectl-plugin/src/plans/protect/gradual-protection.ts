@@ -169,7 +169,7 @@ export function reportGradualRun(judged: readonly JudgedWorkload[], waiting: Sti
   const facts = ['No pod is restarted. A workload that is created later is protected at once.'];
   if (waiting.size > 0)
     facts.push(
-      'In a workload that stays in monitor mode, the policy denies nothing. Alerts about its violations have the label mode=monitor, which the alert routing in the manual does not page for.',
+      'In a workload that stays in monitor mode, the policy denies nothing. Alerts about its violations have the label mode=monitor, so they page nobody if you route alerts as the manual suggests.',
     );
   if (withSidecars > 0)
     facts.push(

@@ -199,7 +199,7 @@ export function previewDenials(
   if (unknown.length > 0)
     warnings.push({
       warning:
-        'the commands of these shells were not recorded, so it is not known whether protect mode will deny them:',
+        'the shell commands that these shells ran were not recorded, so it is not known whether protect mode will deny them:',
       details: unknown,
     });
   if (denied.length > 0)

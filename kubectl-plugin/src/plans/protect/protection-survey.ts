@@ -143,13 +143,13 @@ function refuseRound(writes: readonly PolicyWrite[], { gaps }: SurveyFacts): voi
     if (verb !== 'update' || restartsEvidence)
       throw toGradualRefusal(
         `${handle.title} has not yet monitored the workloads under these rules`,
-        'First run this command without --mode and --ready-after, and let the workloads run in monitor mode.',
+        'First run "protect" without --mode and --ready-after, and let the workloads run in monitor mode.',
       );
   }
   if (gaps[0] !== undefined)
     throw toGradualRefusal(
       gaps[0],
-      'Run the command as a user who may list pods, workloads and proposals, with a plugin that is at least as new as the controller.',
+      'Run "protect" as a user who may list pods, workloads and proposals, with a plugin that is at least as new as the controller.',
     );
 }
 
@@ -240,7 +240,7 @@ function previewRecordings({ writes, waiting }: Survey): Note[] {
   const warnings = warnOfRecordings(switched.map(({ change, current }) => anyPolicyOf(change(current))));
   if (warnings.length === 0 || waiting === undefined || waiting.size === 0) return warnings;
   return [
-    'The arguments of violations are still being recorded. Keep recording them until no workload is left in monitor mode.',
+    'The arguments of violations are still being recorded. Keep recording them until no workload is left in monitor mode. Without the arguments, the plugin cannot suggest which shell commands to allow.',
   ];
 }
 

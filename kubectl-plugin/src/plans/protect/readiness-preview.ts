@@ -101,7 +101,7 @@ export function previewReadiness(
   }
   if ([...steps].some(([{ waiting }, { kind }]) => kind === 'protect' && waiting.length === 0))
     notes.push(
-      'If you want to use a "policy protect" command from above, run it after this command has switched the policy.',
+      'If you want to use a "policy protect" command from above, run it after this "protect" command has switched the policy to protect mode.',
     );
   const ready = byCause.get(undefined) ?? [];
   return [...notes, ...describeObservation(ready), ...describePastGaps(ready), ...describeSessions(judged)];
@@ -245,7 +245,7 @@ function adviseOnCause(cause: Exclude<ReadinessCause, 'shell'>, workload: Previe
     }
     case 'file': {
       const text =
-        'Check each file before you allow it. This command lists all such files, with the rule that would allow each file and the risk of that rule:';
+        'Check each file before you allow it. The following command lists the files that protect mode would deny, with the rule that would allow each file and the risk of that rule:';
       return [{ text, commands: [`${pluginPrefix()} protect ${scopeOf(policy)} --dry-run`] }];
     }
     case 'unconfirmed':
@@ -258,18 +258,20 @@ function adviseOnCause(cause: Exclude<ReadinessCause, 'shell'>, workload: Previe
     case 'lostEvidence':
       return [
         {
-          text: 'The time in monitor mode begins again for these workloads, and each workload must start a new pod. The status of a policy holds at most 100 violations, so first allow the programs that you expect.',
+          text: 'Some violations of these workloads were lost. The time in monitor mode begins again for these workloads, and each workload must start a new pod. The status of a policy holds at most 100 violations, so first allow the programs that you expect.',
         },
       ];
     case 'unknownCommand':
       return [
         {
-          text: 'It is not known whether the policy allows that shell command. A workload can be checked again after it has started a new pod in which this does not happen.',
+          text: 'A shell command of the workload was not recorded in full, so it is not known whether the policy allows that shell command. The workload can become ready for protect mode only after it has started a new pod whose shell commands are all recorded in full.',
         },
       ];
     case 'notStarted':
       return [
-        { text: 'Each workload can be checked after its next rollout, or after its next Job has run.' },
+        {
+          text: 'The plugin can check whether each of these workloads is ready for protect mode after its next rollout, or after its next Job has run.',
+        },
       ];
     case 'tooShort':
       return [];
@@ -311,7 +313,7 @@ function adviseOnShell(
     return { text: 'Read a shell command before you allow it.' };
   if (denied.every(({ exec }) => isEnabled(rulesFor(policy, exec).executables, 'violationArguments')))
     return {
-      text: 'These shells started before arguments were recorded, so their commands are not known. You can allow a shell command after it has run again.',
+      text: 'These shells started before arguments were recorded, so their shell commands are not known. You can allow a shell command after it has run again.',
     };
   const text = `To record the arguments of all violations (${RECORDING_COST}):`;
   return { text, commands: [clusterRecordingCommand(manager, 'Record')] };

@@ -26,20 +26,22 @@ const USUAL_READY_AFTER: ReadyAfter = { text: '7d', ms: 7 * 86_400_000 };
 const MINUTE_MS = 60_000;
 const PROTECT_CAUSES: Readonly<Record<ProtectCause, string>> = {
   acknowledged:
-    'The violations of the workload are acknowledged, but not allowed, so it does not become ready by itself.',
+    'The violations of the workload are acknowledged, but not allowed, so it does not become ready by itself. Allow the programs that the workload needs, or switch it to protect mode yourself.',
   intruder: 'The workload may have been attacked, so --ready-after leaves it in monitor mode.',
-  noGrant: 'No narrow rule allows what the workload runs. "violations" shows the wider rules that would.',
+  noGrant:
+    'No narrow rule allows what the workload runs. The command "violations" shows wider rules that would allow it, and what else those rules allow.',
   notRepeated:
     'The workload started a shell before arguments were recorded, and has not done so again, so the shell command is unknown.',
   unrecordable:
-    'A credential in a shell command of the workload was redacted, so it is not known whether the policy allows that command.',
+    'A credential in a shell command of the workload was redacted, so it is not known whether the policy allows that shell command.',
   noStart:
-    'No pod of the workload was seen to start under the current rules, so its readiness cannot be checked.',
+    'No pod of the workload was seen to start under the current rules, so its readiness cannot be checked. The workload can become ready only after it has started a new pod.',
   youngRun:
-    'The pods of the workload are younger than the time of --ready-after, so its readiness can be checked only after one has succeeded or has run that long.',
+    'The pods of the workload are younger than the time of --ready-after, so its readiness can be checked only after a pod has succeeded or has run that long.',
   runUnderWay:
     'The finished Jobs of this CronJob are deleted, so its readiness can be checked only while none of its Jobs is running.',
-  notEnforced: 'The node of the workload does not enforce the policy, so its readiness cannot be checked.',
+  notEnforced:
+    'The node of the workload does not enforce the policy, so its readiness cannot be checked. To find out why, run "doctor".',
   unreachableNode:
     'A node is unreachable, and may hold violations of this workload that were never reported. The workload cannot become ready until you start that node again or delete it; "doctor" names the node.',
 };
@@ -88,7 +90,7 @@ export function describeStep(
       const commands = listRestarts(judged);
       if (commands.length === 0)
         return saying(
-          'The current version of the workload has to start a new pod, so that the policy sees what it runs at startup.',
+          'The current version of the workload has to start a new pod, so that the policy sees what it runs at startup. The workload cannot become ready for protect mode before that.',
         );
       return saying(
         'The policy has not yet seen what the workload runs at startup. Wait for its next rollout, or restart it:',
@@ -108,11 +110,11 @@ export function describeStep(
       const date = `${new Date(Math.ceil(step.atMs / MINUTE_MS) * MINUTE_MS).toISOString().slice(0, 19)}Z`;
       if (step.awaits === 'endOfGrant')
         return saying(
-          `A temporary exception hides what the workload runs, so its time in monitor mode counts only from ${date}.`,
+          `While a temporary exception allows a program, that program is not reported. The workload has such an exception, so its time in monitor mode counts only from ${date}.`,
         );
       if (step.awaits === 'command')
         return saying(
-          `The workload started a shell before arguments were recorded. Its shell command can be allowed once it has run again, so wait for that until ${date}.`,
+          `The workload started a shell before arguments were recorded. Its shell command can be allowed once the workload has run that shell command again. Wait for that until ${date}.`,
         );
       return saying(`With --ready-after ${readyAfter.text}, the workload can be protected from ${date}.`);
     }
@@ -171,7 +173,7 @@ export function withSteps(facts: AllowFacts, verdicts: readonly NamedReadiness[]
           ...held[1],
           advice: [
             {
-              text: `The workload stays in monitor mode because it shares an image with ${held[0].title}, to which the following applies.`,
+              text: `The workload stays in monitor mode because it shares an image with ${held[0].title}. The following advice is for that other workload.`,
             },
             ...held[1].advice,
           ],

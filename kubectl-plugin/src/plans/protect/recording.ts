@@ -45,7 +45,7 @@ export async function planClusterRecording(
   };
   const write = async () => await target.update(change);
   const report = reporting('Successfully set', 'set', `violationArguments: ${value} in ${target.title}`);
-  const warning = `this records the arguments of all violations in all namespaces of the policy: ${RECORDING_COST}. The recording does not end by itself. After a week, end it with:`;
+  const warning = `the policy will record the arguments of all violations in all of its namespaces. Note that ${RECORDING_COST}. The recording does not end by itself. After a week, end the recording with:`;
   return {
     notes: value === 'Record' ? [{ warning, command: clusterRecordingCommand(name, 'Omit') }] : [],
     steps: [{ write, ...report }, awaitClusterPolicy(target, change)],

@@ -109,7 +109,7 @@ export async function suggestShellExceptions(
   notes.push(...describe(offers));
   if (ofPolicies.length > 0)
     notes.push(
-      'These applications started a shell before their proposals were promoted. This command writes no exception for them:',
+      'These applications started a shell before their proposals were promoted. This command writes no exception for them, so check whether they still need a shell:',
     );
   notes.push(...describe(ofPolicies));
   const steps = [...offers, ...ofPolicies].flatMap((offer) => offer.steps);
@@ -132,7 +132,7 @@ export async function suggestShellExceptions(
         return await makePlan(asked);
       const plan = await makePlan([]);
       const later =
-        'This command writes no exception. After it has finished, you can add exceptions with the commands above.';
+        'This command writes no exception. After "protect" has finished, you can add exceptions with the commands above.';
       return { ...plan, notes: [later, ...(plan.notes ?? [])] };
     },
   };
@@ -252,7 +252,7 @@ function adviseOnOffer(
   );
   if (textless.some(({ exec }) => isMultiCall(exec.executablePath)))
     advice.push({
-      text: 'That file contains many tools, as BusyBox does, and may not have run as a shell. The workload needs an exception only if a violation is reported.',
+      text: 'The executable that was counted as a shell contains many tools, as BusyBox does, and may not have run as a shell. The workload needs an exception only if a violation is reported.',
     });
   const [first] = textless;
   const isRecorded =
@@ -302,7 +302,7 @@ function describeUnseen(
     ([isPromoted, some]) => {
       const problem = isPromoted ? 'No policy records who starts a shell in' : 'Learning has no data on';
       const subject = `${problem} ${counted(some.length, 'workload')}`;
-      if (isMonitoring) return `${subject}. Monitor mode will report any shell that they start.`;
+      if (isMonitoring) return `${subject}. Monitor mode will report any shell that those workloads start.`;
       return `${subject}: ${some.map(({ title }) => title).join(', ')}`;
     },
   );

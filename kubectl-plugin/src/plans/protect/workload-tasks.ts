@@ -196,14 +196,14 @@ function adviseOn(
 function describeFilling(filling: InitFilling | undefined): string {
   switch (filling?.kind) {
     case 'inMemory':
-      return 'The volume is in memory, and the setting initFiles covers only an emptyDir on disk. Remove medium: Memory from the volume, or allow the path.';
+      return 'The volume is in memory, and the setting initFiles covers only an emptyDir on disk. Remove medium: Memory from the volume, or allow the path of the program in the policy.';
     case 'afterSidecar':
-      return `Sidecar ${filling.sidecar} can write the volume before the init containers have filled it. Start the sidecar after the init containers, or allow the path.`;
+      return `Sidecar ${filling.sidecar} can write the volume before the init containers have filled it, so the policy does not allow the programs on that volume. Start the sidecar after the init containers, or allow the path of the program in the policy.`;
     case 'tooMany':
-      return `The setting initFiles covers at most ${MAX_INIT_MOUNTS} mounts of a container. Mount fewer volumes that init containers fill, or allow the path.`;
+      return `The setting initFiles covers at most ${MAX_INIT_MOUNTS} mounts of a container. Mount fewer volumes that init containers fill, or allow the path of the program in the policy.`;
     case 'left':
     case undefined:
-      return 'The container can write to that volume, so the policy does not allow its files.';
+      return 'The container can write to the volume that holds the program, so the policy does not allow its files.';
   }
 }
 
@@ -221,7 +221,7 @@ function describeAdvice(finding: Finding, step: Advice): TaskAdvice[] {
   if (finding.source === 'learning') {
     // The command `explain` knows a file only from its violations, so point to `proposal review` for a learned file.
     const text =
-      'Monitor mode reports the next start of this program, and the preview can then suggest a rule. To see what was learned:';
+      'No rule can be suggested yet, because the program was only seen during learning. Let the workload start the program in monitor mode, and then run "protect" with --dry-run again to get a suggested rule. To see what was learned:';
     return [
       ...signs,
       {

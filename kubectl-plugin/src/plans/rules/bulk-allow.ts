@@ -187,7 +187,7 @@ function explainPlaceholders(entries: readonly string[]): string[] {
  */
 function adviseOnCopying(grants: readonly BulkException[], reason: string): Line[] {
   const text =
-    'To allow the same shell commands in another namespace or cluster, run this with another -n or --context:';
+    'To allow the same shell commands in another namespace or cluster, run the following command with another -n or --context:';
   const commands = grants.map(({ policy, container, settings, scope }) =>
     settingsCommand(policy, container, settings, scope, reason),
   );

@@ -95,7 +95,7 @@ export async function planScopeMode(
   const write = async () => await handle.update(change);
   if (mode === 'monitor') {
     const effect = saying(
-      'In those containers, the policy only reports violations, and it lets a pod start even if the pod cannot be checked.',
+      'In the containers that stay in monitor mode, the policy only reports violations, and it lets a pod start even if the pod cannot be checked.',
     );
     return { steps: [{ write, ...reporting('Added', 'add', subject) }, effect, wait] };
   }

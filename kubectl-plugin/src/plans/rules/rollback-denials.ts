@@ -115,7 +115,7 @@ function offerSubstitutes(outlook: Outlook, lost: Settings): Line[] {
   );
   if (ending.length > 0 && lacksTemporaryExceptions(version) && hasField(version, 'until'))
     return [
-      `Version ${version} stores temporary exceptions differently. After the rollback, repeat the command with --for, using the plugin of version ${version}.`,
+      `Version ${version} stores temporary exceptions differently, so the present ones end with the rollback. After the rollback, add each temporary exception again with the option --for, using the plugin of version ${version}.`,
     ];
 
   const { allowedShellCommands: entries = [], ...others } = lost;
@@ -141,11 +141,11 @@ function offerSubstitutes(outlook: Outlook, lost: Settings): Line[] {
     wanted.length > Object.keys(expressible).length || (entries.length > 0 && hasNoSettings(settings));
   const exemption = hasField(version, 'workload') ? keepMonitorCommand(outlook.checked) : undefined;
   if (lost.initFiles !== undefined && exemption !== undefined) {
-    const text = `Version ${version} does not support initFiles. Keep the workload in monitor mode until you have allowed its violations:`;
+    const text = `Version ${version} does not support initFiles, so it denies the programs that init containers leave on a volume. Keep the workload in monitor mode until you have allowed its violations:`;
     lines.push({ text, command: exemption });
   } else if (isIncomplete || before.mode === 'monitor') {
     lines.push(
-      `Version ${version} has no rules that replace all of this. To avoid the denials, switch the whole policy to monitor mode.`,
+      `Version ${version} has no rules that can allow everything that the present rules allow. To avoid the denials, switch the whole policy to monitor mode.`,
     );
   }
   return lines;

@@ -64,7 +64,7 @@ export function failWithManualSwitch(client: ApiClient, name: string): PlanStep 
     ];
     throw new PluginError(
       `ClusterWorkloadPolicy ${quote(name)} still denies programs, because no controller is ready to update its copies in the namespaces`,
-      'to stop the denials now, switch the copies to monitor mode yourself. They keep their violations:',
+      'to stop the denials now, switch the copy of the cluster policy in each namespace to monitor mode yourself, with the following commands. The recorded violations are kept:',
       { commands },
     );
   }

@@ -101,7 +101,12 @@ async function endBinding(
   const pods = await listObjects(client, PODS, namespace, `${POLICY_LABEL}=${name}`).catch(ignoreForbidden);
   if (pods !== undefined && pods.length > 0)
     return {
-      steps: [...steps, saying('The policy is kept, because pods name it in their label.')],
+      steps: [
+        ...steps,
+        saying(
+          'The policy is kept, because pods name it in their label. To delete the policy, first unbind the workloads of those pods.',
+        ),
+      ],
       isDeleted: false,
     };
   const report = reporting('Successfully deleted', 'delete', target.title);

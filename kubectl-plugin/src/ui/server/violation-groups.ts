@@ -100,7 +100,7 @@ function toGroup(
   const blocked = open.find((step) => findBlockedWorkload(step) !== undefined);
   if (blocked !== undefined)
     need.push({
-      text: 'If the denials began with a new release of the workload, this command explains how to collect all its shell commands at once:',
+      text: 'If the denials began with a new release of the workload, the following command explains how to collect all shell commands of the new release at once:',
       commands: [explainCommand(blocked.policy.metadata.namespace, blocked.exec)],
     });
   const isConfirmed = objections.every(({ policy }) => rolloutOf(policy) === 'ready');
@@ -209,14 +209,14 @@ function describeReach({ policy, exec, scope }: Advice): string {
   if (manager === undefined && scope === undefined)
     return `The change applies to container ${exec.containerName} in every pod that uses ${name}.`;
   const holder = isTrial(policy) ? `The trial of ${name}` : `Policy ${name}`;
-  return `${holder} gets an exception, and the preview names the containers that it covers.`;
+  return `${holder} gets an exception, which allows the program only in some containers. Before you confirm, the page shows which containers those are.`;
 }
 
 function findObstacle({ options, suspicion }: Advice): string | undefined {
   if (findApplied(options, 'page') !== undefined) return undefined;
   const [option] = options.filter(({ kind }) => kind !== 'shellPath' && kind !== 'lastResort');
   if (option?.kind === 'record')
-    return 'The arguments of this exec were not recorded, so the page cannot write a rule that allows only this command.';
+    return 'The arguments of this exec were not recorded, so the page cannot write a rule that allows only this shell command.';
   const isOfSuspicion = suspicion?.kind === 'injection' || option?.kind === 'writtenFile';
   const why = isOfSuspicion ? suspicion?.why : option && `then ${option.costs.join(' and ')}`;
   return why === undefined

@@ -93,7 +93,12 @@ function adviseOnCopy({ policy, policies, nowMs }: Advice, record: ViolationReco
     kubectl('wait', `pod/${podName}`, `--for=jsonpath=${COPY_STARTED}`, '--timeout=3m'),
     `${kubectl('exec', ...place)} -- cat ${shellWord(`/proc/1/root${executablePath}`)} > ${file}`,
   ];
-  return [{ text: 'Copy the file through a debug container, and do not run it:', commands }];
+  return [
+    {
+      text: 'To keep the suspicious executable as evidence, copy the file through a debug container, and do not run it:',
+      commands,
+    },
+  ];
 }
 
 function toCommand(namespace: string, words: readonly string[]): string {

@@ -151,11 +151,11 @@ export function adviseOnViolations(
   );
   if (writtenFile.length > 0)
     advice.push({
-      text: `The container may have written ${listPaths(writtenFile)}. If you recognise such a file, the command "explain" shows how to allow it.`,
+      text: `The container may have written ${listPaths(writtenFile)}. If you recognise such a file as part of the application, the command "explain" shows how to allow it.`,
     });
   if (suspectProgram.length > 0)
     advice.push({
-      text: `A program that is itself a violation started ${listPaths(suspectProgram)}. If you expect that, the command "explain" shows how to allow it.`,
+      text: `A program that is itself a violation started ${listPaths(suspectProgram)}. If you expect both the caller and what it started, the command "explain" shows how to allow them.`,
     });
 
   advice.push(...adviseOnAdditions(steps));
@@ -187,7 +187,7 @@ export function adviseOnViolations(
   const further = programs.slice(MAX_OFFERED_PROGRAMS).flatMap(([, some]) => some);
   if (further.length > 0)
     advice.push({
-      text: `To allow ${listPaths(further)}, run the same command with the ID of each violation after --id.`,
+      text: `To allow ${listPaths(further)}, run "policy allow" with --from-violations, and with the ID of each violation after --id.`,
     });
   return advice;
 }
@@ -204,7 +204,7 @@ function adviseOnAdditions(steps: readonly StoredAdvice[]): Paragraph[] {
   const where = `${namePolicy(policy)} in namespace ${policy.metadata.namespace}`;
   return [
     {
-      text: `Under ${where}, a usual shell command was started with something added to it, which may be an attack: ID ${ids}. If the application itself runs such a command, allow it by adding its ID to "policy allow ${policyOperand(policy)} --from-violations --id".`,
+      text: `Under ${where}, a usual shell command was started with something added to it, which may be an attack: ID ${ids}. If the application itself runs such a shell command, allow it by adding its ID to "policy allow ${policyOperand(policy)} --from-violations --id".`,
     },
   ];
 }

@@ -190,6 +190,6 @@ export function adviseOnLeftAlerts(granted: readonly AllowedScope[]): Paragraph[
     );
   }
   const text =
-    'Some shells were denied before arguments were recorded, so the new exception does not end their alert. If the application itself started those shells, acknowledge the violations:';
+    'Some shells were denied before arguments were recorded, so the new exception does not end the alert about those denials. If the application itself started those shells, acknowledge the violations:';
   return commands.length === 0 ? [] : [{ text, commands }];
 }

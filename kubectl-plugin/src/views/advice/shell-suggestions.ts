@@ -24,7 +24,7 @@ import { settingsCommand, adviseNow, remedyCommand } from './violation-remedies.
 type SuggestedEntry = NonNullable<Advice['entry']>;
 
 const STATUS_IS_FULL =
-  'The status of the policy has no room for further violations, so some shell commands may be missing here. Allow the expected ones to make room, and then let the workload run each of its tasks again.';
+  'The status of the policy has no room for further violations, so some shell commands may be missing here. Allow the expected shell commands to make room, and then let the workload run each of its tasks again.';
 /**
  * The kinds of suggestion whose command is printed directly below one shell command, each with its introduction. `COST`
  * in an introduction is replaced by the risks of the suggestion.
@@ -32,7 +32,7 @@ const STATUS_IS_FULL =
 const SINGLE_OPTIONS: readonly (readonly [OptionKind, string])[] = [
   ['injection', 'If you know that the application itself needs this shell command, allow it:'],
   ['textBesideInjection', 'To allow this shell command, if intended:'],
-  ['wideText', 'To allow these shell commands with wide placeholders, at the cost that COST:'],
+  ['wideText', 'To allow these shell commands with the wider placeholder {}{}, at the cost that COST:'],
   ['lastResort', 'As the last resort, at the cost that COST:'],
 ];
 export const NO_NARROW_RULE = 'No narrow rule can allow this shell command.';

@@ -265,7 +265,7 @@ function remarksOn(rows: readonly ViolationRow[]): string[] {
   const remarks: string[] = [];
   if (rows.some(({ record }) => record.executablePath === '' && record.reason === undefined))
     remarks.push(
-      'A row without an executable is only a count of violations. Either its container had too many different violations, or the agent could not determine which violation was repeated.',
+      'A row without an executable is only a count of violations. Either its container had too many different violations, or the agent could not determine which violation was repeated. Such a row means that some violations are not listed with their programs.',
     );
   const deniers = new Set(rows.flatMap(({ deniedBy }) => deniedBy ?? []));
   if (deniers.size > 0)

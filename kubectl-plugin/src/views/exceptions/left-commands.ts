@@ -35,10 +35,11 @@ const REASONS: Readonly<Record<LeftCause, string>> = {
   noText: 'the shell command was not recorded',
 };
 const WARNING =
-  'the following shell commands were not allowed, so protect mode denies them. If you know that the application needs one of them, run the command below it.';
+  'the following shell commands were not allowed, so protect mode denies them. If you know that the application needs one of them, allow it with the kubectl command that is printed below that shell command.';
 const NO_PLACEHOLDER =
-  'No placeholder can stand for the token here, so pass the token in an environment variable or a file.';
-const AS_CONSTANT = 'If the value is not a secret, allow the shell command with that exact value instead:';
+  'No placeholder can stand for the secret token in this shell command, so change the application to pass the token in an environment variable or a file.';
+const AS_CONSTANT =
+  'If the value that looks like a token is not a secret, allow the shell command with that exact value instead:';
 
 /**
  * Returns a warning that lists the shell commands that were not allowed, if there are any. It is not escaped.

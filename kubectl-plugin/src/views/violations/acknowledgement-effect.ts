@@ -35,7 +35,7 @@ export function describeAcknowledgementEffect(
   for (const [part, own] of Map.groupBy(records, findUnseenPart)) {
     if (part === undefined) continue;
     notes.push(
-      `The alert on ${listPrograms(own)} will fire again the next time this violation occurs. Because ${UNSEEN[part]}, a repeat could be a different command than the one you acknowledged.`,
+      `The alert on ${listPrograms(own)} will fire again the next time this violation occurs. Because ${UNSEEN[part]}, a repeat could be a different shell command than the one you acknowledged.`,
     );
     if (part === 'shellText' || part === 'command') notes.push(...describeTextRecording(policy, own));
   }

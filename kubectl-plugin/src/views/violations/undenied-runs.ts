@@ -30,7 +30,7 @@ export async function describeGaps(
   }
   return describeUncheckedStarts(pods, events, exec.container).map(
     (clause) =>
-      `Earlier, ${clause}. During that time, the policy neither denied nor reported any program in the container.`,
+      `Earlier, ${clause}. During that time, the policy neither denied nor reported any program in the container. Any program could therefore have run unnoticed.`,
   );
 }
 
@@ -52,7 +52,7 @@ export function describeFoundRunning(exec: JudgedExec, path: string): string[] {
   return Array.from(
     times,
     ([podName, time]) =>
-      `${path} was found running in pod ${podName} at ${time}. No policy stops a process that already runs.`,
+      `${path} was found running in pod ${podName} at ${time}. No policy stops a process that already runs. If you do not expect the program, delete the pod.`,
   );
 }
 

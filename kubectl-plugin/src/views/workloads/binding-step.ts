@@ -6,8 +6,8 @@ import type { WorkloadObject } from './workload-pods.ts';
 
 /** The reason why a user must not simply let an operator add, change or remove the policy label. */
 export const OPERATOR_LABEL_DANGER =
-  'Some operators, such as CloudNativePG, also copy labels to pods that are already running. ' +
-  'Admission refuses that for the policy label, and the operator can then stop working, including its failover.';
+  'Some Kubernetes operators, such as CloudNativePG, also copy labels to pods that are already running. ' +
+  'The API server refuses to change the policy label of a running pod, and the Kubernetes operator can then stop working, including its failover.';
 
 interface UnboundWorkload {
   /** The name of the workload as commands take it, such as `deployment/web`. */

@@ -52,7 +52,7 @@ export function describeEventDetails(exec: RecordedExec): string[] {
  * permission to edit policies, and the sentences quote nothing from the exec.
  */
 export function describeDeveloperStep(exec: RecordedExec): string {
-  return `If the workload is meant to do this, ${findDeveloperStep(exec)}. If not, report the denial as a possible attack. See ${DEVELOPER_PAGE} in the manual of Runtime Enforcer.`;
+  return `If the workload needs the exec that was denied, ${findDeveloperStep(exec)}. If not, report the denial as a possible attack. See ${DEVELOPER_PAGE} in the manual of Runtime Enforcer.`;
 }
 
 function findDeveloperStep(exec: RecordedExec): string {
