@@ -5,6 +5,7 @@ import {
   pageSections,
   playSection,
   quickStartSections,
+  sectionsForTestImage,
   withMergedOutput,
 } from '../../harness/whole-cluster/page-player.ts';
 import type { PlayedSection } from '../../harness/whole-cluster/played-document.ts';
@@ -12,7 +13,7 @@ import { startWholeCluster, type WholeCluster } from '../../harness/whole-cluste
 
 const SECTIONS = await quickStartSections();
 const TROUBLESHOOTING = await pageSections('operate/troubleshooting.md');
-const BREAK_GLASS = await pageSections('operate/break-glass.md');
+const BREAK_GLASS = await sectionsForTestImage('operate/break-glass.md');
 /** The last section of the quick start uninstalls the product. */
 const END = SECTIONS.length - 1;
 const PLAYED = [
@@ -53,7 +54,10 @@ afterAll(async () => {
 it('has sections with commands', () => {
   expect(SECTIONS.length).toBeGreaterThan(5);
   expect(TROUBLESHOOTING.length).toBeGreaterThan(3);
-  expect(BREAK_GLASS.map(({ title }) => title)).toEqual(['Open a workload for an hour', 'Stop the denials']);
+  expect(BREAK_GLASS.map(({ title }) => title)).toEqual([
+    'Monitor a workload for an hour',
+    'Stop the denials',
+  ]);
 });
 
 it.each(PLAYED)('$title', async (section) => {

@@ -6,7 +6,7 @@ import { REPOSITORY } from '../../../tools/host/repository.ts';
 
 const OLDER_FIELDS = ['namespaceDefault', 'unlistedContainers', 'controller.pdb', 'wpgen', 'debugger'];
 /** These must name what a release or a package contains. */
-const INVENTORIES = ['docs/operate/upgrade.md', 'docs/operate/packages.md'];
+const INVENTORIES = ['docs/operate/upgrade.md'];
 const PAGES = globSync(
   ['README.md', 'docs/runbooks.md', 'docs/{start,guides,operate}/*.md', 'docs/examples/**/*.yaml'],
   { cwd: REPOSITORY, exclude: INVENTORIES },

@@ -73,7 +73,8 @@ function agentCommands(): { readonly written: Written; readonly args: readonly s
   return WRITTEN.flatMap((written) => {
     const [program = '', ...rest] = wordsOf(written.text.replace(/^kubectl .* exec .* -- /, ''));
     const byFile = program === 'node' && /^(\$agent|.*\/agent\.mjs)$/.test(rest[0] ?? '');
-    const args = byFile ? rest.slice(1) : program === 'agent' ? rest : undefined;
+    const byName = program === 'agent' || program === 'runtime-enforcer-agent';
+    const args = byFile ? rest.slice(1) : byName ? rest : undefined;
     if (args === undefined || args.length === 0 || args[0] === 'COMMAND') return [];
     // Of alternatives such as `monitor|off`, use the first.
     return [{ written, args: args.map((word) => word.replace(/\|.*/, '')) }];

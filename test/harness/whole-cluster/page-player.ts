@@ -27,21 +27,25 @@ export async function pageSections(file: string): Promise<readonly PlayedSection
 }
 
 /**
- * Reads the sections of the quick start, and adapts their output to the test image. The page shows the output of
+ * Reads the sections of a page, and adapts their output to the test image. The page shows the output of
  * Debian's image, whose shell is dash, while the shell of the test image is busybox.
  */
-export async function quickStartSections(): Promise<readonly PlayedSection[]> {
+export async function sectionsForTestImage(file: string): Promise<readonly PlayedSection[]> {
   const forTestImage = (line: string): string =>
     line
       .replace('/usr/bin/dash', '/bin/sh')
       .replace(/^sh: 1: /, 'sh: ')
       .replace(':/root:/bin/bash', ':/root:/bin/sh');
-  return (await pageSections('start/quick-start.md')).map(({ title, parts }) => ({
+  return (await pageSections(file)).map(({ title, parts }) => ({
     title,
     parts: parts.map((part) =>
       typeof part === 'string' ? part : { command: part.command, expected: part.expected.map(forTestImage) },
     ),
   }));
+}
+
+export async function quickStartSections(): Promise<readonly PlayedSection[]> {
+  return await sectionsForTestImage('start/quick-start.md');
 }
 
 /** Sends each command's standard error to its standard output, so that the lines keep the order of a terminal. */

@@ -84,7 +84,7 @@ async function writeProgram(directory: string, architecture: Architecture): Prom
   await writeText(join(documents, 'THIRD-PARTY-LICENSES'), await licenseTexts(packages));
   await cp(node.license, join(documents, 'NODE-LICENSE'));
   await cp(join(REPOSITORY, 'LICENSE'), join(documents, 'copyright'));
-  for (const path of ['LICENSES', 'docs/operate/standalone.md', 'docs/operate/packages.md', 'CHANGELOG.md']) {
+  for (const path of ['LICENSES', 'docs/operate/standalone.md', 'CHANGELOG.md']) {
     await cp(join(REPOSITORY, path), join(documents, basename(path)), { recursive: true });
   }
   return await createBillOfMaterials(NAME, PRODUCT_VERSION, {
