@@ -5,7 +5,7 @@ import { describe, expect, it } from 'vitest';
 import { REPOSITORY } from '../../../tools/host/repository.ts';
 
 const OLDER_FIELDS = ['namespaceDefault', 'unlistedContainers', 'controller.pdb', 'wpgen', 'debugger'];
-/** These must name what a release or a package contains. */
+/** This page must name what each release contains. */
 const INVENTORIES = ['docs/operate/upgrade.md'];
 const PAGES = globSync(
   ['README.md', 'docs/runbooks.md', 'docs/{start,guides,operate}/*.md', 'docs/examples/**/*.yaml'],
