@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { startCluster } from '../harness/memory-cluster/cluster.ts';
 
-it('denies a dropped program, alerts on it, and lets an opening end', async () => {
+it('denies a downloaded program, alerts on it, and ends temporary monitor mode', async () => {
   const cluster = await startCluster();
   const web = await cluster.deploy('web');
   await cluster.run('protect cluster --mode protect --yes');
