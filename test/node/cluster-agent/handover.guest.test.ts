@@ -11,7 +11,7 @@ import {
   WORKLOAD_POLICY_KIND,
 } from '@runtime-enforcer/api/resources/api-names';
 import { WORKLOAD_POLICIES } from '@runtime-enforcer/api/resources/api-paths';
-import { REFUSAL_MARK } from '@runtime-enforcer/api/resources/container-event';
+import { REFUSAL_PHRASE } from '@runtime-enforcer/api/resources/container-event';
 import { type ApiClient, createApiClient } from '@runtime-enforcer/kube/api-client';
 import { createPooledConfig, type PooledConfig } from '@runtime-enforcer/kube/pooled-config';
 import { collectionPath } from '@runtime-enforcer/kube/resource-path';
@@ -179,7 +179,7 @@ describe('a replacement of the agent while containers start', () => {
       ({ id } = await startContainer(cri, pod, CONTAINER));
     } catch (error) {
       const isCreated = pod.containers.get(CONTAINER.name) !== previous;
-      if (!isCreated && String(error).includes(REFUSAL_MARK)) return 'creation refused';
+      if (!isCreated && String(error).includes(REFUSAL_PHRASE)) return 'creation refused';
       throw error;
     }
     const { exitCode } = await awaitExit(cri, id, BUDGET_MS);
