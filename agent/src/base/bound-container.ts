@@ -53,8 +53,9 @@ export interface ContainerFacts {
   /** The workload of the container's pod. Until the pod's owners have been read, it is guessed from the pod's name. */
   readonly workload: PodWorkload | Workload;
   /**
-   * The periods in which only init containers could write the pod's volumes, as `initFiles: Allow` needs them. It is
-   * undefined unless the agent knows that init containers fill a volume.
+   * The periods in which only the pod's init containers could write to its volumes. A policy with `initFiles: Allow`
+   * allows the files that were written in those periods. The field is undefined unless the agent knows that init
+   * containers fill a volume.
    */
   readonly initTimes?: InitTimes | undefined;
   readonly cgroupId: bigint;
@@ -67,8 +68,8 @@ export interface ContainerFacts {
   /** The ID of the container's first process in the host's PID namespace, or 0 if it is unknown. */
   readonly pid: number;
   /**
-   * The values by which the runtime says where the container runs. They are kept so that the agent can find the
-   * container later, if a policy begins to apply to it while it runs.
+   * The runtime's own description of where the container runs: the cgroup path, the runtime handler, and the process of
+   * the pod's sandbox. The agent needs these values to find the container later, if a policy begins to apply to it.
    */
   readonly runtime?: { readonly cgroupsPath: string; readonly handler: string; readonly sandboxPid: number };
 }
@@ -95,8 +96,8 @@ export interface ContainerPolicy {
    */
   readonly slot: number;
   /**
-   * A number that grows each time the map entry at `slot` is used again. Together, `slot` and `generation` identify one
-   * policy of one container on the node.
+   * A number that grows each time the index `slot` of the `containers` map is given out again. An index is reused after
+   * its container has ended, so only `slot` and `generation` together identify one policy of one container.
    */
   readonly generation: number;
   /** The index of the container's rules in the `policies` map, or 0 if there are none. */
@@ -108,8 +109,8 @@ export interface ContainerPolicy {
 }
 
 /**
- * A container on this node, with its state and its policies. `slot` is the index of its first entry in the `containers`
- * map. A container has that entry also if it has no policy and is learned, or if it was refused.
+ * A container on this node, with its state and its policies. `slot` is the index of the container's first entry in the
+ * BPF map `containers`. A container that is only learned, or that was refused, has such an entry too.
  */
 export interface BoundContainer
   extends ContainerFacts, Pick<ContainerPolicy, 'slot' | 'generation' | 'policyId'> {

@@ -3,7 +3,8 @@
 import { setImmediate as turn } from 'node:timers/promises';
 
 /**
- * The longest time for which background work waits for urgent work. Without it, a stream of requests could starve it.
+ * The longest time for which background work waits for urgent work. Without this limit, a steady stream of urgent
+ * requests could keep background work from ever running.
  */
 const MAX_WAIT_MS = 20;
 
@@ -23,8 +24,8 @@ export async function urgently<T>(work: () => Promise<T>): Promise<T> {
 }
 
 /**
- * Awaits a promise inside {@link urgently}, and gives up the priority meanwhile. Use it when a request waits for
- * background work, which would otherwise be delayed by 20 ms each time that it yields.
+ * Awaits a promise inside {@link urgently}, and lets background work run meanwhile. Use it when the promise itself
+ * depends on background work. That work would otherwise wait 20 ms for this request each time that it yields.
  */
 export async function withoutUrgency<T>(waiting: Promise<T>): Promise<T> {
   endUrgentCall();
@@ -56,8 +57,8 @@ export async function nextTurn(): Promise<void> {
   await turn();
   if (pauses.size > 0) await Promise.all(pauses);
   if (urgentCalls <= 0) return;
-  // This uses the plain `setTimeout`, because aborting a timer of `node:timers/promises` creates two errors with stack
-  // traces.
+  // Use the global `setTimeout`. This timer is usually cancelled, and cancelling a timer of `node:timers/promises` is
+  // costly, because it creates two errors with stack traces.
   const late = Promise.withResolvers<undefined>();
   const timer = setTimeout(late.resolve, MAX_WAIT_MS, undefined);
   await Promise.race([idle.promise, late.promise]);

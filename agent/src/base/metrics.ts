@@ -82,8 +82,8 @@ const COUNTERS = {
 export type CounterName = keyof typeof COUNTERS;
 
 /**
- * For each value of the label `place` of the metric `drops_total`, the counter of the agent or the kernel that gives
- * it.
+ * Maps each value of the label `place` of the metric `drops_total` to the counter that supplies its number. A string
+ * names a counter of the agent, and `outcome` names a counter of the eBPF program.
  */
 const DROPS: Readonly<Record<string, CounterName | { readonly outcome: string }>> = {
   learning_ring: { outcome: 'learning_ring_full' },
@@ -138,7 +138,10 @@ export interface MetricsSource {
 type OversizedPodSource = Pick<MetricsSource, 'oversizedPods' | 'largestPods'>;
 
 export interface ReportSource {
-  /** The logs that the agent holds for the controller. Each key becomes a value of the metric label `log`. */
+  /**
+   * The logs in which the agent holds violations and learned programs until the controller reads them, by name. Each
+   * name becomes a value of the metric label `log`.
+   */
   readonly logs: Readonly<Record<string, { readonly size: Record<'keys' | 'entries', number> }>>;
   readonly store?: { readonly bytes: number; readonly waiting: number };
   readonly export?: Pick<LogExport, 'counts' | 'waiting'> | undefined;
@@ -155,8 +158,8 @@ export interface AgentMetrics {
   observeExport(isMisconfigured: () => boolean): void;
   observe(source: MetricsSource): void;
   /**
-   * Adds only the metrics about pods with an oversized environment, for an agent that does not own the node yet.
-   * `observe` adds the same metrics, so call `unobserve` in between.
+   * Adds only the metrics about pods whose environment variables are too large for NRI. An agent uses this while
+   * another agent still owns the node. `observe` adds these metrics too, so call `unobserve` before calling `observe`.
    */
   observeOversizedPods(source: OversizedPodSource): void;
   observeReports(source: ReportSource): void;

@@ -37,9 +37,9 @@ import { PolicyWatch } from './policy-watch.ts';
 /** How long the agent waits for the list of policies before it connects to the runtime anyway. */
 const POLICY_SYNC_TIMEOUT_MS = 5_000;
 /**
- * How long the agent waits for the list of policies during a handover. New containers cannot start unchecked then, so
- * waiting longer is safe. Without the list, the agent would not know the policies of a namespace that is new to the
- * node.
+ * How long the agent waits for the list of policies when it takes the node over from a running agent. It is then
+ * already connected to the runtime and holds new containers back, so a longer wait is safe. Without the list, the agent
+ * would not know the policies of a namespace that is new to the node.
  */
 const HELD_POLICY_SYNC_TIMEOUT_MS = 30_000;
 const EVENT_RENEWAL_MS = 60_000;
@@ -65,7 +65,8 @@ export interface ClusterAgent {
 }
 
 /**
- * Creates the agent for a cluster. `onViolation` receives each violation with its occurrences since the previous call.
+ * Creates the agent for a cluster. `onViolation` is called with a violation and the number of times that it has
+ * occurred since it was last passed to `onViolation`.
  */
 export function createClusterAgent(parts: {
   options: RunOptions;
@@ -241,8 +242,8 @@ export function createClusterAgent(parts: {
 
   const nodeState = (): NodeState => {
     const attached = node.attached && node.notCalled === undefined;
-    // Once true, this stays true. Otherwise one policy that loads slowly would make all policies of the node
-    // unconfirmed.
+    // Once the policies have been loaded, keep reporting them as loaded. Otherwise one policy that later loads slowly
+    // would make the controller treat all policies of this node as not confirmed.
     hasLoaded ||= watch.waitingFor() === undefined;
     return {
       nodeName,

@@ -19,8 +19,8 @@ export async function openExport(
   settings: NonNullable<ClusterOptions['otlp']>,
   certificates: CertificateStore | undefined,
 ): Promise<LogExport | undefined> {
-  // The chart's collector has the same certificate authority as the gRPC server, so the agent can present its own
-  // certificate.
+  // If the collector is verified with the gRPC server's own `ca.crt`, as the chart's collector is, and no client
+  // certificate is configured, the agent presents its gRPC certificate to the collector.
   const isOwn =
     directory !== undefined &&
     'caFile' in settings &&

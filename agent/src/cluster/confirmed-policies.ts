@@ -23,8 +23,8 @@ export interface ConfirmedPolicies {
   /** Sets the state that is reported for a policy which is not loaded into the kernel. Undefined removes that state. */
   readonly setUnloaded: (key: string, state: PolicyState | undefined) => void;
   /**
-   * Stops or resumes confirming a policy. It is used while the agent does not know to which containers its exceptions
-   * apply.
+   * Stops or resumes confirming to the controller that this node enforces the current version of a policy. The agent
+   * stops while it does not know the workload or the image of a container, and so does not know which exceptions apply.
    */
   readonly withhold: (key: string, isWithheld: boolean) => void;
 }
@@ -39,11 +39,14 @@ export function createConfirmedPolicies(parts: {
   const unloaded = new Map<string, PolicyState>();
   const withheld = new Set<string>();
   /**
-   * The number of changes in progress for each policy key. A change that can alter which policies apply without being
-   * named is also counted under the name of its namespace.
+   * The number of changes in progress for each policy, by `namespace/name`. A change of a policy that applies without a
+   * pod label, such as a namespace default, is also counted under the bare name of the namespace.
    */
   const changing = new Map<string, number>();
-  /** For each namespace, the policies that apply without being named, and to which its containers are already bound. */
+  /**
+   * For each namespace, the policies that apply there without a pod label, such as its default. A policy is recorded
+   * here only once the running containers are bound to it.
+   */
   const bound = new Map<string, NamespacePolicies>();
 
   function confirm(key: string): void {

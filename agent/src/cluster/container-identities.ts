@@ -29,8 +29,8 @@ const FIRST_READ_MS = 500;
 const UNUSED_MS = 600_000;
 
 /**
- * A policy whose decisions depend on facts from the API server's pod. It has exceptions for workloads or images, or it
- * allows the files of init containers.
+ * A policy that the agent can apply correctly only after it has read the pods from the API server. Such a policy has
+ * exceptions for workloads or images, or it allows the files of init containers.
  */
 interface ScopedPolicy {
   readonly namespace: string;
@@ -46,8 +46,8 @@ export interface ContainerIdentitiesOptions {
    */
   readonly onChange: (containerIds: readonly string[]) => Promise<void>;
   /**
-   * Stops or resumes confirming a policy to the controller. A policy is not confirmed while a container of its
-   * namespace may lack an exception, or have one that is not meant for it.
+   * Stops or resumes confirming to the controller that this node enforces a policy. The agent stops while a pod of the
+   * policy's namespace has not been read, because that pod's containers may have the wrong exceptions until then.
    */
   readonly withholdConfirmation: (policyKey: string, isWithheld: boolean) => void;
   readonly isBound: (containerId: string) => boolean;
@@ -58,7 +58,7 @@ export interface ContainerIdentitiesOptions {
 export class ContainerIdentities implements IdentitySource {
   readonly #options: ContainerIdentitiesOptions;
   readonly #pods: PodCache;
-  /** The policies that depend on facts from the API server's pods, by `namespace/name`. */
+  /** The policies that need a pod's workload, images or init containers from the API server, by `namespace/name`. */
   readonly #policies = new Map<string, ScopedPolicy>();
   readonly #stores: WorkQueue;
   #isFailureLogged = false;
@@ -67,8 +67,8 @@ export class ContainerIdentities implements IdentitySource {
   constructor(options: ContainerIdentitiesOptions) {
     this.#options = options;
     this.#pods = options.pods;
-    // Do not await the handler. A container that waits for its pod must not also wait for the other containers to be
-    // bound again.
+    // `#onRead` binds all containers of the pod again, so do not await it. A starting container waits until its pod has
+    // been read, and must not also wait until the pod's other containers are bound.
     this.#pods.on('read', (pod) => void this.#onRead(pod));
     this.#pods.on('readFailed', (pod, error) => this.#onReadFailure(pod, error));
     this.#stores = createWorkQueue({ process: () => this.#store(), onFailure: () => undefined });
@@ -108,7 +108,8 @@ export class ContainerIdentities implements IdentitySource {
       known = pod.addContainer(containerId, containerName, image);
       if (known.image === undefined) this.#pods.read(pod);
       else if (known.image !== image) this.#storeSoon();
-      // No write is needed right now, because the next agent would get this same image from the runtime.
+      // The pod's spec and the runtime name the image alike. Storing it is not urgent, because the next agent would get
+      // the same name from the runtime.
       else this.#isStoreDue = true;
     }
     return {
@@ -130,9 +131,10 @@ export class ContainerIdentities implements IdentitySource {
   }
 
   /**
-   * Prepares the running containers of a namespace for a policy with exceptions. A container starts before its pod is
-   * read if no policy needs the pod, so an edit that adds an exception can arrive before the answer. This waits briefly
-   * for such pods, and has their containers bound again. Resolves with whether there were any. Never rejects.
+   * Makes sure that the workloads and images of a namespace's running containers are known before a policy with
+   * exceptions is applied. A container may start before its pod has been read, if no policy needs that yet. This method
+   * waits briefly for such pods, and has their containers bound again. It resolves with whether there were any such
+   * pods, and never rejects.
    */
   async identifyFor(policy: WorkloadPolicy): Promise<boolean> {
     if (!needsIdentities(policy)) return false;

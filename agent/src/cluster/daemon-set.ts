@@ -27,8 +27,9 @@ const RETRY_MS = 10_000;
 /** The backoff between the requests for the DaemonSet at exit. It has a jitter, because all agents can exit at once. */
 const EXIT_BACK_OFF: BackOffSettings = { baseMs: 500, maxMs: 8_000, jitter: 1 };
 /**
- * A denied request counts as a sign of uninstallation only for this long after the Service was deleted. Uninstalling
- * deletes the Service and the permissions together, so a later denial has another cause.
+ * For this long after the agents' Service was deleted, a request that the API server denies counts as a sign of
+ * uninstallation. Uninstalling deletes the Service and the agent's permissions together, so a later denial has another
+ * cause.
  */
 const UNINSTALLATION_MS = 300_000;
 
@@ -160,7 +161,8 @@ export class OwnDaemonSet {
 
   #watchDaemonSet(name: string): void {
     this.#watch(this.#daemonSet, DAEMON_SETS, name, (error) => {
-      // If the permissions end between the list and the watch, the list no longer shows whether the DaemonSet exists.
+      // The agent may have listed the DaemonSet, and then lost its permissions before the watch began. It would then
+      // miss a deletion, so it no longer knows whether the DaemonSet exists.
       if (isDenied(error) && this.#daemonSet.exists === true) this.#daemonSet.exists = undefined;
       if (error === undefined && this.#serviceDeletion !== undefined)
         this.#serviceDeletion.isFollowedByDenial = false;

@@ -23,18 +23,19 @@ import { ReportedContainers } from './reported-containers.ts';
 
 export interface HandoverTimings {
   /**
-   * How long the new agent waits for a moment in which no protected container is starting. No pod is delayed by this
-   * wait.
+   * How long the new agent waits for a moment in which no container is starting that must not run unchecked. No pod is
+   * delayed by this wait.
    */
   readonly watchMs: number;
   /**
-   * If no such moment comes, how long the agent refuses new protected containers to bring one about. Afterwards it
-   * continues with the handover in any case.
+   * If such containers are still starting after `watchMs`, the agent refuses new ones for up to this long, so that the
+   * starts in progress can finish. Afterwards it continues with the handover in any case.
    */
   readonly drainMs: number;
   /**
-   * For how long the agent delays its answers in total, as a multiple of the runtime's request timeout. Afterwards it
-   * answers at once. The limit matters because the runtime sends one event at a time, so every pod of the node waits.
+   * For how long in total the agent delays its answers to the runtime while the node changes hands, as a multiple of
+   * the runtime's request timeout. Afterwards it answers at once. The limit matters because the runtime sends one event
+   * at a time, so every pod of the node waits.
    */
   readonly delayTimeouts: number;
   /**
@@ -46,13 +47,13 @@ export interface HandoverTimings {
 
 const TIMINGS: HandoverTimings = { watchMs: 60_000, drainMs: 15_000, delayTimeouts: 5, holdMs: 120_000 };
 /**
- * The share of the time for a reply for which a container's creation is delayed. If the agent gets the node in that
- * time, it needs the rest to load the container's policies.
+ * During a handover, the agent delays its reply to a container's creation by this fraction of the time that it has for
+ * the reply. If the agent gets the node meanwhile, it needs the remaining time to load the container's policies.
  */
 const CREATION_DELAY_SHARE = 0.6;
 /**
- * How often the agent checks again whether a protected container is starting. That can change without an event of the
- * runtime, when a policy is edited or a created container never starts.
+ * How often the agent checks again whether a container is starting that must not run unchecked. The answer can change
+ * without an event of the runtime, when a policy is edited or a created container never starts.
  */
 const CHECK_AGAIN_MS = 250;
 const REPLACED = 'the agent of this node is being replaced, and cannot check the container yet';
@@ -74,8 +75,8 @@ interface HandoverConnectionParts {
 
 export class HandoverConnection {
   /**
-   * The containers that were refused. Once the agent owns the node, it uses this to report that they are bound after
-   * all.
+   * Remembers the containers that were refused during the handover. If the kubelet's retry succeeds once this agent
+   * owns the node, the agent can then report that the refused container is bound after all.
    */
   readonly refusalMemory = createRefusalMemory();
 
@@ -91,7 +92,8 @@ export class HandoverConnection {
    */
   #changed = Promise.withResolvers<undefined>();
   /**
-   * When the agent began to wait for a moment in which no protected container is starting. A reconnection resets it.
+   * When the agent began to wait for a moment in which no container is starting that must not run unchecked. The wait
+   * begins anew when the agent reconnects to the runtime.
    */
   #waitStartMs = 0;
   #delayUntilMs = 0;
@@ -115,10 +117,10 @@ export class HandoverConnection {
   }
 
   /**
-   * Connects to the runtime, waits until no protected container is starting, and then begins to delay the runtime's
-   * events. Call it once. It never rejects.
+   * Connects to the runtime, waits until no container is starting that must not run unchecked, and then begins to delay
+   * the runtime's events. Call it once. It never rejects.
    * @param owned aborts when this agent has the node's lock. No other agent binds containers then, so the wait ends at
-   * once.
+   *   once.
    */
   async holdWhenQuiet(owned: AbortSignal): Promise<void> {
     const { policies, plugin } = this.#parts;
@@ -145,8 +147,8 @@ export class HandoverConnection {
       await this.#nextChange();
     }
     owned.removeEventListener('abort', wake);
-    // Do not await anything between the check above and this line, or a protected container could be created in
-    // between.
+    // The loop above has just seen that no protected container is starting. Do not await anything before `#hold`, or
+    // such a container could be created in the meantime.
     if (!this.#isClosed()) this.#hold(performance.now() - this.#waitStartMs);
   }
 
@@ -252,8 +254,8 @@ export class HandoverConnection {
 
   #createHandlers(): NriHandlers {
     const isAdopted = (): boolean => this.#owner !== undefined;
-    // A start ends only at PostStartContainer. At StartContainer, the runtime may not have called the previous agent
-    // yet.
+    // Count a container as starting until PostStartContainer. StartContainer is too early, because the runtime calls
+    // its plugins one by one, and may not have called the previous agent yet, which must bind the container.
     const endStart = (container: NriContainer): void => {
       this.#reported.endStart(container);
       this.#changed.resolve(undefined);
@@ -277,8 +279,9 @@ export class HandoverConnection {
         await this.#owner?.removeContainer(pod, container);
       },
       connected: () => {
-        // Begin the wait for starting containers anew. Otherwise an outage of the runtime would use up the time, and
-        // the agent would then refuse the start of a container that is already created.
+        // After a reconnection, restart the wait for a moment without starting containers. Otherwise an outage of the
+        // runtime would use up the waiting time, and the agent would then refuse the start of a container that is
+        // already created.
         this.#waitStartMs = performance.now();
         if (this.#phase === 'draining') this.#phase = 'watching';
         this.#changed.resolve(undefined);
@@ -346,7 +349,8 @@ export class HandoverConnection {
     // List the container even if it is refused below. CRI-O starts it anyway, so it must be bound after the handover.
     // containerd reports a refused container as stopped, which removes it from the list.
     this.#reported.addRunning(pod, container);
-    // A protected container gets here only if it was already created when the agent began to delay events.
+    // A container that must not run unchecked is normally refused at its creation. It reaches this point only if it had
+    // been created before the agent began to delay events.
     if (this.isHolding && policies.isProtected(pod, container)) throw this.#refuse(pod, container, REPLACED);
   }
 

@@ -15,8 +15,8 @@ import { readBoundedFile } from '../base/bounded-file.ts';
 
 const SUFFIX = '.json';
 /**
- * The part of a file's name that gives the policy's role, as in `shop.cluster.json`. The name of a namespace has no
- * dot, so the names cannot collide.
+ * The part of a stored policy's file name that says how the policy applies. For example, `shop.cluster.json` holds the
+ * cluster policy of the namespace `shop`. The name of a namespace has no dot, so the file names cannot collide.
  */
 const INFIXES = [
   ['namespaceDefault', ''],
@@ -58,8 +58,8 @@ export function createImplicitPolicyStore(parts: {
         policy: summary[role],
       }));
       await mkdir(directory, { recursive: true, mode: 0o700 });
-      // Write the new files before removing the old ones, so that a policy that changes its role is in some file at all
-      // times.
+      // Write the new files before removing the old ones. A policy moves to another file when, for example, it changes
+      // from the namespace's default to `allPods`, and it must be in some file at all times.
       for (const { file, policy } of files)
         if (policy !== undefined)
           await writeFileAtomically(file, JSON.stringify(workloadPolicyObject(policy)));

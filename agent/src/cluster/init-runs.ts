@@ -72,8 +72,8 @@ export class InitRuns implements InitRunSource {
       process: (podUid, signal) => this.#read(podUid, signal),
       onFailure: (podUid, err) => this.#onReadFailure(podUid, err),
     });
-    // When the cache has read a pod, the agent confirms that pod's policies to the controller. So if the read for the
-    // init containers has failed, retry it at once and not after its backoff.
+    // The pod cache has just read this pod, so the agent is about to confirm the pod's policies to the controller. If
+    // our own read of the pod's init containers has failed earlier, retry it now instead of waiting for its backoff.
     parts.pods.on('read', ({ names }) => {
       if (this.#pods.get(names.podUid)?.isFailing === true) this.#reads.add(names.podUid);
     });
@@ -144,7 +144,7 @@ export class InitRuns implements InitRunSource {
    */
   timesOf(container: IdentifiedContainer): InitTimes | undefined {
     const pod = this.#use(container);
-    // The container can be new here, because the runtime may have sent no event for it.
+    // Add the container to the pod's history if it is missing there, which happens if the runtime sent no event for it.
     if (pod.history.addContainer(container.containerName)) pod.reads = 0;
     this.#readIfNeeded(container.podUid, pod);
     return pod.history.times;
@@ -228,8 +228,9 @@ export class InitRuns implements InitRunSource {
       if (pod.unusedSinceMs !== undefined)
         unused.push({ podUid, sinceMs: pod.unusedSinceMs, isReported: pod.names !== undefined });
     }
-    // Keep the pods that became unused last, and among those prefer the ones that the runtime has reported. Running
-    // pods can look unused too, if a sandbox starts before a new agent has bound their containers.
+    // Sort the pods without containers so that those to keep come first: the most recently used, and then those that
+    // the runtime has reported to this agent. A running pod can look unused too, while a new agent has not bound its
+    // containers yet.
     unused.sort(
       (one, other) => other.sinceMs - one.sinceMs || Number(other.isReported) - Number(one.isReported),
     );

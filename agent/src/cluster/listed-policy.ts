@@ -24,15 +24,18 @@ const MAX_REPORTED_ERRORS = 3;
 const ROW_KIND = 'TableRow';
 const NO_ROLES: readonly ImplicitRole[] = [];
 
-/** What an agent knows about every policy of the cluster, needed or not. It omits the status, which changes often. */
+/**
+ * What an agent knows about each policy of the cluster, even if its node does not need that policy. The policy's status
+ * is left out, because it changes often.
+ */
 export interface ListedPolicy {
   readonly name: string;
   readonly namespace: string;
   readonly uid: string | undefined;
   readonly generation: number | undefined;
   /**
-   * The digest of the policy's temporary exceptions, from a label. They are stored in the metadata, so changing them
-   * does not raise the generation.
+   * The digest of the policy's temporary exceptions, from a label. These exceptions are stored in the policy's
+   * metadata, so a change of them does not raise the generation, and only this digest shows it.
    */
   readonly temporaryDigest: string | undefined;
   readonly promotedFrom: string | undefined;
@@ -41,13 +44,16 @@ export interface ListedPolicy {
   readonly mode: PolicyMode;
   /** The ways in which the policy asks to apply to pods that do not name it, such as being the namespace's default. */
   readonly roles: readonly ImplicitRole[];
-  /** The creation time. It is set only if `roles` is not empty, because the oldest policy in each role applies. */
+  /**
+   * When the policy was created. If several policies ask for the same role, such as the namespace's default, the oldest
+   * one applies. The field is therefore set only if `roles` is not empty.
+   */
   readonly createdAt: string | undefined;
   /** The name of the workload for which the policy was made. */
   readonly workload: string | undefined;
   /**
-   * The whole parsed policy, or the reason why it is invalid, which is possible if an older CRD admitted it. It is
-   * absent if the agent has only the table columns.
+   * The whole parsed policy, or the reason why the policy is invalid. An invalid policy can exist if an older CRD
+   * admitted it. The field is absent if the agent has only the policy's table columns from the watch.
    */
   readonly reading?: PolicyReading;
 }
@@ -160,8 +166,8 @@ export function isSameVersion(one: ListedPolicy, other: ListedPolicy): boolean {
 }
 
 /**
- * Selects the policies that apply in a namespace without being named: the oldest one in each role, such as that of the
- * default. An invalid policy is returned too, but leaves its role to the oldest valid one.
+ * Selects the policies that apply in a namespace without being named by a pod. If several policies ask for one role,
+ * such as the namespace's default, the oldest valid one is selected. The invalid ones are returned in addition.
  */
 export function selectRows(
   candidates: readonly ListedPolicy[],

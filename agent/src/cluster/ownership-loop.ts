@@ -21,8 +21,8 @@ import type { Succession } from './succession.ts';
 const UNREACHABLE_RETRY_MS = 250;
 const UNRESPONSIVE_RETRY_MS = 5_000;
 /**
- * How long the agent still waits for the lock after a handover did not complete. The cause may be that the other agent
- * has exited, and then its lock is about to become free. New containers stay delayed during this wait.
+ * How long the agent still waits for the node's lock after a handover has failed. The other agent may have exited
+ * during the handover, and then the lock is about to become free. New containers stay delayed during this wait.
  */
 const OWNER_EXIT_MS = 2_000;
 /**
@@ -76,7 +76,10 @@ export function createOwnershipLoop(parts: {
    */
   const predecessors = new Set<string>();
   let mayAsk = true;
-  /** Whether the readiness probe already has a more specific reason than that another agent holds the lock. */
+  /**
+   * Whether the readiness probe already says why this agent is standing by. If so, the general message that another
+   * agent holds the lock must not replace that reason.
+   */
   let hasReason = false;
   let acquiring: Promise<Pick<Ownership, 'release'>> | undefined;
   let endCurrent = (): Promise<void> => Promise.resolve();
@@ -172,8 +175,8 @@ export function createOwnershipLoop(parts: {
       await serving.catch(() => undefined);
       // Stop again, because components that were still starting have been added since the first call.
       await stops.stop();
-      // The agent may give up the node before it has taken over the connection from the handover, which is then still
-      // open.
+      // If the agent gives up the node very early, the connection to the runtime that it made for the handover is still
+      // open, and no component has taken it over. Close it here.
       await succession.disconnect();
       // If a component failed to stop, keep the lock until the process exits, so that two agents never write at the
       // same time.

@@ -26,8 +26,8 @@ import { serveObservers } from './serve-observers.ts';
 import type { Succession } from './succession.ts';
 
 /**
- * The time that each component gets to stop. `OWNER_STOP_MS` must cover all of them, and also the gRPC server's timeout
- * and the reserve in `ownership-loop.ts`.
+ * The time that each component gets to stop. `OWNER_STOP_MS` must be at least the sum of these times, of the gRPC
+ * server's timeout, and of `STOP_RESERVE_MS` in `ownership-loop.ts`.
  */
 const AGENT_STOP_MS = 2_000;
 const STORE_STOP_MS = 5_000;
@@ -146,8 +146,8 @@ async function openViolationsFile({ stops }: OwnerPeriod, { options, log, metric
 }
 
 /**
- * Keeps the node after `agent release` without enforcing, and still serves the violation log. Resolves after `agent
- * resume`.
+ * Runs the agent after `agent release`: it still owns the node and serves the violation log to the controller, but
+ * enforces nothing. Resolves after `agent resume`.
  */
 export async function waitReleased(
   term: OwnerPeriod,

@@ -32,8 +32,8 @@ const BOUNDED_EVENTS = {
   ofPod: { burst: 3, refillMs: 60_000 },
 };
 /**
- * The separate rate limit for Events about containers that started unchecked. It is enough for a full node, and is
- * modest beside the three Events that the kubelet writes for each container start.
+ * The separate rate limit for Events about containers that started unchecked. It allows one Event for each container of
+ * a full node. That adds little load, because the kubelet itself writes three Events for each container start.
  */
 const UNCHECKED_START_EVENTS = { burst: 250, refillMs: 15_000 };
 /**
@@ -52,8 +52,9 @@ type PodReference = Pick<NriPodSandbox, 'namespace' | 'name' | 'uid'>;
 
 export interface PodNotices extends ContainerNotices {
   /**
-   * Keeps the Events about unenforceable containers current, because `status --pods` reads them. Each call writes up to
-   * four Events that were rate limited or will expire soon, and up to four that say that a problem has ended.
+   * Keeps the Events about unenforceable containers up to date, because `status --pods` reads them. Each call writes up
+   * to four Events about containers whose Event was dropped by the rate limit or will expire soon. It also writes up to
+   * four Events about containers whose problem has ended.
    */
   renew(containers: Iterable<BoundContainer>): void;
   /** Writes the Event for a violation. Call it only for the violation's first occurrence. */
@@ -129,8 +130,8 @@ export function createPodNotices(parts: {
 
   return {
     refused(pod, { id, name }, reason) {
-      // Track the container, so that `renew` can report when it is bound after all. It stays known until the runtime
-      // removes it.
+      // Remember the refused container until the runtime removes it. If it gets bound after all, `renew` writes a
+      // second Event to report that.
       renewAt.set(id, performance.now() + RENEW_AFTER_MS);
       noteContainer(pod, name, CONTAINER_EVENT.refused, `was prevented from starting: ${reason}`);
     },
@@ -147,7 +148,8 @@ export function createPodNotices(parts: {
     },
     boundLate(container, unchecked) {
       if (container.state !== 'enforced') return;
-      // An unchecked start has its own, larger rate limit. Only this Event shows it, and a reboot causes many at once.
+      // Events about containers that started unchecked have their own, larger rate limit. No other Event shows an
+      // unchecked start, and a reboot of the node causes many of them at once.
       const isOwed = unchecked !== undefined && uncheckedStarts.take(performance.now());
       if (!isOwed && !takeToken(container)) return;
       renewAt.delete(container.containerId);
@@ -178,7 +180,7 @@ export function createPodNotices(parts: {
       }
       const dueAt = ({ containerId }: BoundContainer): number => renewAt.get(containerId) ?? 0;
       const due = present.filter((each) => dueAt(each) <= performance.now());
-      // These Events bypass the rate limit, because the violations of other pods can use it up.
+      // Renewals ignore the rate limit of the node, because the Events about other pods' violations could use it up.
       for (const each of due.sort((a, b) => dueAt(a) - dueAt(b)).slice(0, MAX_RENEWALS))
         noteNotEnforceable(each);
     },
@@ -201,8 +203,8 @@ export function createPodNotices(parts: {
         note(pod, 'ExecutableDenied', sentences.join(' '));
         return;
       }
-      // If a policy for all pods applies too, it may have denied this exec, so the Event must not say that nothing was
-      // denied.
+      // This policy is in monitor mode. But if a policy for all pods of the namespace applies too, that one may have
+      // denied the exec, so the Event must not say that nothing was denied.
       const outcome =
         enforcedForAllPods({ policies }).length === 0
           ? 'The violation was only reported, and nothing was denied.'

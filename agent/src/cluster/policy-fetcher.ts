@@ -22,8 +22,8 @@ const TIMEOUT_MS = 10_000;
 export interface PolicyRequest {
   readonly row: ListedPolicy;
   /**
-   * Whether the API server's watch cache may answer. It must not if it could return an older version than the agent
-   * has.
+   * Whether the API server may answer from its watch cache. It is false if that cache could return an older version of
+   * the policy than the agent already has.
    */
   readonly mayUseCache: boolean;
 }
@@ -36,7 +36,10 @@ interface PolicyFetcherParts {
    * version.
    */
   readonly requestFor: (key: string) => PolicyRequest | undefined;
-  /** Receives a fetched policy. It has the version that was requested, which is `row`, or a later one. */
+  /**
+   * Receives a fetched policy. `row` describes the version that was requested, and `policy` is that version or a later
+   * one.
+   */
   readonly onFetched: (key: string, policy: ListedPolicy, row: ListedPolicy) => void;
   readonly onFailure: (key: string, problem: string) => void;
   readonly log: Logger;
@@ -69,8 +72,8 @@ export class PolicyFetcher {
   }
 
   /**
-   * Fetches a policy, and retries until that succeeds or the policy is no longer needed. The promise already resolves
-   * when the next attempt has ended, with or without success. Never rejects.
+   * Fetches a policy, and retries in the background until that succeeds or the policy is no longer needed. The returned
+   * promise does not wait for the retries: it resolves after the next attempt, even a failed one. Never rejects.
    */
   fetch(key: string, urgency: Urgency): Promise<void> {
     const attempt = this.#attempts.get(key) ?? Promise.withResolvers<undefined>();

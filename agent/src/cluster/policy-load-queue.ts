@@ -42,8 +42,8 @@ export class PolicyLoadQueue {
   /** The keys of the policies that have been loaded into the kernel, or marked as invalid. */
   readonly #applied = new Set<string>();
   /**
-   * The policies whose change or removal waits until the policy that replaces them, for example as the default, is
-   * loaded.
+   * The keys of policies that have stopped applying to a whole namespace, such as a deleted default. Their change or
+   * removal is postponed until the policy that replaces them is loaded, so that no container is unchecked in between.
    */
   readonly #postponed = new Set<string>();
 
@@ -82,8 +82,8 @@ export class PolicyLoadQueue {
   }
 
   /**
-   * Retries the changes that wait for a replacing policy. Call it when such a policy may have been loaded or become
-   * unneeded.
+   * Retries the postponed changes. For example, the removal of a namespace's default is postponed until the new default
+   * is loaded. Call this when such a replacement may have been loaded, or may no longer be needed.
    */
   resumePostponed(): void {
     for (const key of this.#postponed) this.queue.add(key);

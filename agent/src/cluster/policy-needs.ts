@@ -14,7 +14,7 @@ const KEEP_MS = 900_000;
 type Select = (namespace: string) => readonly ListedPolicy[];
 
 export class PolicyNeeds {
-  /** Whether all running pods have been added. Until then, any policy may be needed. */
+  /** Whether all running pods of the node have been passed to `add`. Until then, the node may need any policy. */
   arePodsKnown = false;
 
   readonly #select: Select;

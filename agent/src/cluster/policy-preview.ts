@@ -44,8 +44,8 @@ export function startPolicyPreview(parts: {
     },
     users: () => [],
     onUnloaded: () => undefined,
-    // Log at debug level what is only information. The agent logs the same facts again when it owns the node and loads
-    // the policies.
+    // Lower the watch's informational messages to debug level. The agent logs the same messages again when it owns the
+    // node and loads the policies.
     log: {
       debug: (fields, message) => log.debug(fields, message),
       info: (fields, message) => log.debug(fields, message),
@@ -76,8 +76,8 @@ export function startPolicyPreview(parts: {
 }
 
 /**
- * Removes the policy label from a pod, so that the named policy is not fetched. A pod that names a policy must not
- * start unchecked, whatever that policy says.
+ * Returns a pod without its policy label, so that the policy which the label names is not fetched. That policy is not
+ * needed here, because a pod with the label must never start unchecked, whatever its policy says.
  */
 function withoutNamedPolicy({ namespace, labels, annotations }: NriPodSandbox): PolicyUser {
   const others = new Map(labels);

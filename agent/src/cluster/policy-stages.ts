@@ -14,7 +14,8 @@ export type PolicyStage =
   /** The agent has the whole policy. It is current if the watch shows the same version. */
   | { readonly name: 'fetched'; readonly policy: ListedPolicy }
   /**
-   * The fetched policy is newer than what the watch has shown. It counts as current until the watch delivers a change.
+   * The fetch has returned a newer version of the policy than the watch of all policies has shown. That version counts
+   * as current until the watch delivers a change of the policy.
    */
   | { readonly name: 'ahead'; readonly policy: ListedPolicy; readonly row: ListedPolicy | undefined }
   /**

@@ -52,8 +52,8 @@ const RESYNC_MS = 3_600_000;
 /** The agent is not ready while a policy has been waiting longer than this to be loaded. */
 const OVERDUE_MS = 5_000;
 /**
- * How long a container waits for its policies from the API server. It leaves time to bind the container within the
- * runtime's default timeout of 2 s.
+ * How long a starting container waits for its policies to be fetched from the API server. The limit leaves enough time
+ * to bind the container within the runtime's default timeout of 2 s.
  */
 const GET_TIMEOUT_MS = 700;
 const UNREAD = 'the API server has not returned it';
@@ -93,12 +93,13 @@ export class PolicyWatch implements PolicySource {
   readonly #loader: PolicyLoadQueue;
 
   /**
-   * The policies and the namespaces that must be reconciled. They are collected because one list changes many at once.
+   * The policies and the namespaces that have changed and must be reconciled. They are collected and handled together,
+   * because a new list from the API server changes many at once.
    */
   readonly #dirty = { policies: new Set<string>(), namespaces: new Set<string>() };
   /**
-   * For each namespace, the name of a cluster policy's copy that a pod's annotation has named, that the watch has not
-   * delivered yet, and that the agent has failed to fetch.
+   * For each namespace, the name of a cluster policy's copy that should exist there but is still missing. The webhook
+   * has named the copy in a pod's annotation, but the watch has not delivered it, and fetching it has failed.
    */
   readonly #announced = new Map<string, string>();
 
@@ -187,11 +188,11 @@ export class PolicyWatch implements PolicySource {
       this.#awaitPolicies([pod], 'urgent'),
       announced && endsWithin(GET_TIMEOUT_MS, this.#fetchAnnounced(announced)),
     ]);
-    // The wait above is short, and a large policy can take longer to load. So also wait until the policies that the pod
-    // names are loaded.
+    // `#awaitPolicies` gives up after a short time, and a large policy can take longer to load into the kernel. So also
+    // wait until the policies that the pod's label and annotation name are loaded.
     const askedFor = [namedKey(pod), announced && toPolicyKey(announced)].filter((key) => key !== undefined);
-    // Also wait for the namespace's policies that have no version in the kernel yet. Otherwise the container's start
-    // would wait for them and could be refused, which is worse than a refused creation.
+    // Also wait for the namespace's policies that have no version in the kernel yet. Otherwise the container could be
+    // refused at its start. That is worse than a refusal now, at its creation, which the kubelet always retries.
     const unloaded = this.#needs
       .selectionOf(pod.namespace)
       .map(toPolicyKey)
@@ -252,7 +253,10 @@ export class PolicyWatch implements PolicySource {
     return this.#rows.byIndex('promotedFrom', `${namespace}/${shortName(proposal)}`).length > 0;
   }
 
-  /** Returns what the policies are waiting for if that keeps the agent from being ready, and otherwise undefined. */
+  /**
+   * Returns the reason why the policies keep the agent from being ready, such as "3 policies are not loaded yet".
+   * Returns undefined if there is no such reason.
+   */
   waitingFor(): string | undefined {
     if (this.#phase === 'listing') return 'the policy cache is not synced';
     let overdue = this.#loader.queue.countOlderThan(OVERDUE_MS);
@@ -336,8 +340,8 @@ export class PolicyWatch implements PolicySource {
   }
 
   /**
-   * Handles a complete list of the policies. The list is at least as new as anything that was fetched before it, so no
-   * fetched policy is ahead of the watch any more.
+   * Handles a new list of all policies from the API server. The list is at least as new as every policy that was
+   * fetched before, so no policy stays in the stage `ahead`, which means "newer than what the watch has shown".
    */
   #onListed(isOlder: boolean): void {
     if (isOlder) this.#onEtcdRestored();
@@ -486,8 +490,8 @@ export class PolicyWatch implements PolicySource {
       await this.#loader.queue.flush(key);
     };
     if (await endsWithin(GET_TIMEOUT_MS, Promise.all(pending.map(load)))) return;
-    // The wait has timed out, so a container may now run without these policies. Stop confirming those that were never
-    // fetched.
+    // The wait has timed out, so a container may now run without these policies. Report each policy of which the agent
+    // has no version as failed, so that the controller does not count it as enforced here.
     for (const key of pending) this.#onFetchFailure(key, 'timeout');
   }
 
@@ -538,8 +542,8 @@ export class PolicyWatch implements PolicySource {
   // The following methods only read the state.
 
   /**
-   * Returns the request for a policy if it must be fetched. That is so if the agent lacks the version that the watch
-   * shows, and either needs the policy or has an outdated version of it.
+   * Returns the request for a policy if it must be fetched, and otherwise undefined. A policy must be fetched if the
+   * node needs it or has fetched it before, and the agent lacks the version that the watch shows.
    */
   #requestFor(key: string): PolicyRequest | undefined {
     const row = this.#rows.get(key);

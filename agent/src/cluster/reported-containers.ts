@@ -19,8 +19,8 @@ export class ReportedContainers {
   readonly #pods = new Map<string, NriPodSandbox>();
   readonly #containers = new Map<string, NriContainer>();
   /**
-   * The containers that are created and have not finished starting, by {@link nameOf}. A retry replaces the earlier
-   * attempt.
+   * The containers that are created and have not finished starting, by pod sandbox and container name. If the kubelet
+   * retries a container, the new attempt therefore replaces the earlier one.
    */
   readonly #starting = new Map<string, StartingContainer>();
 

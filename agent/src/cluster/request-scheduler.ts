@@ -5,13 +5,15 @@
 // up the next one, and counts only against the larger limits that keep some connections free.
 
 /**
- * The largest number of background requests that run at once, not counting slow ones. Each needs its own connection,
- * whose handshake costs the API server more than the request does.
+ * The largest number of background requests for policies that run at once. A request that has taken longer than
+ * `SLOW_MS` no longer counts. Each request needs its own connection, and the handshake costs the API server more than
+ * the request does.
  */
 const MAX_PROMPT = 4;
 const SLOW_MS = 500;
 /**
- * Once this many background requests are open, including slow ones, only a namespace that has none may start another.
+ * Once this many background requests are open, including slow ones, a namespace may start another only if it has no
+ * open background request.
  */
 const MAX_SHARED = 10;
 /** The largest number of open background requests. It leaves some of the client's 32 connections for other requests. */
@@ -35,7 +37,7 @@ interface Lane {
 export class RequestScheduler {
   /** The waiting and the open requests of each namespace. The first namespace in the map is served next. */
   readonly #lanes = new Map<string, Lane>();
-  /** The namespaces that have an open background request which is not slow yet. */
+  /** The namespaces with a background request that has been open for less than `SLOW_MS`. */
   readonly #prompt = new Set<Lane>();
   #openInBackground = 0;
 

@@ -24,7 +24,10 @@ import { clearNodeAtUninstallation } from './uninstallation.ts';
 
 const SERVER_STOP_MS = 200;
 const CLIENT_STOP_MS = 300;
-/** The time for closing the connection of a handover. It includes answering the runtime's events that were delayed. */
+/**
+ * The time for closing the connection to the runtime that the agent makes during a handover. Closing includes answering
+ * the runtime's events that the agent has been delaying.
+ */
 const SUCCESSION_STOP_MS = 1_000;
 /** The `oom_score_adj` that the kubelet gives to pods whose requests equal their limits. */
 const GUARANTEED_OOM_SCORE = '-997';

@@ -47,8 +47,8 @@ export class Succession {
    */
   async prepare(owned: AbortSignal, onWait: (sentence: string) => void): Promise<void> {
     const { options, log, metrics } = this.#context;
-    // After `agent release`, no agent binds containers, so there is nothing to prepare. An error in reading that file
-    // is ignored here, and is reported when this agent owns the node.
+    // After `agent release`, no agent binds containers, so there is nothing to prepare. That command leaves a file in
+    // the state directory. An error in reading the file is ignored here, and is reported when this agent owns the node.
     const mark = await readReleaseFile(options.stateDirectory).catch(() => undefined);
     if (mark !== undefined || owned.aborted) return;
     onWait(WAITS_FOR_POLICIES);
@@ -90,8 +90,8 @@ export class Succession {
   }
 
   /**
-   * Disconnects from the runtime. An agent that binds nothing must not stay connected, because the runtime would take
-   * it for the required plugin and start containers.
+   * Disconnects from the runtime. An agent that binds no containers must not stay connected: a runtime that requires
+   * our NRI plugin would see the plugin as present, and would start containers unchecked.
    */
   async disconnect(): Promise<void> {
     const connection = this.#connection;

@@ -9,15 +9,15 @@ import type { RunContext } from '../node/run-context.ts';
 import type { OwnDaemonSet } from './daemon-set.ts';
 
 /**
- * How long after the termination signal the agent still tries to find out whether it is uninstalled. Of the pod's grace
- * period, this leaves a slow node 20 s to remove the eBPF programs.
+ * How long after the termination signal the agent still tries to find out whether it is being uninstalled. That leaves
+ * 20 s of the pod's grace period, which a slow node needs to remove the eBPF programs.
  */
 const DECISION_MS = 40_000;
 const STOP_MS = 55_000;
 
 /**
- * Adds a step to the agent's shutdown that removes enforcement if the agent's DaemonSet is deleted. The step runs after
- * the components that are started later have stopped.
+ * Adds a step to the agent's shutdown that removes enforcement if the agent's DaemonSet is deleted. Components stop in
+ * reverse order, so the step runs after every component that is started after this call has stopped.
  */
 export function clearNodeAtUninstallation(
   { termination, stops, log }: Pick<RunContext, 'termination' | 'stops' | 'log'>,
@@ -56,8 +56,8 @@ export function clearNodeAtUninstallation(
 }
 
 /**
- * Acquires the node's lock, or returns undefined if another agent holds it. That agent makes the decision when it
- * exits.
+ * Acquires the node's lock, or returns undefined if another agent holds it. In that case, the other agent decides at
+ * its own exit whether to remove enforcement.
  */
 async function ownIfFree(node: SupportedNode): Promise<{ release(): void } | undefined> {
   try {

@@ -34,7 +34,8 @@ const START_V8_FLAGS = [
   '--no-wasm-dynamic-tiering',
 ].join(' ');
 /**
- * The V8 flag that is set once the agent is ready. It lets V8 optimize long loops, which would delay container starts.
+ * The V8 flag that is set once the agent is ready. It lets V8 optimize a long loop while the loop runs, because slow
+ * loops would delay container starts.
  */
 const READY_V8_FLAGS = '--use-osr';
 /**

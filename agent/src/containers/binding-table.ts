@@ -60,7 +60,10 @@ export class BindingTable {
   readonly #parts: BindingTableParts;
   /** The known containers, by container ID. */
   readonly #tracked = new Map<string, TrackedContainer>();
-  /** For each map entry, the container as it was while it used that entry. The key is the {@link slotKey}. */
+  /**
+   * For each entry of the `containers` map, by {@link slotKey}, the container that uses or last used the entry. The
+   * kernel's records name only the entry, so this map traces them to their container.
+   */
   readonly #bySlot = new Map<string, BoundContainer>();
   /**
    * The keys of `#bySlot` whose map entries were released, oldest first, each with `performance.now()` at its release.
@@ -158,8 +161,8 @@ export class BindingTable {
     if (added <= 0 || wanted.policyId === REFUSED_POLICY_ID) return;
     const isForClusterPolicy = slotsOf(wanted).some(({ role }) => role === 'cluster');
     const room = { capacity, free: free - added, isForClusterPolicy };
-    // Counting the namespace's entries takes a pass over all containers. Skip that while so much is free that any count
-    // passes.
+    // Counting the entries that the namespace holds takes a pass over all containers. Skip the count if so many entries
+    // are free that even a namespace with the largest possible count would pass.
     if (isWithinShare({ ...room, held: capacity })) return;
     let held = added;
     for (const { facts, slot } of this.#tracked.values())
@@ -182,8 +185,8 @@ export class BindingTable {
     const container = toBoundContainer(facts, binding, slot);
     const tracked = { ...binding, policies, facts, slot, container };
     this.#tracked.set(facts.containerId, tracked);
-    // Register the map entries by which the kernel's records are traced to this container. An entry from the previous
-    // agent whose policy no longer exists is left out, because its records belong to no policy.
+    // Remember which container each map entry belongs to, because the kernel's records name only the entry. Leave out
+    // an entry of the previous agent whose policy no longer exists, because its records belong to no policy.
     const hasSlotWithoutPolicy = slot?.policyId === 0 || binding.state === 'refused';
     const reporting = hasSlotWithoutPolicy ? [container] : container.policies;
     for (const each of reporting) if (each.slot !== 0) this.#bySlot.set(slotKey(each), container);
@@ -218,8 +221,8 @@ function toBoundContainer(
   const { state, problem, isPending } = binding;
   const policySlots = first === undefined || state === 'refused' ? [] : slotsOf(first);
   const policies = binding.policies.map(({ role, key, rule }): ContainerPolicy => {
-    // After a failed write, a container can have two policies in one role. The old policy comes first and still has the
-    // map entry, whereas the new policy has none.
+    // After a failed write, a container can have two policies in the same role, such as the old and the new default of
+    // its namespace. The old policy comes first and still has the map entry, whereas the new policy has none.
     const isFirstOfRole = binding.policies.find((each) => each.role === role)?.key === key;
     const slotOfRole = policySlots.find((each) => each.policyId !== 0 && (each.role ?? 'named') === role);
     const { slot = 0, generation = 0, policyId = 0 } = (isFirstOfRole ? slotOfRole : undefined) ?? {};
@@ -233,7 +236,8 @@ function toBoundContainer(
 }
 
 function isAsWanted(slot: Slot, wanted: WantedSlot): boolean {
-  // If the first process has ended, its mount namespace is unknown (0). The namespace in the existing entry then stays.
+  // The wanted mount namespace is 0 if the container's first process has ended. That is no difference, so that the
+  // existing map entry keeps the mount namespace that it has.
   if (wanted.mountNamespace !== 0 && wanted.mountNamespace !== slot.mountNamespace) return false;
   return toComparableText(slot) === toComparableText(wanted);
 }

@@ -71,15 +71,18 @@ export type ContainerEvent =
   /** The container runs on a separate kernel, as with gVisor or Kata. */
   | { readonly kind: 'sandboxed'; readonly policies: readonly ChosenPolicy[]; readonly problem: string }
   | ChosenEvent
-  /** The container's map entries have been written. They show whether the kernel has all facts that the rules need. */
+  /**
+   * The container's map entries have been written. `slot` shows whether they hold the facts that some rules need, such
+   * as the container's first process.
+   */
   | { readonly kind: 'written'; readonly slot: Slot | undefined }
   | FailedEvent;
 
 export const UNBOUND: ContainerBinding = { state: 'unbound', policies: [] };
 
 /**
- * Returns the state and the policies that a container has after an event. If a refusal changes nothing, it returns the
- * very object `current`.
+ * Returns the state and the policies that a container has after an event. If the event is `refused` and changes
+ * nothing, the result is the object `current` itself, so that the caller can detect that case.
  */
 export function transition(current: CurrentBinding, event: ContainerEvent): ContainerBinding {
   switch (event.kind) {
@@ -146,8 +149,9 @@ function policyToBind(
   inForce: readonly BoundPolicy[],
 ): BoundPolicy {
   const same = inForce.find(({ key }) => key === policy.key);
-  // Keep the rules in force if they are the wanted ones, or if the wanted ones are not loaded. Rules from the previous
-  // agent have their own policy ID, and keeping that ID keeps the map entry with its counts of violations.
+  // If the container is already bound to this policy, keep its present rules when they equal the new rules, or when the
+  // new rules are not loaded. Switching to equal rules could change the policy ID, as it does for rules from the
+  // previous agent. That would replace the container's map entry, which holds its counts of violations.
   if (same !== undefined && (policy.rule === undefined || isSameRule(same.rule, policy.rule)))
     return { ...same, role: policy.role };
   if (policy.rule !== undefined) return policy;
@@ -186,8 +190,8 @@ function afterFailure(current: ContainerBinding, event: FailedEvent): ContainerB
 }
 
 /**
- * Whether the rules in force are the wanted ones. Checking `stale` is not enough, because it refers to the image that
- * was known when the rules were looked up, and the container's image may have been corrected since.
+ * Whether the rules that a container has now are the same as the `wanted` rules. They can differ even if they are not
+ * `stale`: the agent may have corrected the container's image since, so that other exceptions apply.
  */
 function isSameRule(inForce: RuleReference | undefined, wanted: RuleReference): boolean {
   return inForce?.stale === false && inForce.subjectKey === wanted.subjectKey;
@@ -203,8 +207,8 @@ export function findObstacle(rule: RuleReference | undefined, slot: Slot | undef
 }
 
 /**
- * Whether the policy is loaded and in protect mode. A pod label that asks for monitor mode is ignored here, because it
- * is honoured only for a limited time, after which the container must be protected.
+ * Whether the policy is loaded and in protect mode. A pod label that asks for monitor mode is ignored here. Such a
+ * label counts only for a limited time, and the container must be protected afterwards.
  */
 export function isProtecting(policy: ChosenPolicy): boolean {
   return policy.kind === 'enforced' && policy.mode === 'protect';

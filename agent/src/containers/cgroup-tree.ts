@@ -23,8 +23,8 @@ export interface CgroupTree {
   /** The version of cgroups on the node. With version 1, the agent uses the hierarchy of the memory controller. */
   readonly version: 1 | 2;
   /**
-   * The largest number of cgroup levels that may lie unseen above `root`. It is 0 unless the node is itself a
-   * container.
+   * The largest number of cgroup levels that may exist above `root` without being visible to the agent. It is 0 unless
+   * the node is itself a container, as with kind.
    */
   readonly hiddenLevelsMax: number;
 }

@@ -33,7 +33,7 @@ export interface BindResult {
 export interface LateContainer extends BoundContainer {
   /** The policies that have just begun to apply, and so did not check the container's earlier execs. */
   readonly latePolicies: readonly PolicyKey[];
-  /** Whether this agent has bound the container late before, or the previous agent had bound it. */
+  /** Whether the container had been bound before: either late by this agent, or at any time by the previous agent. */
   readonly wasLateOrInherited?: boolean;
   /**
    * When the container's first process started, as read just after the binding. It is undefined if that is not known.
@@ -87,8 +87,8 @@ export interface ContainerBinder {
    * with a NotEnforceableError if protect mode cannot be enforced, or with any other failure. If several policies fail,
    * it rejects with an AggregateError. The container's other policies are enforced all the same.
    *
-   * If `started` aborts before the maps are written, nothing is written and the call rejects. The caller must then use
-   * {@link bindRunning}.
+   * The signal `started` means that the container may already be running. If it aborts before the maps are written,
+   * nothing is written and the call rejects. The caller must then use {@link bindRunning}.
    */
   bind(pod: NriPodSandbox, container: NriContainer, started?: AbortSignal): Promise<BindResult>;
   /** Returns an error if the pod is already known to run on a separate kernel. */
@@ -100,7 +100,8 @@ export interface ContainerBinder {
    */
   refuse(pod: NriPodSandbox, container: NriContainer): Promise<boolean>;
   /**
-   * Whether the container has no process left. Also true if the container is unknown, or was ignored and never located.
+   * Whether the container has no process left. It is also true for a container that the agent does not know, or whose
+   * cgroup it never looked up because the container needed no binding.
    */
   hasEnded(containerId: string): Promise<boolean>;
   /**
@@ -110,7 +111,10 @@ export interface ContainerBinder {
   hasVacated(container: BoundContainer): boolean;
   /** Forgets a container and removes its map entries. Does nothing for an unknown container. */
   unbind(containerId: string): Promise<void>;
-  /** Binds the containers again that a policy concerns. Call it after the policy has been loaded or removed. */
+  /**
+   * Binds again every container to which the policy applies or applied. Call it after the policy has been loaded or
+   * removed.
+   */
   policyChanged(namespacedName: string): Promise<ReconcileReport>;
   /** Resolves when no exec in the kernel can still be reading a map entry that has been released. */
   settled(): Promise<void>;
@@ -119,8 +123,8 @@ export interface ContainerBinder {
    */
   identifyBy(identify: (container: IdentifiedContainer) => ContainerIdentity): void;
   /**
-   * Binds these containers again if their workload, image or init container times have changed. If a container is just
-   * being bound, it waits for that first.
+   * Binds these containers again if their workload, their image or the times of their init containers have changed. If
+   * a binding of one of the containers is in progress, it waits until that binding has ended.
    */
   identitiesChanged(containerIds: readonly string[]): Promise<ReconcileReport>;
   /**

@@ -105,8 +105,9 @@ export function createContainerLocator(
   };
 
   /**
-   * Returns an error if a container probably could not be found because it runs on a separate kernel, as with gVisor or
-   * Kata. `directory` is the container's cgroup directory, or empty if none was found.
+   * Is called when a container's cgroup or process was not found. Returns an error if the likely cause is that the
+   * container runs on a separate kernel, as with gVisor or Kata. `directory` is the container's cgroup directory, or
+   * empty if none was found.
    */
   const suspectSandbox = (
     known: ContainerFacts,

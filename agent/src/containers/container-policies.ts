@@ -83,12 +83,12 @@ export async function choosePolicies(
   const name = label.kind === 'policy' ? label.policyName : '';
   const namedDigest = (): string | undefined => table.state(toPolicyKey({ namespace, name }))?.digest;
 
-  // Start again if the policies change during a lookup. The binder's `policyChanged` cannot correct the result later,
-  // because it does not know a new container yet.
+  // Looking up the rules is asynchronous, so the policies can change meanwhile. In that case, start again. The binder's
+  // `policyChanged` cannot correct an outdated result later, because the binder does not know a new container yet.
   for (;;) {
     const digest = namedDigest();
-    // Ask the policy table whether the named policy restricts the container. The policy's spec cannot be used for that,
-    // because a policy that was taken over from the previous agent has none.
+    // Ask the policy table whether the policy in the pod's label restricts this container. The policy's spec cannot
+    // answer that, because the agent has no spec for a policy that it took over from the previous agent's BPF maps.
     let named = name === '' ? [] : await acquire('named', name);
     if (label.kind === 'invalid') named = [{ role: 'named', key: `${namespace}/`, ...label }];
     const summary = implicit.of(namespace);

@@ -63,8 +63,8 @@ export class ContainerSlots {
   /** The releases that are waiting until no exec can still be reading their map entries. */
   readonly #releasing = new Set<Promise<void>>();
   /**
-   * The map entries that should be released but are not, because a write has failed. Each has its `onReleased`
-   * callback.
+   * The map entries that are still to be released, for example because a write has failed. Each has the callback to
+   * call after its release.
    */
   readonly #unreleased = new Map<Slot, () => void>();
   /**
@@ -126,8 +126,8 @@ export class ContainerSlots {
       for (const each of slotsOf(slot))
         this.#maps.containerCounters.update(u32(each.slot), new Uint8Array(CONTAINER_COUNTERS_LAYOUT.size));
       this.#writeFurther(slot);
-      // Write the entry without its cgroup ID first, and add the ID last. The eBPF program uses an entry as soon as its
-      // ID matches.
+      // The eBPF program uses an entry as soon as the entry's cgroup ID matches that of a process. So write the entry
+      // with the ID 0 first, and add the real ID only when everything else is in place.
       this.#writeFirst(slot, 0n);
       for (const { map, key, value } of this.#indexesOf(slot)) {
         const previous = map.lookup(key);
@@ -145,9 +145,10 @@ export class ContainerSlots {
   }
 
   /**
-   * Records which of a container's mounts are volumes that init containers fill, as `initFiles: Allow` needs
-   * it. The map entry is keyed by the mount namespace. It therefore stays when the container is bound again, or when
-   * this agent knows less than the previous one. Throws a NativeError if the write fails.
+   * Writes to a BPF map which of a container's mounts are volumes that init containers fill. `initFiles: Allow` allows
+   * files on those mounts. The map entry is keyed by the mount namespace, so it stays when the container is bound
+   * again. If this agent knows no such volumes, it leaves the previous agent's entry as it is. Throws a NativeError if
+   * the write fails.
    */
   writeInitVolumes({
     pid,
@@ -165,9 +166,9 @@ export class ContainerSlots {
   }
 
   /**
-   * Takes a container's map entries out of force. When no exec can still be reading them, it calls `onReleased` and
-   * resolves. Throws a NativeError at once if the entries may still be in force, and {@link finishReleases} then tries
-   * again.
+   * Releases a container's map entries, so that the eBPF program no longer finds them. When no exec can still be
+   * reading them, it calls `onReleased` and resolves. If a write fails, it throws a NativeError at once. The entries
+   * may then still be in force, and {@link finishReleases} tries again.
    */
   release(slot: Slot, onReleased: () => void = () => undefined): Promise<void> {
     this.#unreleased.set(slot, onReleased);
@@ -237,8 +238,8 @@ export class ContainerSlots {
   }
 
   /**
-   * Returns the entries of the `containers` map that the eBPF program can reach, by index. It reaches them through the
-   * `cgroups` map. Only a refused container can be reached through its mount namespace alone.
+   * Returns the entries of the `containers` map that are in force, by index. An entry is in force if the `cgroups` map
+   * points to it. For a refused container without a known cgroup, it is enough that the map of mount namespaces does.
    */
   #findInForce(
     written: ReadonlyMap<number, Slot>,
@@ -332,8 +333,8 @@ export class ContainerSlots {
   }
 
   /**
-   * Returns the entries of the mount namespace map and the cgroup map that point to a container, in the order of
-   * writing.
+   * Returns the entries by which the eBPF program looks a container up: one in the map of mount namespaces, and one in
+   * the map of cgroups. They must be written in this order.
    */
   #indexesOf({ slot, cgroupId, mountNamespace }: Slot): readonly MapEntry[] {
     const indexes: MapEntry[] = [];
@@ -352,8 +353,8 @@ export class ContainerSlots {
         { map: this.#maps.containerExtensions, key, value: extension },
       );
     }
-    // Compare only the entry in the cgroup map. The one in the mount namespace map counts only if the cgroup is
-    // unknown.
+    // Of the two lookup entries that can point to the container, include only the one in the `cgroups` map. The entry
+    // in the map of mount namespaces is included instead if the container's cgroup is unknown.
     const index = this.#indexesOf(slot).at(-1);
     if (index !== undefined) entries.push(index);
     return entries;
@@ -364,8 +365,8 @@ export class ContainerSlots {
     await this.#parts.grace.passed();
     for (let i = 0; i < SCRATCHES_PER_CONTAINER; i++) {
       const id = slot.slot * SCRATCHES_PER_CONTAINER + i;
-      // The eBPF program allocates these buffers in pairs. The ID of the second is the bitwise complement of the first
-      // one's.
+      // Free the spare buffers that the eBPF program has allocated for the container. They come in pairs, and the ID of
+      // the second buffer is the bitwise complement of the first buffer's ID.
       for (const each of [id, ~id >>> 0]) maps.spareScratches.delete(u32(each));
     }
     // If the container was bound again, its mount namespace is still in use, and the data of that namespace must stay.
@@ -395,8 +396,9 @@ export class ContainerSlots {
   }
 
   /**
-   * Returns the facts about mounts and root file system that the maps already hold for a container. They are better
-   * than new readings, because the first process may have changed its mount namespace or its root since.
+   * Returns the facts about a container's mounts and root file system that the BPF maps already hold. These facts are
+   * more reliable than reading /proc again, because the container's first process may have changed its mount namespace
+   * or its root directory since it started.
    */
   #identityInKernel({ cgroupId, initPid, mountNamespace }: WantedSlot): SlotIdentity {
     const index = this.#maps.cgroups.lookup(u64(cgroupId));

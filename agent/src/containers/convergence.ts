@@ -28,15 +28,16 @@ import type { Slot } from './slot-entry.ts';
 
 export interface ConvergenceParts extends BindingTableParts {
   /**
-   * The cgroups that the previous agent had bound. Their containers have been checked, so they do not count as bound
-   * late.
+   * The cgroups that the previous agent had bound. The kernel has already been checking their containers, so these
+   * containers are not reported as bound late.
    */
   readonly boundBefore?: ReadonlyMap<bigint, PreviousCgroupState>;
 }
 
 /**
- * How far a container has got. It is `starting` during the runtime's StartContainer call, and `created` if the runtime
- * lists it with a process that has not executed the entrypoint yet.
+ * How far a container's start has got when the agent binds it. The phase is `starting` during the runtime's
+ * StartContainer call. It is `created` if the runtime lists the container with a process that has not executed the
+ * entrypoint yet, and `running` afterwards.
  */
 export type Phase = 'starting' | 'created' | 'running';
 
@@ -75,7 +76,8 @@ interface Collaborators {
 export class Convergence {
   readonly #parts: ConvergenceParts & Collaborators;
   /**
-   * The map entries of the containers that this agent bound before they ran, and has not reported as bound late since.
+   * The map entries of the containers that this agent bound in time, which means before their entrypoint ran. If a
+   * further policy is later applied to such a container while it runs, its new entries are not added.
    */
   readonly #timelySlots = new WeakSet<Slot>();
 
@@ -147,8 +149,9 @@ export class Convergence {
       if (known !== undefined && isSandboxed(known))
         return { kind: 'sandboxed', problem: known.problem ?? '' };
       if (known !== undefined && (known.facts.cgroupId !== 0n || known.slot !== undefined)) {
-        // The container was located before, and its cgroup and process stay the same. Its labels can differ, because
-        // after a scan of the cgroups they come from the API server and not from the runtime.
+        // The container's cgroup and process were found earlier, and they do not change. Update its labels all the
+        // same: if the agent first found the container by scanning the cgroups, they came from the API server, and the
+        // runtime's labels can differ.
         const { labels, workload, image, initTimes } = facts;
         const { credentials } = known.facts.credentials === 'unknown' ? facts : known.facts;
         return { kind: 'found', facts: { ...known.facts, labels, workload, image, initTimes, credentials } };
@@ -250,8 +253,8 @@ function findErrors(
 }
 
 /**
- * Whether the policy checks the container only from now on. The programs that already run must then be compared with
- * it.
+ * Whether the policy begins to check the container only now. If so, the programs that already run in the container must
+ * be compared with the policy.
  */
 function isLate(policy: ContainerPolicy, replaced: TrackedContainer | undefined): boolean {
   if (policy.slot === 0) return false;
@@ -261,7 +264,8 @@ function isLate(policy: ContainerPolicy, replaced: TrackedContainer | undefined)
     (each) => each.key === policy.key || (isOwnRole(each.role) && isSameLevel(each, policy)),
   );
   if (wasEnforced || replaced.state === 'refused') return false;
-  // If an edit of the pod's named policy adds rules for this container, that is no late binding. The running programs
-  // are then compared with both versions of the policy instead.
+  // An edit can add rules for this container to the policy that its pod names. That does not count as a late binding,
+  // because after an edit the agent compares the running programs with the old and the new version of the policy
+  // anyway.
   return policy.role !== 'named' || replaced.policies.some(({ key }) => key === policy.key);
 }

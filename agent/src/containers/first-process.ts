@@ -14,7 +14,8 @@ import { isGone, PF_FORKNOEXEC, processesBelow } from './running-programs.ts';
  */
 const STARTING_CGROUPS_MAX = 16;
 /**
- * The length of a clock tick. It is the unit of times in /proc, and the coarsest step in which the kernel dates files.
+ * The length of a clock tick. Times in /proc are counted in ticks, and the timestamps of files can lag by up to one
+ * tick.
  */
 const TICK_MS = 10;
 /** The index of `starttime` among the fields of /proc/PID/stat that follow the task's name. */
@@ -85,7 +86,10 @@ export function hasNoStartingProcess(directory: string, pid: number): boolean {
   }
 }
 
-/** Whether the process `initPid` still exists and is in this mount namespace, so that its ID has not been reused. */
+/**
+ * Whether the process `initPid` still exists and is in this mount namespace. The namespace shows that the process ID
+ * has not been given to a process outside the container.
+ */
 export function isFirstProcessOf({
   initPid,
   mountNamespace,
@@ -111,7 +115,10 @@ export function readStartTime(pid: number): number {
 export interface ProcessStart {
   /** When the process started, in milliseconds since 1970. The value can be up to two clock ticks (20 ms) too early. */
   readonly startedMs: number;
-  /** Whether the process has made an exec. A container's first process has not while it waits to run the entrypoint. */
+  /**
+   * Whether the process has made an exec. It is false for a container's first process that still waits to run the
+   * entrypoint.
+   */
   readonly hasExecuted: boolean;
 }
 
@@ -133,9 +140,9 @@ export function readProcessStart(pid: number): ProcessStart | undefined {
 }
 
 /**
- * Like {@link readStartTime}, but for a container that has been running for some time. If the clock was set back in the
- * meantime, the computed start is too early by that amount. So this also uses the creation time of the container's root
- * directory, which comes from the same clock as the dates of its files.
+ * Like {@link readStartTime}, but for a container that has been running for some time. The start is computed from the
+ * present time, so it is too early if the clock was set back since. To correct that, this function returns the creation
+ * time of the container's root directory if that is later.
  */
 export function readPastStartTime(pid: number): number {
   const startedMs = readStartTime(pid);
@@ -145,8 +152,8 @@ export function readPastStartTime(pid: number): number {
   if (root?.type !== 'overlay' || root.root !== '/') return startedMs;
   try {
     const createdMs = Math.floor(statSync(`/proc/${pid}/root/`).birthtimeMs);
-    // Ignore a creation time that is not in the past, because files that the container writes next must be later than
-    // the result.
+    // Ignore a creation time that is not in the past. The result must be earlier than every file that the container
+    // will write.
     return createdMs < Date.now() - 2 * TICK_MS ? Math.max(startedMs, createdMs) : startedMs;
   } catch {
     return startedMs;

@@ -87,8 +87,8 @@ export class InheritedSlots {
       }),
     );
 
-    // Keep the policy IDs of containers that still wait for a policy, because they may be using the previous agent's
-    // rules.
+    // Do not free the policy IDs of containers that are waiting for a policy or for a retry. The kernel may still be
+    // enforcing the previous agent's rules on them under those IDs.
     const kept = [...this.#unclaimed.values()];
     for (const { slot, state, isPending } of this.#bindings.all()) {
       if (slot !== undefined && (isPending === true || state === 'waiting')) kept.push(slot);
@@ -131,8 +131,9 @@ export class InheritedSlots {
   }
 
   /**
-   * Returns the policy that a map entry of the previous agent stands for. The maps hold no names, so the policy is
-   * derived from the pod's label, or from the role in the entry, such as "default of the namespace".
+   * Returns the key of the policy that a map entry of the previous agent enforces. An entry holds no policy name, only
+   * a role such as `named` or `default`. So this takes the name from the pod's label, or from the policy that has that
+   * role in the namespace now.
    */
   #policyInRole(found: ContainerFacts, role: PolicyRole): PolicyKey | undefined {
     if (role === 'named') return namedPolicy(found);

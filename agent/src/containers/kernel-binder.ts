@@ -292,8 +292,8 @@ export class KernelBinder implements ContainerBinder {
   }
 
   /**
-   * Whether a container that was ignored so far may own a map entry that the previous agent left. The agent must then
-   * look up the container's cgroup after all.
+   * Whether a container whose cgroup the agent has not looked up may own a map entry that the previous agent left. The
+   * agent must then look up the cgroup, although no policy applies to the container, in order to release that entry.
    */
   #mayHaveOrphanedSlot({ containerId }: ContainerFacts): boolean {
     return this.#inherited.hasOrphans() && this.#bindings.get(containerId)?.facts.cgroupId === 0n;
@@ -327,7 +327,10 @@ export class KernelBinder implements ContainerBinder {
   }
 }
 
-/** Whether the container is bound to this policy, or its pod names the policy. Ignored containers do not count. */
+/**
+ * Whether the container is bound to this policy, or its pod names the policy. The pod's label does not count for a
+ * container that the agent has decided not to bind, such as one of Runtime Enforcer itself.
+ */
 function refersTo({ facts, policies, slot }: TrackedContainer, key: string): boolean {
   if (policies.some((each) => each.key === key)) return true;
   const isIgnored = facts.cgroupId === 0n && policies.length === 0 && slot === undefined;

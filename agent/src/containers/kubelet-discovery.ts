@@ -130,8 +130,9 @@ export function linkedContainerId(link: string): string | undefined {
 }
 
 /**
- * Finds a container's names by kubelet's link `POD_NAMESPACE_CONTAINER-ID.log`. Link names can be truncated, so
- * the names come from the target, `/var/log/pods/NAMESPACE_POD_UID/CONTAINER/N.log`.
+ * Finds the names of a container and its pod through the kubelet's log link `POD_NAMESPACE_CONTAINER-ID.log`. The
+ * kubelet truncates long link names, so the names are read from the link's target,
+ * `/var/log/pods/NAMESPACE_POD_UID/CONTAINER/N.log`.
  */
 export async function findContainerNames(
   directory: string,
@@ -166,7 +167,7 @@ export interface ProcessFacts {
   readonly pid: number;
   /** When the process started, in clock ticks since the boot. */
   readonly startedAt: number;
-  /** The size of the process's arguments. Like the size of its environment, it is 0 if the agent may not read it. */
+  /** The size of the process's arguments in bytes. This and `environmentBytes` are 0 if the agent may not read them. */
   readonly argumentBytes: number;
   readonly environmentBytes: number;
 }

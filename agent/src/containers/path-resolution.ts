@@ -63,8 +63,8 @@ export async function resolveCommands(
   };
   return await readGuarded(async () => {
     const resolved: HookCommand[] = [];
-    // After an error, leave the command unresolved. A match in a later directory of PATH may not be the file that would
-    // run.
+    // If a directory of `PATH` cannot be read, leave the command unresolved. That directory may hold the command, so a
+    // match in a later directory may not be the file that would run.
     for (const command of commands) resolved.push(await resolve(command).catch(() => ({ command })));
     // Discard the result if the container has ended meanwhile, because its process ID may now belong to another
     // process.
@@ -74,8 +74,8 @@ export async function resolveCommands(
 
 /**
  * Returns the script that a process is running, if the process was started as a script with `#!`. A policy is checked
- * against the script's path, but /proc/PID/exe shows only the interpreter. The script is recognized because the kernel
- * names the task after it, and passes its path after the interpreter and the interpreter's option.
+ * against the script's path, but /proc/PID/exe shows only the interpreter. For example, `/app/run.sh` appears as
+ * `/bin/sh /app/run.sh` with the process name `run.sh`. So this looks for an argument that matches the process name.
  */
 export async function findScript(pid: number, interpreter: string): Promise<ExecutablePath | undefined> {
   const task = (await readHead(`/proc/${pid}/comm`)).slice(0, -1);

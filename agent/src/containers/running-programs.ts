@@ -30,11 +30,14 @@ export interface RunningProgram {
   /** The process ID in the host's PID namespace. */
   readonly pid: number;
   /**
-   * The path of the executable from the top of the mount tree, as the eBPF program builds it. The additions that /proc
-   * makes, `/memfd:` and ` (deleted)`, are removed, and `kind` shows them instead.
+   * The path of the executable from the top of the mount tree, as the eBPF program builds it. /proc adds the prefix
+   * `/memfd:` or the suffix ` (deleted)` to some paths. Those are removed here, and `kind` gives that information.
    */
   readonly path: Uint8Array;
-  /** Set if the path may lack the dated directory that the kubelet puts into ConfigMap and Secret volumes. */
+  /**
+   * Set if a directory such as `..2026_03_01_08_00_00.1` may have been removed from `path`. The kubelet keeps the files
+   * of ConfigMap and Secret volumes in such a directory, whose name differs in each pod.
+   */
   readonly shortened?: true;
   readonly kind: ExecutableKind;
   /**
@@ -94,8 +97,9 @@ export async function readRunningPrograms(
   const entering: EnteringProcess[] = [];
   for (const pid of pids) {
     try {
-      // Read the program's path last. If a process of the runtime executes its command meanwhile, the path is then that
-      // of the command, and not that of the runtime.
+      // Read the program's path last. A process of the runtime, such as `runc init`, can execute the container's
+      // command between these reads. The path is then that of the command, so the runtime's own path is not reported as
+      // a program.
       const fileId = await readFileId(pid);
       const status = await readProcessStatus(pid);
       const isEntering =
@@ -131,12 +135,12 @@ export async function readProcessStatus(pid: number): Promise<ProcessStatus> {
 }
 
 /**
- * Whether a process looks like the container runtime entering the container. Call it for a process whose parent is
- * outside the container's cgroup.
+ * Whether a process looks like the container runtime entering the container, as for a probe or `kubectl exec`. Call it
+ * for a process whose parent is outside the container's cgroup. Two things identify the runtime:
+ * - It executes itself only outside the container's mount namespace, and enters that namespace in a forked child.
+ * - It runs the same file as its parent, or a sealed copy of itself that is on none of the process's mounts.
  *
- * The runtime makes execs of itself only outside the container's mount namespace, and enters that namespace in a fork.
- * It runs either the same file as its parent, or a sealed copy that is on none of the mounts that it sees. The path
- * proves nothing, because runc's copy is called `/runc`, and a tenant can give a file that name too.
+ * The path proves nothing, because runc's copy is called `/runc`, and a tenant can give a file that name too.
  */
 async function isRuntimeEntering(
   pid: number,
@@ -189,8 +193,8 @@ async function readProgram(
     const isOnHost = namespace === (await readMountNamespace(HOST_PID).catch(() => 0));
     const isHostFile = otherMountNamespace ? isOnHost : !isOnHost && (await isOnHostMount(pid));
     if (isHostFile) return { ...program, foreignRoot: true };
-    // If the interpreter itself was changed or dropped into the container, report it and not the script that its
-    // arguments name.
+    // If the process runs a script, report the script's path. But if the executable was created or changed after the
+    // container started, report the executable itself, so that it cannot hide behind a script in its arguments.
     const script = isChanged(fileState) ? undefined : await findScript(pid, path.toString());
     if (script !== undefined)
       return { pid, path: executablePathBytes(script), kind: 'file', shortened: true, otherMountNamespace };
@@ -205,8 +209,8 @@ async function withVolumePath(program: RunningProgram, path: Buffer): Promise<Ru
   // When the kubelet updates a volume, a file that is mounted with `subPath` shows as deleted, although its path still
   // works.
   if (mount.path.equals(path)) return { ...program, kind: 'file' };
-  // Remove the kubelet's dated directory, as bpf/path.h does. That is a directory whose name starts with "..", directly
-  // below the root of a read-only mount.
+  // Remove the directory such as `..2026_03_01_08_00_00.1` in which the kubelet keeps the volume's files, as bpf/path.h
+  // does. It is recognized by a name that starts with "..", directly below the root of a read-only mount.
   const isDotted = mount.readOnly && path.indexOf(Buffer.concat([mount.path, DOTTED])) === 0;
   const end = isDotted ? path.indexOf(SLASH, mount.path.length + 1) : -1;
   if (end < 0) return program;
@@ -236,7 +240,8 @@ async function readInitFile(
   const mounts = findInitMounts(readMounts(pid) ?? [], pod.podUid, pod.initTimes);
   const spans = mounts.get(await readMountId(`/proc/${pid}/exe`));
   if (spans === undefined) return undefined;
-  // This `stat` cannot hang, because only volumes on a local file system have `spans`.
+  // `stat` could hang on a remote file system. It is safe here, because `spans` is empty unless the volume is on ext4
+  // or XFS.
   return spans.length === 0
     ? 'Unknown'
     : dateFile(spans, pod.initTimes, (await stat(`/proc/${pid}/exe`)).ctimeMs);

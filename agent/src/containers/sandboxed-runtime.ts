@@ -84,8 +84,9 @@ export function createHandlerKinds(log: Logger) {
   };
   return {
     /**
-     * Returns an error if a pod runs on a separate kernel. The pod's process shows that if it is visible on the node.
-     * Otherwise the earlier containers of the same runtime handler decide.
+     * Returns an error if a pod runs on a separate kernel. If the pod's process is visible on the node, its name
+     * decides, such as `runsc`. Otherwise the pod counts as such if an earlier container of the same runtime handler
+     * did.
      */
     sandboxError: ({ runtimeHandler, pid }: Pick<NriPodSandbox, 'runtimeHandler' | 'pid'>) => {
       const program = sandboxProgram(pid);
@@ -100,8 +101,8 @@ export function createHandlerKinds(log: Logger) {
     mayBeSandboxed: (handler: string): boolean => kinds.get(handler) !== false,
     noteNative: (handler: string): void => note(handler, false),
     noteSandboxed({ handler, program, message }: SandboxedRuntimeError, phase: 'starting' | 'running'): void {
-      // Remember the handler only if a sandbox program was really seen. A missing process proves nothing, because a
-      // tenant can have its process killed before the start.
+      // Record the handler as sandboxed only if a program such as `runsc` was really seen. That a container has no
+      // visible process proves nothing, because a tenant can have its process killed before the start.
       if (phase === 'starting' && program !== undefined) note(handler, true);
       const text = `containers of a runtime handler are neither learned nor enforced: ${message}`;
       if (!logged.has(handler)) log.warn({ runtimeHandler: handler }, text);

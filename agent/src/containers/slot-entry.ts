@@ -62,7 +62,8 @@ export interface WantedSlot extends WantedPolicySlot {
 }
 
 /**
- * The facts about mounts and root file system that the agent reads from a container's first process when it binds it.
+ * The facts about a container's mounts and root file system. The agent reads them from the container's first process
+ * when it binds the container.
  */
 export interface SlotIdentity extends MountFacts {
   /**
@@ -128,8 +129,8 @@ function encodeOne(slot: Slot, next: PolicySlot | undefined): EncodedSlot {
 }
 
 /**
- * Encodes the `flags` field of a map entry. Its upper bits hold the root device, which fits because the device of an
- * overlay has the major number 0 and a minor number of 20 bits.
+ * Encodes the `flags` field of an entry of the `containers` map. The upper bits hold the device number of the
+ * container's root. That number fits, because an overlay's device has the major number 0 and a minor number of 20 bits.
  */
 function flagsOf(slot: Slot): number {
   if (slot.policyId === REFUSED_POLICY_ID) return ContainerFlag.CONTAINER_REFUSED;

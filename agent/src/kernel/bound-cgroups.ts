@@ -4,7 +4,8 @@ import type { Native } from './native.ts';
 import { listPins, pinDirectory, pinnedAbis, type PinDirectory } from './load/pins.ts';
 
 /**
- * The name of the BPF map whose keys are the cgroup IDs of containers. This holds in every ABI version (bpf/maps.h).
+ * The name of the BPF map whose keys are the cgroup IDs of containers. The name is the same in every version of the
+ * maps' layout (`ABI_VERSION`); see bpf/maps.h.
  */
 const MAP = 'cgroups';
 const ID_BYTES = 8;

@@ -26,7 +26,8 @@ export interface EnforcerAttachment {
 export type KernelOrigin = 'entrypoint' | 'exec' | 'unknown';
 
 /**
- * Identifies a counter in the `seen` map. It connects an {@link ExecEvent} with the {@link SeenEntry} of its repeats.
+ * Identifies a counter in the BPF map `seen`. The kernel sends an {@link ExecEvent} for the first occurrence of an
+ * exec, and counts the repeats in a {@link SeenEntry}. Both have the same key.
  */
 export type RecordKey = string & { readonly recordKey: unique symbol };
 
@@ -42,14 +43,19 @@ export interface ExecEvent extends Omit<ExecFacts, 'reason'> {
   readonly slot: number;
   readonly generation: number;
   readonly cgroupId: bigint;
-  /** The container that made the exec. Undefined if the container ended long ago, or under the previous agent. */
+  /**
+   * The container that made the exec. It is undefined if the container ended long ago, or before this agent started.
+   */
   readonly container: BoundContainer | undefined;
-  /** The raw bytes of the executable's path. In a violation, they may not be a path that an allow-list can hold. */
+  /**
+   * The raw bytes of the executable's path. In a violation, the path can be one that no allow-list could contain, for
+   * example because it is too long.
+   */
   readonly path: Uint8Array;
   readonly arguments?: RedactedArguments;
   /** The mode of the violated policy. Undefined for a learned exec. */
   readonly mode: 'monitor' | 'protect' | undefined;
-  /** Why the exec is not allowed. Undefined if an ordinary file of the container was learned. */
+  /** Why the exec is not allowed. It is undefined for a learned exec of an ordinary file of the container. */
   readonly reason: ViolationReason | undefined;
   /** The executable is a host file, and `path` is its path on the host. */
   readonly foreignRoot?: true;
@@ -108,7 +114,8 @@ export interface KernelEnforcer {
    */
   recursionMisses(): bigint;
   /**
-   * Returns how often the kernel skipped each BPF program. Skips of programs that only learning needed are left out.
+   * Returns how often the kernel skipped each BPF program. A skip is not counted if the program was attached only for
+   * learning at that time.
    */
   missesByProgram(): ReadonlyMap<string, bigint>;
   /**
@@ -131,8 +138,8 @@ export interface KernelEnforcer {
   stopEvents(): Promise<void>;
   /**
    * Calls `handler` with a container's index in the `containers` map when the container's counters change. The handler
-   * is not called again for that index until {@link rearm}. Call this method only once, and then read the counters of
-   * all containers, because earlier changes may not be reported.
+   * is not called again for that index until {@link rearm}. Call this method only once. Afterwards, read the counters
+   * of all containers, because `handler` may not be called for changes from before.
    */
   onMarked(handler: (slot: number) => void): Promise<void>;
   /**
@@ -150,7 +157,10 @@ export interface KernelEnforcer {
   readonly settings: NodeSettings;
   override(): Override;
   setOverride(override: Override): void;
-  /** True while the previous agent's maps are still in effect, and the new maps wait for {@link commit}. */
+  /**
+   * True if the agent had to create new BPF maps that are not in effect yet. The kernel enforces the previous agent's
+   * maps until {@link commit} is called.
+   */
   readonly pending: boolean;
   /** Switches to the new maps after they have been filled. Execs are checked throughout the switch. */
   commit(): Promise<void>;

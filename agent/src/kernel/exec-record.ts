@@ -45,8 +45,8 @@ import { recordKey } from './record-key.ts';
 /** The maximum number of events that are read at once. Further events wait in the ring buffer. */
 const EVENTS_PER_BATCH_MAX = 512;
 /**
- * The number of argument bytes after which processing pauses for the event loop. In the worst case that a container can
- * construct, redacting and sampling this many bytes takes about 10 ms.
+ * The agent yields to the event loop after it has processed events with this many bytes of arguments. For the worst
+ * arguments that a container can construct, redacting and sampling this many bytes takes about 10 ms.
  */
 const ARGUMENT_BYTES_PER_SLICE = 1000;
 
@@ -141,7 +141,10 @@ function findUnsearched({ data, offsets }: RecordBatch, lookup: ContainerLookup)
   return unsearched;
 }
 
-/** Yields each container's credentials again and again, until the search of its environment has finished. */
+/**
+ * Yields each container's credentials repeatedly, until its environment has been searched completely. The caller
+ * searches one more part for each item, and so can pause between the parts.
+ */
 function* untilSearched(all: readonly ContainerCredentials[]): Generator<ContainerCredentials> {
   for (const credentials of all) while (!credentials.isSearched) yield credentials;
 }

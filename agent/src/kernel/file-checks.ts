@@ -35,8 +35,9 @@ export function isFileHook(name: string): name is FileHook {
 
 export interface FileChecks {
   /**
-   * Declares the policy settings that `holder` needs checked, replacing its earlier declaration. `holder` is any value
-   * that identifies the caller. The programs are attached or detached in the background.
+   * Declares which policy settings the caller needs, such as `libraries`, so that the BPF programs which check them are
+   * attached. `holder` is any value that identifies the caller, and a later call with the same `holder` replaces this
+   * one. The programs are attached or detached in the background.
    */
   require(holder: unknown, checks: readonly FlagSetting[] | undefined, purpose?: 'policy' | 'learning'): void;
   /** Resolves when exactly the required programs are attached. Rejects with the kernel's error. */
@@ -45,13 +46,17 @@ export interface FileChecks {
 
 export interface OwnedFileChecks extends FileChecks {
   /**
-   * Attaches the programs for a new set of BPF maps, and pins them in `next`. These are the programs that are required
-   * now, and those that the previous agent pinned in `replaced`.
+   * Attaches the programs that check interpreters, libraries and scripts to a new set of BPF maps, and pins them in the
+   * directory `next`. It attaches the programs that are required now, and also those that the previous agent had pinned
+   * in the directory `replaced`.
    */
   prepare(next: PinDirectory, replaced: PinDirectory | undefined): Promise<void>;
   /** Declares that the maps pinned in `live` are in effect. Before this call, `reconcile` does nothing. */
   start(live: PinDirectory): void;
-  /** Returns the hooks that a policy, and not only learning, has needed at any time since the previous call. */
+  /**
+   * Returns the kernel hooks, such as `mmap`, that a policy has needed at any time since the previous call. Hooks that
+   * only learning needed are left out.
+   */
   takeEnforcedHooks(): ReadonlySet<FileHook>;
   /** Stops attaching and detaching programs. The programs that are attached stay pinned, and keep running. */
   stop(): Promise<void>;
@@ -66,8 +71,8 @@ export function createFileChecks(parts: {
   const { load, kind, log, countFailure } = parts;
   const holders = new Map(FILE_HOOKS.map((hook) => [hook, new Set<unknown>()]));
   /**
-   * The hooks that this agent has attached. The previous agent's programs do not count, and are replaced, because they
-   * may come from another build.
+   * The hooks to which this agent has attached a program. A program of the previous agent may come from another build,
+   * so it does not count as attached, and is replaced.
    */
   const attached = new Set<FileHook>();
   const learners = new Set<unknown>();

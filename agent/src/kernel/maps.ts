@@ -2,7 +2,10 @@ import { LIST_ID_BYTES } from './gen/abi.ts';
 import type { NativeMap, NativeObject } from './native.ts';
 import { allowedTableName, type LoadPlan } from './load/load-plan.ts';
 
-/** One of the `allowed_*` BPF maps. Each holds the allow-list entries that need one key size. */
+/**
+ * One of the BPF maps `allowed_32`, `allowed_48` and so on, which hold the paths of all allow-lists. The number is the
+ * map's key size in bytes, and each path is stored in the smallest map into which it fits.
+ */
 export interface AllowedTable {
   readonly keyBytes: number;
   readonly map: NativeMap;
@@ -48,8 +51,8 @@ export interface KernelMaps {
 const PRIVATE_MAPS: ReadonlySet<string> = new Set(['scratches', 'blank_scratch']);
 
 /**
- * The maps that older agents of the same ABI version did not pin. If one of them is missing, it is created empty, and
- * the other pinned maps are kept.
+ * The names of the maps that were added without a new `ABI_VERSION`, so that an older agent may not have pinned them.
+ * If one of them is missing, it is created empty, and the other pinned maps are kept.
  */
 export const OPTIONAL_MAPS: ReadonlySet<string> = new Set([
   'spare_scratches',

@@ -12,7 +12,7 @@ const FIXED_FIELDS = 6;
  */
 let sharedBuffer: Buffer | undefined;
 
-/** A line of /proc/PID/mountinfo. Paths have one character for each byte. */
+/** One line of /proc/PID/mountinfo. The paths are decoded as Latin-1, so each character stands for one byte. */
 export interface Mount {
   readonly id: number;
   /** The device number, as `MAJOR:MINOR`. */

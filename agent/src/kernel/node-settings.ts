@@ -10,7 +10,9 @@ export const CGROUP_LEVELS_MAX = 32;
 
 const OFFSETS = SETTINGS_LAYOUT.offsets;
 const KEY = new Uint8Array(4);
-/** The value of shallowest_level while no container is bound. */
+/**
+ * The value of the setting `shallowest_level`, the least depth of any container's cgroup, while no container is bound.
+ */
 const NO_LEVEL = 0xffff_ffff;
 const CODES: Readonly<Record<Override, number>> = {
   none: AbiOverride.OVERRIDE_NONE,

@@ -15,14 +15,17 @@ export function recordKey(
 }
 
 /**
- * Returns the part of a key that identifies the exec: its mode, reason and hash. This part stays the same when the
- * container is bound again or its allow-list changes.
+ * Returns the part of a key of the `seen` map that identifies the exec: its mode, its reason and the hash of its path.
+ * This part stays the same when the container is bound again or its allow-list changes.
  */
 export function execOfKey(key: RecordKey): string {
   return key.split('.').slice(-2).join('.');
 }
 
-/** Returns the part of a key that identifies the container's binding and allow-list. It changes when either does. */
+/**
+ * Returns the part of a key of the `seen` map that identifies the container's map entry and its allow-list. This part
+ * changes when the container is bound again or gets another allow-list.
+ */
 export function rulesOfKey(key: RecordKey): string {
   return key.split('.').slice(0, -2).join('.');
 }

@@ -10,8 +10,9 @@ import { Mode, SEEN_KEY_LAYOUT, SEEN_VALUE_LAYOUT } from './gen/abi.ts';
 import type { NativeMap } from './native.ts';
 
 /**
- * Counters that were updated up to this long before the newest one are returned again by the next read. A BPF program
- * that was preempted stores its timestamp late, and its update would otherwise be missed.
+ * Each read returns the counters whose timestamp is newer than the newest of the previous read, minus this overlap. The
+ * overlap is needed because a preempted BPF program stores its timestamp late, and its update would otherwise be
+ * missed.
  */
 const OVERLAP_NS = 1_000_000_000;
 const HIGH_WORD = 2 ** 32;

@@ -44,7 +44,10 @@ export function fromBlockEntries(entries: MapEntries): Map<number, ShellTable> {
   return tables;
 }
 
-/** Returns whether a key of `allowed_32` holds a part of the shell commands in the format of release 0.4.0. */
+/**
+ * Release 0.4.0 stored the compiled shell commands in the map `allowed_32`, among the paths. Returns whether a key of
+ * that map belongs to such commands.
+ */
 export function isPairKey(key: Uint8Array): boolean {
   return key[PAIR_KEY_LAYOUT.offsets.mark] === PAIR_MARK_BYTE;
 }
@@ -67,7 +70,8 @@ export async function convertReleasedTables({
     if (table !== undefined) tables.set(list, table);
   }
   if (tables.size === 0) return;
-  // After a rollback to 0.4.0, the map can still hold a longer table under the same ID. Delete its surplus blocks.
+  // If the node was rolled back to 0.4.0 and is now upgraded again, `shell_tables` can still hold a longer table under
+  // the same allow-list ID. Delete the blocks that the converted table does not overwrite.
   for (const [key] of pairsOf(await shellTables.entries())) {
     const table = tables.get(listOf(key));
     if (table !== undefined && blockOf(key) >= countBlocks(table)) shellTables.delete(key);

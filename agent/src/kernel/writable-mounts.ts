@@ -64,9 +64,10 @@ export function createMountReader(): (pid: number, rootDevice: number) => MountF
 }
 
 /**
- * Returns the IDs of a container's read-only mounts that share files with one of its writable mounts, or with the
- * writable layer of its root. Returns undefined if no volume may count as read-only. That happens if there are more
- * such mounts than the kernel can store, or if the process has changed its root, which hides mounts.
+ * Returns the IDs of a container's read-only mounts whose files the container can still write, through a writable mount
+ * or through the writable layer of its root. Returns undefined if none of the container's volumes may be trusted as
+ * read-only. That happens if there are more such mounts than the BPF map can store, or if the process has changed its
+ * root, which hides mounts.
  * @param locate resolves a path on the host
  */
 export function findWritableMounts(
@@ -161,8 +162,9 @@ function readHostLink(path: string): string | undefined {
 }
 
 /**
- * Returns which directory of which file system a mount shows. For NFS, only the mount's source names it: the root is
- * always `/`, and the same server gets another device number for other mount options.
+ * Returns which directory of which file system a mount shows. For NFS, both are taken from the mount's source, such as
+ * `server:/export/data`. The other fields do not help there: the root is always `/`, and the same server gets another
+ * device number for other mount options.
  */
 function toPlace(mount: Mount): FileLocation {
   const [, server, path] = (mount.type.startsWith('nfs') ? /^(.+?):(\/.*)$/s.exec(mount.source) : null) ?? [];
@@ -183,8 +185,9 @@ function isWithin(path: string, directory: string): boolean {
 }
 
 /**
- * Guesses from the path names whether a mount shows the container's writable layer. This is the fallback when that
- * layer cannot be found on the host, because the runtime has its own mount namespace or passes relative paths.
+ * Guesses from the path names whether a mount gives access to `upper`, the writable layer of the container's root. The
+ * guess is used only if that layer cannot be found on the host, because the runtime has its own mount namespace or
+ * passes relative paths.
  */
 function mayShow({ root }: Mount, upper: string): boolean {
   const layer = `/${upper.split('/').slice(-2).join('/')}/`;

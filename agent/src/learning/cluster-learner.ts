@@ -31,8 +31,9 @@ import { createRejectionLog } from './rejection-log.ts';
 /** The longest time for which processing buffered paths may block the event loop. */
 const SLICE_MS = 4;
 /**
- * How many paths of one container are reported to the controller although the allow-list does not store them. The limit
- * applies separately to host files, to paths that match a pattern, and to paths that did not fit.
+ * Some learned paths are not added to the proposal's allow-list: files of the host, paths that a pattern already
+ * covers, and paths that do not fit. Of each of these three kinds, this many paths per container are still reported to
+ * the controller.
  */
 const MAX_SAMPLES = 5;
 
@@ -89,8 +90,8 @@ class ClusterOutput implements LearningOutput {
   readonly #promotionWatch: Reflector;
 
   /**
-   * The buffered paths that must be processed, by container. Listing them avoids a pass over all buffered paths of a
-   * container for each new path.
+   * For each container, the buffered paths that have changed and must be processed, or `all`. Without this list, each
+   * new path would cause a pass over all buffered paths of its container.
    */
   readonly #dirty = new Map<Track, Set<ExecutablePath> | 'all'>();
   /** The ids of the containers whose running programs have been read, or are queued for it. */
@@ -185,7 +186,8 @@ class ClusterOutput implements LearningOutput {
     ]);
     if (this.#isSynced) for (const [track, paths] of this.#dirty) this.#reconcile(track, paths);
     await this.#writer.stop();
-    // The writer has just written its last paths. Process them once more, so that their observations are recorded.
+    // Stopping the writer has added the last paths to the proposals. A path's execs are recorded for the controller
+    // only after the path is in its proposal, so process the buffered paths once more.
     for (const track of this.#tracks.all()) this.#reconcile(track, 'all');
     this.#options.counters.add('learned_paths_lost', this.#tracks.pending);
     this.#recorder.stop();
@@ -263,7 +265,8 @@ class ClusterOutput implements LearningOutput {
   #onProposalDeleted(key: string, readAtMs: number): void {
     const { now = Date.now } = this.#options;
     this.#recorder.forget(key);
-    // Skip the containers that started after the proposal was last read, because they added nothing to the deleted one.
+    // Record the time of the deletion, so that repeats of earlier execs do not recreate the proposal. Skip the
+    // containers that started after the proposal was last read, because they added nothing to the deleted proposal.
     for (const track of this.#tracks.ofProposal(key))
       if (track.createdMs <= readAtMs) track.proposalDeletedMs = now();
   }
@@ -351,8 +354,9 @@ class ClusterOutput implements LearningOutput {
     if (offer === 'refused') this.#options.counters.add('learned_paths_refused');
     if (offer === 'stopped') return;
 
-    // A container can run any number of paths that the allow-list does not store, so report only a few of them. A
-    // reported path that did not fit shows the controller that the proposal is full.
+    // The path is not stored in the allow-list, because it is a host file, matches a pattern, or did not fit. A
+    // container can run any number of such paths, so report only a few to the controller. Reporting a path that did not
+    // fit is how the controller learns that the proposal is full.
     if (isHostFile || offer !== 'listed') {
       const samples = track.samples[offer === 'listed' ? 'host' : offer];
       if (samples.size < MAX_SAMPLES) samples.add(path);

@@ -35,8 +35,9 @@ export function createContainerFiles(): ContainerFiles {
   let isIncomplete = false;
   return {
     addExec({ command, pid, parentPid, caller }, path) {
-      // For a script, the kernel reports the interpreter as the caller, but the process name is that of the script. So
-      // find the script among the earlier execs by that name, preferring an exec of this process or of its parent.
+      // Find out which script made this exec. If a script starts a program, the kernel reports the interpreter as the
+      // caller, but the process is named after the script. So look for an earlier exec of a file with that name,
+      // preferably by this process or its parent.
       const named = execs.filter(({ name }) => name === command);
       const own = named.findLast((each) => each.pid === pid || each.pid === parentPid);
       const paths = new Set((own ? [own] : named).map((each) => each.path));

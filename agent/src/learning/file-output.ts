@@ -30,7 +30,10 @@ import {
   ProposalFileError,
 } from './proposal-file.ts';
 
-/** How long execs are collected before the file is written, so that the start of a container causes only one write. */
+/**
+ * How long execs are collected before a proposal's file is written, so that the start of a container causes only one
+ * write. `new` applies to a newly learned exec, and `repeat` to one that only raises a count.
+ */
 const WRITE_DELAY_MS = { new: 300, repeat: 5_000 };
 const RETRY_MS = 5_000;
 /** The maximum number of proposal files. It limits disk usage, because a tenant can create any number of workloads. */

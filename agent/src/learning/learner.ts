@@ -27,7 +27,10 @@ import { createFileOutput, type FileOutputOptions } from './file-output.ts';
 import type { LearningOutput, Execs } from './learning-output.ts';
 import { createProcessSampler, readOwnProcesses, type SamplerTimings } from './process-sampler.ts';
 
-/** The maximum number of execs whose repeats are counted on this node. The next limit is their total path length. */
+/**
+ * The maximum number of execs whose repeats are counted on this node. `MAX_FOLLOWED_CHARACTERS` limits the total length
+ * of their paths.
+ */
 const MAX_FOLLOWED = 50_000;
 const MAX_FOLLOWED_CHARACTERS = 8 * 1024 * 1024;
 /**
@@ -102,8 +105,8 @@ export function createLearnerWithOutput(
   /** The number of events with recorded arguments, by container ID. */
   const texts = new Map<string, number>();
   /**
-   * The files that each container has used, by container ID. Libraries and interpreters have no entry of their own in a
-   * proposal, so they are reported with `anchor`, the first program that was learned for the container.
+   * The files that each container has used, by container ID. A proposal has no separate records for libraries and
+   * interpreters. They are added to the record of `anchor`, the first program that was learned for the container.
    */
   const states = new Map<string, { readonly files: ContainerFiles; anchor?: Followed | undefined }>();
   const stateOf = ({ containerId }: BoundContainer) => {
@@ -160,16 +163,17 @@ export function createLearnerWithOutput(
     const { containerId, boundAtStart } = container;
     const { key, timeMs, origin, path, pid, caller, foreignRoot = false } = event;
     const firstProcess = boundAtStart === true && pid === container.pid;
-    // Check the option here too, because a previous agent may have made the kernel record commands.
+    // The event can contain a shell command even though `learnCommands` is off, because the previous agent may have run
+    // with that option. Ignore the command in that case.
     const command = learnCommands ? toCommand(event) : undefined;
     const textCount = event.arguments === undefined ? 0 : (texts.get(containerId) ?? 0) + 1;
     const kind = textCount > MAX_FOLLOWED_TEXTS ? 'repeat' : 'new';
     const state = stateOf(container);
     const script = state.files.addExec(event, displayExecutable(path, 'file'));
     const { fileState, readOnlyVolume, initFile } = event;
-    // The list of a container's libraries is complete only if the kernel has reported them since the container's first
-    // program. It also needs `fileState`, which is missing if the root is not an overlay, to know what is from the
-    // image.
+    // Mark the container's list of libraries as complete only under two conditions. The kernel must have been reporting
+    // libraries when the container's first program started. And the event must have `fileState`, which says whether a
+    // file is from the image, and which is missing if the container's root is not an overlay.
     const isWatched = learnsLoads(timeMs) && caller === FIRST_PROGRAM && fileState !== undefined;
     const traits: Writable<ExecTraits> = toFileFacts({ fileState, readOnlyVolume, initFile });
     if (isWatched) traits.loads = { fromStart: true };
@@ -194,8 +198,8 @@ export function createLearnerWithOutput(
     const state = stateOf(container);
     const loads = state.files.addLoad(event);
     if (loads === undefined) return;
-    // After a restart of the agent, no program of this container may be known yet. Then report the library with the
-    // program that loaded it.
+    // A library is reported as part of a learned program. After a restart of the agent, no program of this container
+    // may be known yet, so learn the program that loaded the library, and use that.
     const program = parseExecutablePath(event.caller ?? '');
     if (program.ok)
       state.anchor ??= add(container, {

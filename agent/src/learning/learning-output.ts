@@ -7,7 +7,10 @@ import type { BoundContainer } from '../base/bound-container.ts';
 /** A summary of one or more execs of the same path in one container. */
 export interface Execs extends ExecTraits {
   readonly origin: ExecOrigin;
-  /** The number of execs. With 0, only the other fields are added to the path's observation, if one exists. */
+  /**
+   * The number of execs. A count of 0 only adds the other fields to what is already recorded for the path, and is
+   * ignored if nothing is recorded.
+   */
   readonly count: number;
   /** The time of the first exec, in milliseconds since 1970. */
   readonly firstMs: number;

@@ -16,7 +16,8 @@ import type { CumulativeLog } from '../violations/log/cumulative-log.ts';
 /** The maximum number of observations, over all workloads of this node. */
 const MAX_ENTRIES = 20_000;
 /**
- * How often changed counts are written to the log. New paths and changes of the `URGENT` fields are written at once.
+ * How often changed exec counts are written to the log that the controller reads. A new path is written at once, and so
+ * is a change of a field that `URGENT` lists.
  */
 const REPEATS_MS = 30_000;
 const URGENT = ['callers', 'processes', 'fileState', 'loads'] as const;
@@ -68,8 +69,8 @@ export function createObservationRecorder(options: {
   const byProposal = new Map<string, Map<string, { readonly key: string; value: NodeObservation }>>();
   const changed = new Set<{ readonly key: string; value: NodeObservation }>();
   /**
-   * A serial number that makes each key in the log unique. The controller adds up the increases of each key's count, so
-   * a count that starts again from zero needs a new key.
+   * A serial number that makes each key in the log unique. The controller remembers the last count of each key, and
+   * adds only the increase. If a path's count starts again from zero, it therefore needs a new key.
    */
   let lastEntryId = 0;
   let size = 0;

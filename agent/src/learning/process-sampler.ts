@@ -19,8 +19,8 @@ export interface SamplerTimings {
 }
 
 /**
- * The default timings. The late samples are needed because the last exec of a container's start may repeat an earlier
- * exec, and then the kernel sends no event for it.
+ * The default timings of the samples. A sample is normally triggered by a new exec. Late samples are needed too,
+ * because the last exec of a container's start may repeat an earlier one, and the kernel sends no event for a repeat.
  */
 const TIMINGS: SamplerTimings = { delaysMs: [2_000, 10_000, 30_000, 120_000, 600_000], confirmMs: 3_000 };
 
@@ -99,8 +99,9 @@ export function createProcessSampler(options: {
   const touch = (containerId: string): void => {
     const entry = watched.get(containerId);
     if (entry === undefined) return;
-    // If a sample is waiting for confirmation, the next sample only confirms it and cannot report the new program.
-    // Start one step earlier in that case, so that another sample follows soon.
+    // A program is reported only when two samples have found it. If an earlier sample is still waiting for its second
+    // one, the next sample serves that purpose and cannot report the new program. Start the schedule one step earlier
+    // then, so that another sample follows soon.
     entry.step = entry.unconfirmed === undefined ? 0 : -1;
     queue.addAfter(containerId, delaysMs[0] ?? 0);
   };
@@ -149,7 +150,8 @@ export async function readOwnProcesses(
 async function readFileOf(program: RunningProgram): Promise<string | undefined> {
   const { pid, kind, shortened, foreignRoot, otherMountNamespace } = program;
   if (kind !== 'file' || foreignRoot === true || otherMountNamespace) return undefined;
-  // For a file in a ConfigMap or Secret volume, `program.path` can name a script. Read the process's real executable.
+  // If `shortened` is set, `program.path` can be the path of a script and not of its interpreter. The kernel reports
+  // the interpreter as the caller, so read the process's real executable.
   const path = executablePathFromBytes(
     shortened ? await readlink(`/proc/${pid}/exe`, 'buffer') : program.path,
   );

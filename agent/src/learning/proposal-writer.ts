@@ -48,10 +48,16 @@ export interface WriterTimings {
   readonly intervalMs: number;
   readonly writesPerSecond: number;
   readonly burst: number;
-  /** The delay before an invalid proposal is tried again. The next field is for a proposal that is being deleted. */
+  /**
+   * The delay before the agent tries again to write an invalid proposal. `terminatingRetryMs` is the delay for a
+   * proposal that is being deleted.
+   */
   readonly invalidRetryMs: number;
   readonly terminatingRetryMs: number;
-  /** How long a proposal is treated as promoted after a write found it so, even if the watches do not show that yet. */
+  /**
+   * When a write finds that a proposal has been promoted, the writer stops writing to it for this long. That bridges
+   * the time until the watches show the promotion too.
+   */
   readonly promotedMs: number;
   /**
    * How long the last read of a proposal is trusted. After that, the next exec causes another read, because a user may
@@ -175,8 +181,8 @@ export class ProposalWriter {
     const cached = findCachedOutcome(proposal, path);
     if (cached !== undefined) {
       if (proposal.readAtMs >= containerCreatedMs || this.#isStopping) return cached;
-      // A user may have deleted the proposal since it was last read. Read it again before trusting the cache, because
-      // the programs of a container's start run only once, and a new proposal would never get them.
+      // The cached proposal was read before this container started, and a user may have deleted it since. Read it again
+      // before dropping the path. A container's startup programs run only once, so a new proposal would never get them.
       proposal.isReadAwaited = true;
       this.#schedule(key, proposal);
       return 'pending';
@@ -189,8 +195,9 @@ export class ProposalWriter {
   }
 
   /**
-   * Returns the state of a proposal for an observation that adds no path to it. The result is `pending` while the
-   * proposal is about to be created or read again.
+   * Returns whether the details of an exec can be reported for a proposal now, in cases where no path must be added to
+   * it. The result is `listed` if they can, `pending` while the proposal is about to be created or read again, and
+   * `stopped` if it is promoted or marked for promotion.
    */
   stateOf(namespace: string, name: string): 'listed' | 'pending' | 'stopped' {
     if (this.#options.isStopped(namespace, name)) return 'stopped';

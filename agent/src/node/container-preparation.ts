@@ -19,13 +19,14 @@ import type { PolicySelector } from './policy-selector.ts';
 import type { PolicySource } from './policy-source.ts';
 
 /**
- * The share of the time for a reply to CreateContainer for which the agent waits until the policies are loaded and the
- * running containers are bound. The container's start would wait for the same things, so if they take too long, the
- * creation is refused and the kubelet can try again.
+ * How long the agent waits during CreateContainer until the policies are loaded and the running containers are bound,
+ * as a fraction of the time that it has for its reply. If that takes longer, the agent refuses the creation, so that
+ * the kubelet tries again. Otherwise the container's start would wait for the same things, and could time out.
  */
 const READY_SHARE = 0.85;
 /**
- * The share of the time for a reply to CreateContainer for which the agent waits to read the pod from the API server.
+ * How long the agent waits during CreateContainer for the pod from the API server, as a fraction of the time that it
+ * has for its reply.
  */
 const POD_SHARE = 0.75;
 /**
@@ -61,8 +62,9 @@ export class ContainerPreparation {
   }
 
   /**
-   * Requests the policies and the owners of a new pod before its first container needs them. The requests are sent one
-   * after the other, because opening a second connection would cost more than both requests.
+   * Requests the policies and the owners of a new pod before its first container needs them. The two requests are sent
+   * one after the other. In parallel they would need a second connection, and opening that takes longer than both
+   * requests.
    */
   async prepareSandbox(pod: NriPodSandbox): Promise<void> {
     const { policies, identities, initRuns } = this.#parts;
@@ -99,8 +101,9 @@ export class ContainerPreparation {
    */
   async prepareRunning(pods: readonly NriPodSandbox[], containers: readonly NriContainer[]): Promise<void> {
     const { policies, identities, initRuns } = this.#parts;
-    // If Kubernetes has truncated a pod's name, only the pod's owners show its workload. Without reading them first,
-    // the pod would lose the exceptions that it already has in the kernel.
+    // The agent first guesses a pod's workload from the pod's name. That fails if Kubernetes has truncated the name, so
+    // read the owners of such pods first. Otherwise binding them again would remove the exceptions that they have in
+    // the kernel.
     const withCutNames = pods.filter(({ name, labels }) => workloadFromPod(name, labels).truncated);
     await Promise.all([
       policies.prepareRunning(pods),

@@ -42,8 +42,8 @@ const RETRY_MS = 1_000;
 /** The backoff after the agent has failed to get a pod from the API server. */
 const READ_AGAIN_MS = { first: 1_000, max: 30_000 };
 /**
- * The backoff between the NRI registrations with which the agent asks for the names of containers that it cannot
- * identify.
+ * If the agent finds containers that it cannot identify, it registers with the runtime again to get their names. This
+ * is the backoff between such registrations.
  */
 const REGISTER_AGAIN_MS = { first: 300_000, max: 86_400_000 };
 const PARALLEL = 8;
@@ -263,8 +263,8 @@ export class ContainerWatch {
     isConnected: boolean;
     isComparisonDue: boolean;
   }): Promise<void> {
-    // Take the known pods before listing the cgroups. A pod that appears during the listing would otherwise count as
-    // ended.
+    // Copy the list of known pods before listing the cgroups. Pods that are missing from the cgroups are forgotten, and
+    // that must not happen to a pod which the runtime reports during the listing.
     const knownPods = [...this.#pods.keys()];
     const cgroups = await listPodCgroups(this.#parts.tree);
     if (isComparisonDue) this.#forgetEndedPods(knownPods, new Set(cgroups.map(({ podUid }) => podUid)));
@@ -402,8 +402,9 @@ export class ContainerWatch {
   }
 
   /**
-   * Returns the names that the runtime sent when it created the container. While the agent is connected, it does so
-   * only if an earlier check already found the container, because otherwise the StartContainer event may still come.
+   * Returns the names of a container and its pod from the runtime's CreateContainer event. While the agent is
+   * connected, it returns them only if the previous periodic check has already seen the container unidentified. Until
+   * then, the StartContainer event may still come and bind the container in the usual way.
    */
   #createdNames(containerId: string): ContainerNames | undefined {
     const mayGetEvent = this.#parts.isConnected() && !this.#unidentifiedBefore.has(containerId);

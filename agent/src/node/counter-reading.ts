@@ -9,7 +9,10 @@ import { forEachPaced } from '../base/pacer.ts';
 import type { RecordKey, SeenEntry } from '../kernel/enforcer.ts';
 import { createPeriodicTask, type PeriodicTask } from '../base/periodic-task.ts';
 
-/** The delay from the kernel's notification to the reading. It limits how often a container's counts are reported. */
+/**
+ * The delay between the kernel's notification that a container's counters have changed and the reading of those
+ * counters. It limits how often a container's counts are reported.
+ */
 const READING_MS = 3_000;
 /** The counters of all containers are read at least this often, in case a notification from the kernel was lost. */
 const FALLBACK_MS = 60_000;
@@ -48,15 +51,16 @@ export class CounterReading {
    */
   readonly #marked = new Set<number>();
   /**
-   * The map entries that had changed at the previous reading. They are read once more, because only a second reading
-   * shows that a record of a violation was lost, and is not merely late.
+   * The map entries whose counters had changed at the previous reading. They are read once more. If a violation was
+   * counted but its record has not arrived, only a second reading shows that the record was lost and is not merely
+   * late.
    */
   #toReadAgain = new Set<number>();
   /** The map entries that containers no longer use, each with its last total of violations. */
   readonly #left: SlotTotal[] = [];
   /**
-   * The changed counts by program, for each map entry and generation. They are kept here until the entry's total has
-   * been read too, because the total must be read first.
+   * The counts of single programs that have changed, by the container's map entry and generation. A container's counts
+   * are reported together with its total of violations, so they wait here until that total is read.
    */
   readonly #changedCounts = new Map<string, Map<RecordKey, SeenEntry>>();
   /** The time from which the next reading includes all containers, on the clock of `performance.now()`. */
@@ -147,7 +151,8 @@ export class CounterReading {
       for (const slot of this.#marked) rearm(slot);
       this.#marked.clear();
 
-      // Read the totals first, so that every exec in a total is also in the counts by program.
+      // Read each container's total before the counts of single programs. In the other order, an exec between the two
+      // reads would be in the total but in no program's count, and would look like a lost record.
       const totals = [...leaving, ...due.map((each) => this.#withTotal(each))];
       for (const entry of await seen()) this.#addChangedCount(entry);
       await forEachPaced(totals, (each) => {
@@ -170,8 +175,8 @@ export class CounterReading {
   }
 
   #addChangedCount(entry: SeenEntry): void {
-    // Read this entry again next time, because violations from the time when no agent ran may have caused no
-    // notification.
+    // This is the agent's first reading. Read the container next time too, because the kernel may have sent no
+    // notification for violations from the time when no agent ran.
     if (!this.#hasRead && entry.mode !== undefined) this.#toReadAgain.add(entry.slot);
     const counts = this.#changedCounts.get(slotKey(entry)) ?? new Map<RecordKey, SeenEntry>();
     counts.set(entry.key, entry);

@@ -62,8 +62,8 @@ export function createHandoverSocket(parts: {
       return;
     }
     socket.write(`${JSON.stringify({ predecessors: predecessors() })}\n`);
-    // Hand over only after a confirmation. The new agent may only have asked, or may have exited while this one was
-    // suspended.
+    // Hand the node over only after the new agent has confirmed its request. It may just have been asking whether a
+    // handover is possible. Or it may have given up and exited while this process was suspended.
     if ((await readLine(socket, REQUEST_MS)) !== GO || isOver) {
       socket.destroy();
       return;
@@ -109,8 +109,8 @@ interface HandoverRequest {
 }
 
 /**
- * Asks the running agent to hand the node over. Abort `done` after acquiring the lock or giving up, because the
- * previous agent then competes for the lock again. Never rejects.
+ * Asks the running agent to hand the node over. After a handover, that agent stays away from the node's lock until this
+ * connection closes. So abort `done`, which closes it, once you have acquired the lock or have given up. Never rejects.
  */
 export function requestHandover(request: HandoverRequest): Promise<HandoverAnswer> {
   return ask(request, (socket) => socket.write(`${JSON.stringify(GO)}\n`));

@@ -30,8 +30,9 @@ import { createPolicyTable, type LoadedPolicies } from '../policies/policy-table
 import { createLoadLearning, type LoadLearning } from '../kernel/load-learning.ts';
 
 /**
- * When the agent returns free memory of the C heap to the system. Loading the eBPF program leaves several MiB of it
- * unused. The first time comes after the garbage collection that V8 runs after the start.
+ * When the agent returns the free memory of the C heap to the system, because loading the eBPF program leaves several
+ * MiB unused. `first` is the delay after the start, chosen to come after V8's first garbage collection, and `next` is
+ * the interval.
  */
 const TRIM_MS = { first: 20_000, next: 300_000 };
 
@@ -151,8 +152,8 @@ async function open(
     const { maps, settings, fileChecks } = enforcer;
     const learning = options.learnDirectory !== undefined || options.cluster?.learningSelector !== undefined;
     const loadLearning = learning ? createLoadLearning(fileChecks) : undefined;
-    // Claim the programs that record loaded libraries before creating the policy table. Otherwise the table would find
-    // the previous agent's programs unused, and detach them.
+    // If the previous agent left its programs attached, declare now that learning needs those that record loaded
+    // libraries. The policy table, which is created below, detaches all such programs that nothing needs.
     const inherited = enforcer.attachment.adopted === 'fresh' ? undefined : loadLearning?.attach();
     const grace = createGracePeriod(native);
     const table = await createPolicyTable({ native, maps, fileChecks, log, countFailure });

@@ -16,8 +16,8 @@ interface LateBindingParts {
   readonly notices?: ContainerNotices | undefined;
   readonly counters: AgentCounters;
   /**
-   * Compares the programs that a container already runs with its policies. It is called whether or not the container
-   * counts.
+   * Compares the programs that a container already runs with its policies. It is called for every container that was
+   * bound while it ran, even if the metric `containers_bound_late` does not count that container.
    */
   readonly check: (container: LateContainer) => void;
 }
@@ -28,7 +28,8 @@ export class LateBindings {
   #hasFirstPolicies: boolean;
   /**
    * The IDs of the containers that were found running without a policy while the agent was still loading its first
-   * policies. If one of those policies turns out to apply to such a container, the container is counted then.
+   * policies. They have not been counted as bound late. If one of those policies turns out to apply to such a
+   * container, it is counted then.
    */
   readonly #uncounted = new Map<string, true>();
 
@@ -71,15 +72,17 @@ export class LateBindings {
   }
 
   /**
-   * Returns the period in which the container ran without a policy that already existed when it started. Returns
-   * undefined if each policy that was applied late is a trial, or is newer than the container.
+   * Returns the period in which the container ran unchecked although one of its policies already existed when it
+   * started. Returns undefined if there is no such policy, because every policy that was applied late is newer than the
+   * container or is a trial.
    */
   #findUncheckedStart({ start, policies, latePolicies }: LateContainer): UncheckedStart | undefined {
     if (start === undefined) return undefined;
     for (const { key, role } of policies) {
       if (role === 'trial' || !latePolicies.includes(key)) continue;
       const metadata = this.#parts.policies.policy(key)?.metadata;
-      // The API server rounds the creation time down to a second, so add a second to be sure that the policy is older.
+      // The API server rounds a policy's creation time down to a second. Add that second, to be sure that the policy is
+      // older than the container.
       if (metadata !== undefined && Date.parse(metadata.creationTimestamp ?? '') + 1_000 <= start.startedMs)
         return { policyName: metadata.name, fromMs: start.startedMs, untilMs: Date.now() };
     }

@@ -48,8 +48,9 @@ import { createRuntimeHandlers, type RuntimeHandlers } from './runtime-handlers.
 import { findUncheckedContainers } from './unchecked-containers.ts';
 
 /**
- * How often the wall clock is compared with the kernel's clock. That matters only for policies that let pods ask for
- * monitor mode until a set time (`allowPodMonitorUntil`), so it happens more often while there is such a policy.
+ * How often the agent checks whether the wall clock has been changed. With `allowPodMonitorUntil`, a policy lets pods
+ * ask for monitor mode until a set time. The kernel stores that time relative to the boot, so it must be corrected
+ * after such a change. `withWindows` is the interval while such a policy exists.
  */
 const CLOCK_MS = { withWindows: 3_000, otherwise: 60_000 };
 
@@ -214,8 +215,8 @@ export class NodeAgent {
   }
 
   /**
-   * Stops all work, and passes the last counts of violations and learned programs on. The eBPF program and its maps
-   * stay open.
+   * Stops all work, after reading the kernel's counts of violations and learned programs one last time. The eBPF
+   * program and its maps stay open.
    */
   async stop(): Promise<void> {
     await this.#containerWatch.stop();
@@ -225,8 +226,8 @@ export class NodeAgent {
     await this.#clock.stop();
     await this.#processCheck.settled();
     await this.#counterReading.stop();
-    // Stop reading the kernel's records before the last reading of its counters. A later record would not reach the
-    // violation log.
+    // Stop reading the kernel's records now, before the counters are read for the last time. A record that this agent
+    // read afterwards would not reach the violation log. Unread records stay in the kernel for the next agent.
     await this.#parts.kernel.enforcer.stopEvents();
     await this.#counterReading.read();
     await this.#previousContainers.settled();

@@ -13,8 +13,8 @@ import {
 } from '../containers/kubelet-discovery.ts';
 
 /**
- * The runtime splits a large list of containers into several messages, but not into fewer than about eight containers
- * each.
+ * The runtime splits a large list of containers into several messages, but puts at least about eight containers into
+ * each. So eight containers that together exceed the size limit of a message can make the list impossible to send.
  */
 const CONTAINERS_PER_MESSAGE = 8;
 const MESSAGE_MAX_BYTES = 4 * 1_048_576;

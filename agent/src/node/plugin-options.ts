@@ -2,8 +2,8 @@ import type { NriPluginOptions } from '../nri/plugin.ts';
 import type { RunContext } from './run-context.ts';
 
 /**
- * The agent's name as an NRI plugin. Pods name it to require the agent, and both agents of a handover register under
- * it.
+ * The agent's name as an NRI plugin. A pod can require the plugin by this name, so that the runtime does not start the
+ * pod without the agent. During a handover, the old and the new agent both register under this name.
  */
 const PLUGIN_NAME = 'runtime-enforcer-agent';
 

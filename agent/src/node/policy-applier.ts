@@ -54,15 +54,16 @@ export function createPolicyApplier(parts: {
   };
 
   /**
-   * Records whether a policy applies without being named, and returns the policies whose containers must be bound
-   * again.
+   * Records whether a policy applies to pods that do not name it, as a namespace's default does. Returns the keys of
+   * the policies whose containers must be bound again.
    */
   const updateImplicit = (key: string, policy: WorkloadPolicy | undefined): readonly string[] => {
     if (!binder.implicit.update(key, policy)) return [key];
     const { namespace } = parsePolicyKey(key);
     parts.onImplicitChanged?.(namespace);
-    // Another policy may take this one's place, for example as the default. One such key is enough, because for any
-    // policy that applies without being named, the binder visits all containers of the namespace.
+    // Another policy may now take this policy's place, for example as the namespace's default, so its containers must
+    // be bound too. Returning one such policy is enough, because the binder then visits all containers of the
+    // namespace.
     const other = binder.implicit.keys(namespace).find((each) => each !== key);
     return other === undefined ? [key] : [key, other];
   };
@@ -91,8 +92,8 @@ export function createPolicyApplier(parts: {
   const failed = new Set<string>();
   const recovering = new Set<string>();
   const onRecovered = async (key: string): Promise<void> => {
-    // Binding the containers can make the policy fail and recover again. Do not loop on that; the periodic check
-    // retries it.
+    // Binding the containers can make the policy fail and then load again, which would call this function again. Return
+    // in that case to avoid an endless loop. The periodic check of the containers retries the binding.
     if (recovering.has(key)) return;
     recovering.add(key);
     await catchErrors(key, () => bindAgain(key));
@@ -109,9 +110,9 @@ export function createPolicyApplier(parts: {
       const key = toPolicyKey(policy.metadata);
       return catchErrors(key, async () => {
         failed.delete(key);
-        // The order matters if the policy's binding changes. If it covers fewer pods, unbind those first, so that they
-        // never get the new rules. If it covers more, load the new rules first, so that those pods never get the old
-        // ones.
+        // An edit can change which pods the policy covers, for example from `allPods` to only those that name it. If it
+        // covers fewer pods, unbind the others first, so that they never get the new rules. If it covers more, load the
+        // new rules first, so that the added pods never get the old rules.
         const growth = reachOf(policy.spec) - reachOf(applied.get(key) ?? policy.spec);
         let concerned = growth > 0 ? undefined : updateImplicit(key, policy);
         if (growth < 0) {
@@ -149,8 +150,8 @@ export function createPolicyApplier(parts: {
         await table.remove(key);
         for (const each of concerned) await bindAgain(each);
         const retained = table.state(key) !== undefined;
-        // Keep a deleted policy's spec while containers still have its allow-lists. If the policy is created again,
-        // their running programs are compared with both versions.
+        // Keep a deleted policy's spec while containers still have its allow-lists. If the policy is created again, the
+        // agent needs the old spec to report only those running programs that the new version newly forbids.
         deleted.add(key);
         for (const each of deleted) {
           const state = table.state(each)?.state;

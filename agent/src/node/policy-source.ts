@@ -40,8 +40,8 @@ export interface PolicySource {
    */
   onPodsKnown(): void;
   /**
-   * Loads in advance the policies that were made for the workloads of these containers, because their next pods may
-   * name them.
+   * Loads in advance the policies that were made for the workloads of these containers, such as `deploy-web` for the
+   * Deployment `web`. The workload's next pods may name such a policy, and then need not wait for it.
    */
   anticipate(containers: Iterable<PolicyUser>): void;
   /**

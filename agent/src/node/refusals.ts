@@ -14,8 +14,8 @@ const REFUSALS_MAX = 4_096;
 /** Why a container may not be created or started. */
 export interface Refusal {
   /**
-   * The kind of cause. Repeated refusals are recognized by it, because `reason` can name other processes or files each
-   * time.
+   * The kind of cause. The agent compares this field to recognize a repeated refusal. It cannot compare `reason`, which
+   * can name other processes or files each time.
    */
   readonly kind: 'unknown' | 'invalid' | 'failed' | 'not known' | 'not enforceable' | 'late' | 'unbindable';
   /** The cause in words. It becomes part of a longer sentence, so it has no final period. */

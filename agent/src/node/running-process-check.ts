@@ -30,16 +30,18 @@ const MAX_LOGGED_PROGRAMS = 20;
  */
 const INIT_RUNS_MS = 30_000;
 /**
- * The pauses between the checks of a process that looks like the runtime entering a container. They add up to five
- * minutes, whereas the kubelet gives up on a real request after two.
+ * The pauses between the checks of a process that looks like the runtime entering a container, as for a probe. The
+ * pauses add up to five minutes. A real process of the runtime does not last that long, because the kubelet gives up
+ * after two minutes.
  */
 const ENTERING_DELAYS_MS = [1_000, 4_000, 15_000, 40_000, 60_000, 60_000, 60_000, 60_000];
 
 export interface RunningProcessCheck {
   add(container: LateContainer): void;
   /**
-   * Checks a container's running programs after an edit of its policy. It reports only the programs that the `previous`
-   * version allowed, or that it only monitored while the new version is in protect mode.
+   * Checks a container's running programs after an edit of its policy, and reports those that the new version does not
+   * allow. A program that already violated the `previous` version is reported again only if the mode has changed from
+   * monitor to protect.
    */
   addChanged(container: BoundContainer, key: string, previous: WorkloadPolicySpec): void;
   /** Resolves when all added containers are checked. */
@@ -125,10 +127,10 @@ export function createRunningProcessCheck(parts: {
   };
 
   /**
-   * Follows processes that look like the container runtime entering the container, and reports those that are
-   * imitations. A real one needs no report, because the kernel checks the command that it executes. An imitation keeps
-   * running, or leaves a child that runs the same file. The processes are recognized by their parent, so forking does
-   * not hide them.
+   * Keeps checking processes that look like the container runtime entering the container, such as `runc init`, because
+   * a tenant can imitate them. A real one soon executes its command, which the kernel checks, so it needs no report. An
+   * imitation keeps running or leaves a child that runs the same file, and is reported. The processes are recognized by
+   * their parent, so forking does not hide them.
    */
   const followEntering = async (check: Check, first: readonly EnteringProcess[]): Promise<void> => {
     const message =
@@ -230,8 +232,8 @@ export function createRunningProcessCheck(parts: {
   function add(check: Check): void {
     const { container, policy: bound, previous } = check;
     const key = `${container.containerId} ${bound?.key ?? ''}`;
-    // Skip a policy that the kernel cannot enforce here. Without an overlay or a first process, for example, the agent
-    // lacks the facts that the rules need.
+    // Skip a policy that the kernel cannot enforce on this container. If the container's root is not an overlay, for
+    // example, the agent does not know which files are from the image, and so could not apply `drift: Deny` either.
     if (bound?.slot === 0 || (container.state === 'notEnforceable' && container.isPending !== true)) return;
     if (queue.isIdle()) idle = Promise.withResolvers();
     // If the policy changes several times before the check runs, compare with the version from before the first change.

@@ -53,8 +53,8 @@ const ENDED_PAUSES_MS = [0, 50, 250, 1_000, 5_000];
 export interface RuntimeHandlers extends NriHandlers {
   createContainer(pod: NriPodSandbox, container: NriContainer): void;
   /**
-   * Refuses a container's creation by throwing, if its start would be refused when the agent runs out of time. Call it
-   * after `createContainer`, if the agent may not be ready in time for the start.
+   * Call this after `createContainer` if the agent may not be able to bind the container in time for its start. If a
+   * start that the agent cannot check in time would be refused, this throws and so refuses the creation instead.
    */
   readonly checkLateCreation: (pod: NriPodSandbox, container: NriContainer) => void;
   /** Reports the result of binding running containers, as metrics, log lines and Events. */
@@ -154,8 +154,9 @@ class StartGate {
   }
 
   /**
-   * Refuses the creation of a container whose start would be refused for lack of time. The kubelet always retries a
-   * refused creation, whereas a refused start ends a pod with `restartPolicy: Never`.
+   * Is called if the agent is not ready when a container is created. If the agent would have to refuse the container's
+   * start for that reason, it refuses the creation now. The kubelet always retries a refused creation, whereas a
+   * refused start ends a pod with `restartPolicy: Never`.
    */
   checkLateCreation(pod: NriPodSandbox, container: NriContainer): void {
     const setting = this.#rules.settingWhenLate(pod, container);
@@ -165,7 +166,10 @@ class StartGate {
     throw this.#refuse(pod, container, { refusal: { kind: 'late', reason }, setting });
   }
 
-  /** Call this when a container has ended, so that a pending attempt does not bind it afterwards. */
+  /**
+   * Call this when a container has ended. If the container started unbound and the agent was still going to bind it,
+   * that binding is cancelled.
+   */
   forget(containerId: string): void {
     this.#startedUnbound.delete(containerId);
   }
@@ -221,7 +225,8 @@ class StartGate {
       await this.#denyExecs(pod, container, refusal.reason);
       throw this.#refuse(pod, container, { refusal, setting, cause });
     }
-    // Cancel the attempt that is still running. It would wrongly record the container as bound before its first exec.
+    // The container now starts unbound, so cancel the `#bind` call that is still running. That call would wrongly
+    // record the container as bound before its first exec.
     started.abort(cause);
     if (setting === undefined) {
       log.info(
@@ -245,8 +250,9 @@ class StartGate {
   }
 
   /**
-   * Chooses the failure that decides about a container if several of its policies have failed. It prefers one that
-   * refuses the container, then one that a fail-open setting overrides, and otherwise takes the first.
+   * If several policies of a container have failed, chooses the failure that decides whether the container starts. A
+   * failure that refuses the container comes first. Next comes one that would refuse it without a fail-open setting.
+   * Otherwise the first failure is used.
    */
   #strictestObstacle(pod: NriPodSandbox, selection: PolicySelection<Selectable>, error: unknown): Obstacle {
     const causes: readonly unknown[] = error instanceof AggregateError ? error.errors : [];
@@ -299,8 +305,8 @@ class StartGate {
   }
 
   /**
-   * Makes the kernel deny all execs of a refused container, because CRI-O starts a container despite an error at its
-   * start.
+   * Makes the kernel deny all execs of a refused container. That is needed because CRI-O starts a container even if the
+   * agent has answered StartContainer with an error.
    */
   async #denyExecs(pod: NriPodSandbox, container: NriContainer, reason: string): Promise<void> {
     const { binder, notices, counters, log } = this.#parts;

@@ -8,8 +8,9 @@ import { createTtrpcClient, type TtrpcClient } from './ttrpc-client.ts';
 import { createTtrpcServer, type TtrpcCall } from './ttrpc-server.ts';
 
 /**
- * The agent stops reading from the socket while more than this many bytes of its replies wait to be sent. Its own calls
- * never stop the reading, because both ends could then wait for each other.
+ * The agent stops reading from the socket while more than this many bytes of its replies wait to be sent. Only a reply
+ * triggers that pause, and never a call that the agent itself sends, because both ends could then wait for each other
+ * forever.
  */
 const REPLY_BACKLOG_MAX_BYTES = 1_048_576;
 

@@ -8,15 +8,16 @@
 const BUDGET_SHARE = 0.75;
 
 /**
- * The share of the request timeout within which the agent answers all parts of Synchronize. It is smaller because the
- * runtime needs some of the time to encode the parts. After a late reply, new containers would start unchecked, whereas
- * an early reply only makes container events wait.
+ * The fraction of the runtime's request timeout within which the agent answers Synchronize, the call that lists all
+ * containers. It is smaller than `BUDGET_SHARE`, because the runtime needs part of the timeout to encode the list.
+ * Replying early is the safer error: it only makes container events wait, whereas after a late reply new containers
+ * would start unchecked.
  */
 const SYNCHRONIZE_SHARE = 0.4;
 
 /**
- * The share of the time for a reply that is kept in reserve. In that reserve, a handler that could not bind a container
- * in time decides whether to refuse it.
+ * The fraction of the time for a reply that the agent keeps in reserve. If a container is not bound when only the
+ * reserve is left, the agent uses the reserve to decide whether to refuse the container.
  */
 const DECISION_SHARE = 0.15;
 

@@ -11,8 +11,9 @@ const PATH_PREFIX = 'PATH=';
 const MAX_PATH_VARIABLE_BYTES = 4_096;
 
 /**
- * A protobuf reader that decodes a whole sequence of variables as one element of `Container.env`, which
- * {@link readEnvironment} then takes apart. Use it only for messages in which no other field has the type `bytes`.
+ * A protobuf reader that returns all consecutive environment variables of a container as one buffer, instead of one
+ * buffer for each. {@link readEnvironment} then takes that buffer apart. The reader does so for every field of the type
+ * `bytes`, so use it only for messages in which `Container.env` is the only such field.
  */
 export class EnvironmentReader extends protobuf.BufferReader {
   /** Returns the raw bytes of all consecutive variables: length, variable, tag, length, variable, and so on. */

@@ -176,8 +176,9 @@ export function podFromMessage(message: Messages['PodSandbox']): NriPodSandbox {
 }
 
 /**
- * The annotations in which runtimes before NRI 0.12 name a container's image. CRI-O's annotation is tried first,
- * because CRI-O also passes on the pod's annotations, among which a tenant could forge the one of containerd.
+ * The annotations in which runtimes before NRI 0.12 name a container's image: first CRI-O's, then containerd's. The
+ * order matters because CRI-O copies the pod's annotations to the container, so under CRI-O a tenant could forge
+ * containerd's annotation.
  */
 const IMAGE_ANNOTATIONS = ['io.kubernetes.cri-o.ImageName', 'io.kubernetes.cri.image-name'];
 

@@ -23,8 +23,9 @@ const RECONNECT_MAX_MS = 5_000;
 const RECONNECT_UNREACHABLE_MAX_MS = 500;
 
 /**
- * The backoff is reset when a connection has stayed synchronized for this long. The duration of a failed attempt does
- * not count, because the runtime starts no container while it synchronizes a plugin, so quick retries would stall pods.
+ * The reconnection backoff is reset when a connection has lasted this long after its Synchronize call. A connection
+ * that never got that far does not reset it, however long it lasted. The runtime starts no container while it
+ * synchronizes a plugin, so quick retries would stall pods.
  */
 const BACKOFF_RESET_MS = 10_000;
 
@@ -75,7 +76,10 @@ export function createNriPlugin(options: NriPluginOptions): NriPlugin {
   checkIdentity(options.pluginName, options.pluginIndex);
   const stopping = new AbortController();
   const first = Promise.withResolvers<undefined>();
-  /** The connections besides the current one: a replacement that is not synchronized yet, or one that was replaced. */
+  /**
+   * The open connections other than `session`. They exist during `resynchronize`: first the new connection until it is
+   * synchronized, and then the old connection until it is closed.
+   */
   const others = new Set<NriSession>();
   let session: NriSession | undefined;
   let running: Promise<void> | undefined;

@@ -164,15 +164,17 @@ export class NriSession {
     const elapsedMs = performance.now() - this.#firstPartAtMs;
     const budgetMs = synchronizeBudget(this.#runtime.requestTimeoutMs, call.timeoutMs, elapsedMs);
     const watched = this.#reportIfOverdue(work, state, this.#budgetOf(call));
-    // Reply in time even if the containers are not bound yet, because after a late reply the plugin would reconnect and
-    // time out again. After an early reply, container events wait until the binding has ended.
+    // Reply in time even if the containers are not bound yet. After a late reply, the runtime would close the
+    // connection, and the next Synchronize would time out too. Replying early is safe, because later container events
+    // wait until the binding has ended.
     if (await endsWithin(budgetMs, Promise.allSettled([watched]))) await watched;
     return EMPTY;
   }
 
   /**
-   * Waits for the processing of Synchronize, and logs a warning if it takes longer than `budgetMs`, the time for a
-   * whole call. Merely replying before the work has ended is usual on a full node, and is not reported.
+   * Waits until the containers from Synchronize are bound, and logs a warning if that takes longer than `budgetMs`. The
+   * agent replies to Synchronize sooner than that, often before the work has ended. That alone is usual on a full node,
+   * and is not reported.
    */
   async #reportIfOverdue(work: Promise<void>, state: RuntimeState, budgetMs: number): Promise<void> {
     try {
@@ -193,8 +195,9 @@ export class NriSession {
       await this.#handlers.synchronize(pods, containers, this.#runtime);
       if (!this.#options.socket.destroyed) this.#options.onSynchronized();
     } catch (cause) {
-      // Close the connection, because the runtime does not if it already has a successful reply. `setImmediate` lets an
-      // error reply go out first.
+      // The agent may already have replied to Synchronize with success, and then the runtime keeps the connection open.
+      // So close it here, to synchronize again. If no reply was sent yet, `setImmediate` lets the error reply go out
+      // first.
       setImmediate(() =>
         this.#connection.close(new Error('failed to synchronize with the container runtime', { cause })),
       );
@@ -241,8 +244,8 @@ export class NriSession {
   }
 
   /**
-   * Handles PostStartContainer. A plugin cannot unsubscribe while it is connected, so the event keeps arriving after
-   * the handlers have stopped wanting it, and is then not even decoded.
+   * Handles PostStartContainer, which the agent needs only during a handover. A plugin cannot unsubscribe while it is
+   * connected, so the event keeps arriving afterwards. The handler is undefined then, and the event is not decoded.
    */
   #postStartContainer(decode: () => PodAndContainerMessage): Uint8Array {
     const { postStartContainer } = this.#handlers;

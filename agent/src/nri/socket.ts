@@ -3,7 +3,8 @@ import { createConnection, type Socket } from 'node:net';
 /** The longest path that a Unix socket can have: the size of `sun_path` without the terminating zero. */
 const SOCKET_PATH_MAX_BYTES = 107;
 /**
- * The size of the read buffer. It is larger than the kernel's default socket buffer, so that one read can empty that.
+ * The size of the read buffer. It is larger than the kernel's default socket buffer, so that one read can take
+ * everything that is waiting.
  */
 const READ_BYTES = 256 * 1_024;
 

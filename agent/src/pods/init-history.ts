@@ -22,7 +22,8 @@ import type { Pod } from './pod-reader.ts';
 /** The largest number of containers that are recorded for one sandbox. It is twice the limit on init containers. */
 const MAX_CONTAINERS = 128;
 /**
- * Stands in for the sandbox ID if the init containers ran before the node's last boot, and the agent did not see them.
+ * A placeholder for the sandbox ID. It marks init containers that ran before the node's last boot, in a sandbox that
+ * the agent has not seen.
  */
 const ENDED_SANDBOX = 'ended';
 /** Stands in for the sandbox ID until the runtime has reported the pod. */
@@ -37,14 +38,18 @@ export class InitHistory {
   /** The pod's init containers and the volumes that they fill. It is undefined until the pod has been read. */
   layout: InitLayout | undefined;
   /**
-   * The first and the latest time that the init containers ran. Both are needed, because `cp -n` keeps the files of the
-   * first time, whereas other commands write the files again.
+   * When the init containers ran for the first time, and when they ran last, for example after a reboot. Files from
+   * both times must be allowed: an init container with `cp -n` keeps the files of the first time, whereas other
+   * commands write them again.
    */
   #runs: readonly KnownRun[];
   #sandboxId = UNKNOWN_SANDBOX;
   /** Whether the runtime has reported every container start in the current sandbox to this agent. */
   #isWatched = false;
-  /** Whether the latest times come from the pod's status, which rounds them. An exact time can still correct them. */
+  /**
+   * Whether the latest start times were taken from the pod's status, which has only whole seconds. An exact time from
+   * the runtime can then still correct them.
+   */
   #isRounded = false;
   /**
    * The containers of the current sandbox by name, each with its start time, or with infinity if it has not started.
@@ -125,8 +130,8 @@ export class InitHistory {
     if (isFinal || layout?.volumes.length === 0) return false;
     const atMs = readTime();
     this.#containers.set(container, atMs);
-    // If the agent may have missed a start, it must not extend the recorded period beyond its known end. The missed
-    // container could have written the volume in between.
+    // Recording this start would extend the period in which the volume's files are trusted. Do not do that if the agent
+    // may have missed an earlier start, because the missed container could have written to the volume in between.
     if (!this.#isWatched && atMs >= spanOfRun(starts).untilMs) return false;
     this.#keep({ sandboxId, starts: joinRuns(starts, [{ container, atMs }]) }, starts);
     return true;
@@ -148,8 +153,8 @@ export class InitHistory {
     const sandboxId = fromMs < bootedAtMs ? ENDED_SANDBOX : this.#sandboxId;
     const known = latest !== undefined && fromMs <= spanOfRun(latest.starts).untilMs ? latest : undefined;
     if (known !== undefined) {
-      // The status can still show the init containers of a previous sandbox. Those times must not be joined with the
-      // known ones.
+      // These times overlap or precede the recorded ones. The pod's status can still show the init containers of a
+      // previous sandbox, so join the two only if they are from the same sandbox and really overlap.
       const isOfSandbox = known.sandboxId === sandboxId || known.sandboxId === UNKNOWN_SANDBOX;
       if (!isOfSandbox || untilMs < spanOfRun(known.starts).fromMs) return;
     }
@@ -188,8 +193,8 @@ export class InitHistory {
   }
 
   /**
-   * Returns the exact start times that the agent saw before `untilMs`. The pod's status rounds its times up, so an
-   * exact time can end the period in which files are trusted earlier.
+   * Returns the exact container start times that the agent saw before `untilMs`. Files are trusted until an application
+   * container starts. The time from the pod's status is rounded up, so an exact time can end that period earlier.
    */
   #startsBefore(untilMs: number): ContainerStart[] {
     const starts = Array.from(this.#containers, ([container, atMs]) => ({ container, atMs }));
@@ -197,8 +202,9 @@ export class InitHistory {
   }
 
   /**
-   * Stores the start times of the latest pass through the init containers, in place of the earlier times `replaced`.
-   * The first pass is kept too, unless it has only one start and so covers no period of time.
+   * Stores `run`, the start times of the latest pass through the init containers. `replaced` is the earlier record of
+   * that same pass, if there is one. The pod's first pass is kept too, unless it has only one start and so covers no
+   * period of time.
    */
   #keep(run: KnownRun, replaced: InitRun | undefined): void {
     const first = this.#runs.find(({ starts }) => starts !== replaced && starts.length > 1);

@@ -29,8 +29,8 @@ const AFTER_READ: Readonly<Record<Phase, Phase>> = {
 };
 
 /**
- * The progress of finding the workload to whose proposal the pod's programs are added. Such a lookup first waits for
- * the rate limit, and then stays in the queue until it succeeds.
+ * The progress of finding the pod's workload, which decides to which proposal the pod's programs are added. A lookup
+ * first waits for the rate limit, and then stays in the queue until it succeeds.
  */
 type Lookup =
   | { readonly phase: 'waiting'; readonly priority: Priority }
@@ -108,8 +108,8 @@ export class KnownPod {
   }
 
   /**
-   * False while the pod is stale, has failed to be read, or is being bound again. One of its containers may then lack
-   * an exception, or have an exception that is not meant for it.
+   * Whether the agent may confirm to the controller that the pod's containers have the right exceptions. It may not
+   * while the pod must be read again, after a read has failed, or while the containers are being bound again.
    */
   get isConfirmed(): boolean {
     return this.phase === 'new' || this.phase === 'current';
@@ -138,8 +138,9 @@ export class KnownPod {
    */
   async read(ask: () => Promise<PodAnswer | undefined>): Promise<void> {
     const state = this.#state;
-    // Remember which containers existed before the request. The answer may be older than the spec of a container that
-    // appears during the request, so such a container must not take a different image from it.
+    // Remember which containers existed before the request was sent. The pod's image can be changed during the request.
+    // A container that appears meanwhile may then run the new image, and must not be given the old one from this
+    // answer.
     const asked = new Set(this.containers.values());
     let answer: PodAnswer | undefined;
     try {
@@ -168,8 +169,8 @@ export class KnownPod {
   }
 
   /**
-   * Returns the image of a container if that is possible without a request, and otherwise undefined. If the runtime and
-   * the pod's spec name the same repository, the runtime's spelling is returned.
+   * Returns the image by which exceptions select a container, if that is known without asking the API server.
+   * `reported` is the runtime's name of the image. It is returned if the pod's cached spec names the same repository.
    */
   #findImage(name: string, reported: string): string | undefined {
     if (reported === '') return undefined;

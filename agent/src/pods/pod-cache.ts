@@ -1,8 +1,9 @@
 // Caches the pods of this node as the API server describes them. One cache and one retry queue serve two kinds of work:
 //
 // - A "read" finds the workload and the images, by which exceptions select containers. Every pod is read without delay.
-// - A "lookup" finds and verifies the workload to whose proposal a pod's programs are added. It happens only for
-//   learning, is rate limited, and reuses the pod of a recent read. A failed lookup has no effect on enforcement.
+// - A "lookup" finds and verifies the workload that owns a pod, so that the pod's programs go into the right proposal.
+//   It happens only for learning, is rate limited, and reuses the pod of a recent read. A failed lookup has no effect
+//   on enforcement.
 
 import { EventEmitter, setMaxListeners } from 'node:events';
 import { setNewest } from '@runtime-enforcer/api/base/bounded-map';

@@ -107,8 +107,8 @@ export class PodReader {
   }
 
   /**
-   * Returns the workload by which exceptions select the pod. If necessary, it reads the pod's ReplicaSet or Job for
-   * that.
+   * Returns the pod's workload, such as its Deployment, as exceptions name it. If necessary, it reads the pod's
+   * ReplicaSet or Job to find that workload.
    */
   async readWorkload(pod: Pod, limits: RequestLimits): Promise<PodWorkload> {
     const wanted = findOwnerToRead(pod);

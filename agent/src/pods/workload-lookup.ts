@@ -1,5 +1,5 @@
-// Finds the workload to whose proposal a pod's programs may be added. Tenants choose names, labels and owner references
-// freely, so each owner reference is verified against the object that it names.
+// Finds the workload that owns a pod, which decides to which proposal the pod's programs are added. Tenants choose
+// names, labels and owner references freely, so each owner reference is verified against the object that it names.
 //
 // If a pod is deleted before its workload is found, its containers are not learned, and are counted in
 // `runtime_enforcer_learned_containers_lost_total`.

@@ -45,8 +45,9 @@ export interface AllowLists {
     shellTable?: ShellTable,
   ): AllowList;
   /**
-   * Does the work of `take` in steps, so that the event loop can run in between. It also counts the kernel entries of
-   * the patterns in advance, because the capacity check later needs the counts of all allow-lists of a policy at once.
+   * Does the work of `take` in steps, so that the event loop can run in between. It also computes and caches how many
+   * map entries the patterns need. The capacity check later needs that number for all allow-lists of a policy at once,
+   * and cannot pause.
    */
   takeInSteps(rule: Pick<NodeRule, 'paths' | 'patterns' | 'shellTable'>): Steps<AllowList>;
   share(list: AllowList): AllowList;
@@ -191,8 +192,8 @@ export function createAllowLists(
       const isLoaded = list.id !== 0;
       if (isLoaded) {
         await grace.passed();
-        // All allow-lists of a policy finish waiting at the same moment. Unloading patterns takes processor time, so
-        // the work is spread out to keep the event loop responsive.
+        // When a policy is replaced, all its old allow-lists get here at the same moment. Unloading patterns takes
+        // processor time, so pause between those allow-lists to keep the event loop responsive.
         if (list.patterns.length > 0) await pace();
         await unload(list);
       }
@@ -207,8 +208,9 @@ export function createAllowLists(
 }
 
 /**
- * Returns the key under which equal allow-lists are found. The key includes the number of entries, because another
- * agent version can add different shell names to an allow-list and still compute the same digest.
+ * Returns the key under which equal allow-lists are found. The digest alone is not enough, because it does not cover
+ * the names of shells that the agent adds to an allow-list, and those names can differ between agent versions. So the
+ * key includes the number of entries.
  */
 function contentKey(digest: string, entries: ArrayLike<unknown>): string {
   return `${digest} ${entries.length}`;

@@ -15,7 +15,10 @@ import { toPatternEntries } from './pattern-entries.ts';
 
 /** Encoding a pattern takes about as long as encoding this many paths. */
 const PATTERN_WEIGHT = 8;
-/** The map value of an entry that matches unconditionally. Earlier agent versions wrote 0x01010101 instead. */
+/**
+ * The map value of an ordinary path, as opposed to a path that matches only in a ConfigMap or Secret volume
+ * (`ALLOWED_IF_SHORTENED`). Earlier agent versions wrote 0x01010101 for ordinary paths.
+ */
 const ORDINARY = 0;
 
 export class TableFullError extends Error {
@@ -41,7 +44,10 @@ export function describeContent(keyBytes: number): string {
 /** The content of an allow-list. Each path is stored as the number that the {@link PathInterner} gave it. */
 export interface ListPaths {
   readonly paths: Uint32Array;
-  /** Paths that match only after the BPF program has removed kubelet's dated volume directory from a file's path. */
+  /**
+   * Paths that match only files in ConfigMap and Secret volumes. For example, `/health/ping.sh` here matches
+   * `/health/..2026_03_01_08_00_00.1/ping.sh`, because the BPF program removes the kubelet's dated directory.
+   */
   readonly shortened: Uint32Array;
   /** The paths with wildcards, in sorted order. */
   readonly patterns: readonly PathPattern[];

@@ -40,9 +40,11 @@ export function* takeExceptionRule(
 }
 
 /**
- * Returns the time at which temporary monitor mode ends, or undefined if the rules already protect or never will. The
- * last exception that has a mode decides the mode, so one backward pass suffices. Resolving the rules at each of 1,000
- * end times would block the event loop.
+ * Returns the time at which a container's temporary monitor mode ends. Returns undefined if the container is in protect
+ * mode already, or will stay in monitor mode.
+ *
+ * Of the exceptions that set a mode, the last one in the list wins until it ends. So one backward pass over the list
+ * finds the answer. Resolving the rules anew for each of up to 1,000 end times would block the event loop.
  * @param lasting the same rules after all temporary exceptions have ended
  */
 export function findMonitorEnd(rules: EffectiveRules, lasting: EffectiveRules): number | undefined {

@@ -33,8 +33,8 @@ export interface Inheritance {
   /** Records that an inherited policy ID now belongs to `rule`. */
   claimed(policyId: number, rule: PolicyRule): void;
   /**
-   * Forgets all inherited policy IDs except those in `kept`, and removes the unclaimed IDs among them from the kernel.
-   * Returns whether any ID was removed. Rejects with a NativeError.
+   * Forgets all of the previous agent's policy IDs, except those in `kept`. A forgotten ID that no container has
+   * claimed is also removed from the kernel. Returns whether any ID was removed. Rejects with a NativeError.
    */
   drop(kept: ReadonlySet<number>): Promise<boolean>;
 }
@@ -86,7 +86,8 @@ export async function createInheritance(parts: Parts): Promise<Inheritance> {
   content.strays.addLists(duplicates);
   const removed = await content.strays.remove(grace);
   if (removed > 0) log.info({ entries: removed }, 'removed unreferenced allow-list entries');
-  // If the previous agent was a version without patterns, it has removed the helper entries that patterns need.
+  // Each pattern needs helper entries from which the BPF program learns where its wildcards are. After a rollback, an
+  // agent version without patterns has removed those entries, so write them again.
   try {
     for (const list of withPatterns) await parts.writer.restorePatterns(list);
   } catch (err) {
@@ -190,7 +191,8 @@ async function readLists({ maps, countFailure }: Parts, wanted: ReadonlySet<numb
         continue;
       }
       const text = entryText(key);
-      // Skip the helper entries that the agent derives from the allow-list's patterns and paths.
+      // Skip the entries that the agent derives from the allow-list: the positions of its wildcards, and its paths
+      // without the kubelet's dated volume directory. They are not paths of the policy.
       if (isShapeEntry(text) || isShortenedEntry(content, i)) continue;
       const path = commandIn(text) ?? decode(text, (bytes) => pathIn(bytes, internedPaths));
       if (append(paths, id, path)) continue;

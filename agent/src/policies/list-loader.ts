@@ -55,7 +55,8 @@ export function createListLoader(
       const taken = sizeOf(after, keyBytes);
       const held = sizeOf(ownLists, keyBytes);
       if (isWithinShare({ capacity, free: capacity - taken, held, isForClusterPolicy: false })) continue;
-      // A change that needs no additional room, such as a change of the mode, passes even above the share.
+      // The namespace is above its fair share of the map. Accept the change anyway if it needs no additional entries,
+      // as a change of the mode does not.
       if (taken <= sizeOf(used.flatMap(listsInForce), keyBytes)) continue;
       return new CapacityError(
         `its namespace would take ${held} of the ${capacity} entries for ${describeContent(keyBytes)}, ` +
@@ -68,7 +69,7 @@ export function createListLoader(
   /**
    * Makes room for `list` by evicting allow-lists that no container uses, and returns whether it evicted any. The
    * namespace with the most entries loses its allow-lists first, and cluster policies lose theirs last. If no container
-   * needs `list` yet, only namespaces with more entries than its own namespace would have are affected.
+   * needs `list` yet, it evicts only from namespaces that hold more entries than the namespace of `list` would.
    */
   const makeRoom = async (entry: PolicyEntry, list: AllowList, keyBytes: number, isNeeded: boolean) => {
     const all = Array.from(entries.all());

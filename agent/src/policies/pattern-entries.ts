@@ -21,7 +21,10 @@ import {
 
 const STORED_STAR = '\0/';
 const DIRECTORY_HASH_MULTIPLIER = 0x9e3779b97f4a7c15n;
-/** The value in `pattern_hints` that makes the BPF program look up the wildcard positions in the allow-list. */
+/**
+ * A special value in the BPF map `pattern_hints`. An entry of that map normally says where the wildcards of a pattern
+ * are. This value says that there are several possibilities, which the BPF program must look up in the allow-list.
+ */
 export const SEVERAL_SHAPES = BigInt(ShapeFlag.SHAPE_MORE);
 
 export interface TableEntry {

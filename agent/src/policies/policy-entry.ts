@@ -61,7 +61,7 @@ export interface PolicyEntry {
   specInForce?: WorkloadPolicySpec | undefined;
   phase: PolicyPhase;
   state: PolicyState | undefined;
-  /** Resolves when the last action that was queued with {@link PolicyEntries.serialized} has finished. */
+  /** Resolves when all changes of this policy that were queued with {@link PolicyEntries.serialized} have finished. */
   lastAction: Promise<unknown>;
   queuedActions: number;
 }
@@ -157,8 +157,8 @@ export class PolicyEntries {
     for (const rule of entry.rules.values()) rule.isWanted = false;
     for (const rule of wanted) this.setWantedRule(entry, rule);
     for (const rule of Array.from(entry.rules.values())) {
-      // Delete a dropped rule only if it is not in force. Containers that start before the new version of the policy is
-      // loaded still need the rules of the previous version.
+      // The new version of the policy no longer has this rule. Delete the rule only if the kernel does not enforce it,
+      // because containers that start before the new version is loaded still need it.
       if (!rule.isWanted && rule.current === undefined) this.#delete(entry, rule);
     }
   }
@@ -181,8 +181,9 @@ export class PolicyEntries {
   }
 
   /**
-   * Adds a rule that is in force with the version `current`, but has no policy ID yet. The allow-list of `current` must
-   * be loaded. The caller keeps its own references to the allow-lists.
+   * Adds a rule to a policy, and records `current` as the version that is enforced. The rule is written to the kernel
+   * only when a container needs it (see `idOf`). The allow-list of `current` must be loaded. The caller keeps its own
+   * references to the allow-lists.
    */
   add(entry: PolicyEntry, scope: RuleScope, current: RuleVersion, wanted = current): PolicyRule {
     this.#parts.lists.share(wanted.list);
@@ -228,8 +229,9 @@ export class PolicyEntries {
   }
 
   /**
-   * Applies only the monitor mode of a policy version that could not be loaded, and keeps the rule's previous
-   * allow-list. A user can therefore stop denials even when the BPF maps are full. Never throws.
+   * Is called when a new version of a policy could not be loaded. If that version asks for monitor mode, this switches
+   * the rule to monitor mode and keeps its previous allow-list. A user can therefore stop denials even when the BPF
+   * maps are full. Never throws.
    */
   breakGlass(rule: PolicyRule): void {
     const { scope, current, wanted, isWanted } = rule;
@@ -251,8 +253,8 @@ export class PolicyEntries {
       const subjects = [...new Set(scope.followed)];
       const version = findAgreedVersion(subjects);
       if (version === undefined || version === rule.current) continue;
-      // Do not write exceptions under an ID that several workloads or images share. After a restart, the agent would
-      // assume that an ID with exceptions belongs to only one of them.
+      // Do not write rules with exceptions under a policy ID that several workloads or images share. The next agent
+      // assumes that such an ID belongs to only one workload and image.
       if (subjects.length > 1 && version.settings.hasExceptions === true) continue;
       this.#logFailure(() => {
         this.enforceRule(rule, version);
@@ -291,7 +293,10 @@ export class PolicyEntries {
     this.#publish(entry, 'retained', entry.state?.mode ?? entry.mode);
   }
 
-  /** Removes a rule that no container uses, together with the old rules that were kept only for its sake. */
+  /**
+   * Removes a rule that no container uses. If the policy was deleted or edited, other outdated rules may have been kept
+   * only because this rule was still in use, and those are removed too.
+   */
   drop(entry: PolicyEntry, rule: PolicyRule): void {
     this.#delete(entry, rule);
     if (isRetained(entry)) this.#deleteUnused(entry);
@@ -335,8 +340,8 @@ export class PolicyEntries {
   }
 
   /**
-   * Assigns a policy ID of the previous agent to a rule. If the rule's current version is not the `inherited` one, the
-   * current version is written under that ID.
+   * Assigns a policy ID of the previous agent to a rule. `inherited` is what the kernel holds under that ID. If the
+   * rule is to enforce something else by now, the ID's entry is overwritten with that.
    */
   adoptId(rule: PolicyRule, id: number, inherited: RuleVersion): void {
     rule.ids.push(id);
@@ -344,8 +349,8 @@ export class PolicyEntries {
   }
 
   /**
-   * Records what the previous agent enforced on a container, while the policy's own spec is not yet in force. If the
-   * inherited rules have no exceptions, they also serve as the policy's rules for every container of that name.
+   * Records the rules that the previous agent enforced on a container, for the time until this agent has loaded the
+   * policy itself. If those rules have no exceptions, new containers of the same name get them too.
    */
   adoptPolicy(entry: PolicyEntry, { container }: ExceptionSubject, inherited: RuleVersion): void {
     if (entry.specInForce === undefined && inherited.settings.hasExceptions !== true) {
@@ -409,8 +414,9 @@ export class PolicyEntries {
   }
 
   /**
-   * Deletes the unused rules that the policy no longer has. While a container still runs under a dropped rule, nothing
-   * is deleted, so that the reported digest shows that the node has not fully applied the new version.
+   * Deletes the unused rules that the latest version of the policy no longer has. If a container still runs under such
+   * a rule, nothing is deleted yet. The policy's digest then still includes the old rules, which shows the controller
+   * that the node has not fully applied the new version.
    */
   #deleteUnwanted(entry: PolicyEntry): void {
     const unwanted = Array.from(entry.rules.values()).filter(({ isWanted }) => !isWanted);
@@ -419,8 +425,9 @@ export class PolicyEntries {
   }
 
   /**
-   * Deletes the rules of a removed policy that no container uses. The rules without exceptions are kept for each
-   * container that still runs, because the reported state of the policy is computed from them.
+   * Deletes the rules of a removed policy that no container uses. For each container that still runs, the policy's
+   * general rule for that container name is kept too, because the reported state of the policy is computed from the
+   * general rules.
    */
   #deleteUnused(entry: PolicyEntry): void {
     const described = new Set<PolicyRule | undefined>();
@@ -525,9 +532,9 @@ export function commonInForce(
 }
 
 /**
- * Infers the `defaultRules` that the previous agent enforced, for a new container that falls under `defaultRules`. The
- * BPF maps do not say which rules were the default. So this returns the rules of the inherited containers that the
- * policy does not name, provided that they all have the same rules.
+ * Returns the `defaultRules` that the previous agent probably enforced. A new container needs them if this agent has
+ * failed to load the policy. The BPF maps do not say which rules were the default. So this looks at the running
+ * containers that the policy does not list by name, and returns their rules if they all have the same.
  */
 export function findInheritedDefault(
   { rules, specInForce }: PolicyEntry,

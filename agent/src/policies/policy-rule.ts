@@ -12,8 +12,9 @@ import type { AllowList } from './allow-list.ts';
 import { isSamePolicyValue, type KernelSettings, type PolicyValue } from './policy-values.ts';
 
 /**
- * Identifies a section of a policy: the rules for one container name, or those for all other containers. A rule with
- * this scope ignores exceptions and has no policy ID. It is the template for the rules that containers use.
+ * Identifies a section of a policy: the rules for one container name, or those for all other containers. No container
+ * is bound to such a section directly. The agent copies it into a rule for each workload and image, and adds the
+ * exceptions there.
  */
 export type CommonScope =
   | { readonly kind: 'container'; readonly name: string }
@@ -26,9 +27,10 @@ export type RuleScope =
   /** The containers that have the same name, workload and image repository. */
   | { readonly kind: 'subject'; readonly subject: ExceptionSubject }
   /**
-   * The containers to which the previous agent gave one policy ID, although they may belong to different workloads. The
-   * ID is updated in place while they all need the same rules; a container that needs other rules gets another ID.
-   * `followed` lists, for each reference to the ID, the rule that the container would have on its own.
+   * The containers to which an older agent gave one common policy ID, although they may belong to different workloads.
+   * While they all need the same rules, the agent rewrites the entry of that ID. A container that needs other rules
+   * gets another ID. `followed` holds, for each of these containers, the rule that it would have if it did not share
+   * the ID.
    */
   | { readonly kind: 'shared'; readonly policyId: number; readonly followed: PolicyRule[] };
 
@@ -145,7 +147,10 @@ export function subjectKey({ container, workload, image = '' }: ExceptionSubject
   return JSON.stringify([container, workload?.kind, workload?.name, workload?.alias, repositoryOf(image)]);
 }
 
-/** Converts a name from a policy's digest into the section of the policy that it stands for. */
+/**
+ * Converts the name under which a section appears in a policy's digest into that section. The name is either a
+ * container name, or a reserved name for `defaultRules` or `unlistedContainers: deny`.
+ */
 export function parseDigestName(name: string): CommonScope {
   if (name === DEFAULT_RULES) return { kind: 'default' };
   if (name === UNLISTED) return { kind: 'unlisted' };
@@ -186,9 +191,9 @@ export function modeAt(version: RuleVersion, nowMs: number): PolicyMode {
 }
 
 /**
- * Returns a copy of `version` that stays in monitor mode for as long as `other` does, or `version` itself if it already
- * monitors that long. The copy keeps its allow-list, so it needs no room in the kernel, and it lets nothing run that
- * `other` would deny.
+ * Returns `version` with the monitor mode of `other`: the result stays in monitor mode for at least as long as `other`
+ * does. If `version` already does so, it is returned itself. The result keeps the allow-list of `version`, so it needs
+ * no additional room in the kernel. It lets a further program run only while `other` would deny nothing either.
  */
 export function withMonitoringOf(version: RuleVersion, other: RuleVersion, nowMs: number): RuleVersion {
   const untilMs = monitorsUntil(other);

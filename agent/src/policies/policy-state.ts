@@ -17,8 +17,9 @@ export interface PolicyState {
   /** The `policyDigest` of the loaded rules. Nodes that have loaded the same rules report the same digest. */
   readonly digest: string;
   /**
-   * Identifies the policy's version if the policy is not loaded because no pod of this node needs it. It replaces the
-   * digest. The node loads this version, or a later one, before it starts such a pod.
+   * Identifies the version of the policy that the agent has seen. It is set, in place of `digest`, if the policy is not
+   * loaded because no pod of this node needs it. The node loads this version, or a later one, before it starts a pod
+   * that does.
    */
   readonly revision?: string;
   /**

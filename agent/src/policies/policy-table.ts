@@ -109,8 +109,8 @@ export class PolicyTable {
   readonly #pace = createBackgroundPacer();
   readonly #targets = new WeakMap<RuleReference, ReferenceTarget>();
   /**
-   * Extra references that keep inherited policy IDs alive for containers which the agent has not seen yet. The key is
-   * the policy ID.
+   * One extra reference for each policy ID that the previous agent gave to several containers, by that ID. It keeps the
+   * ID in the kernel even if the first of those containers ends before this agent has found the others.
    */
   readonly #forUnclaimed = new Map<number, RuleReference>();
   #isComplete = false;
@@ -242,8 +242,8 @@ export class PolicyTable {
       subject,
       policyId,
     };
-    // Agents up to 0.7.0 gave one ID to all workloads without exceptions, and the maps do not show which version wrote
-    // them. So an ID that several containers use is treated as possibly shared between workloads.
+    // Agents up to 0.7.0 gave one policy ID to all workloads without exceptions. The maps do not show which agent
+    // version wrote them, so treat an ID that several containers use as possibly shared between workloads.
     if (slotCount > 1 && claim.word.hasExceptions !== true) {
       const shared = this.#entries.add(entry, { kind: 'shared', policyId, followed: [] }, inherited);
       shared.isWanted = false;
@@ -265,9 +265,10 @@ export class PolicyTable {
   }
 
   /**
-   * Moves the reference `inForce`, with its policy ID, to the rule of `acquired`. A container whose workload or image
-   * became known after it was bound can then keep its entry in the `containers` map. Does nothing if either rule has
-   * other users, or if the two rules decide differently.
+   * Is used when a container's workload or image becomes known after the container was bound, so that another rule is
+   * now meant for it. If both rules decide the same way, this moves the container's reference `inForce` and its policy
+   * ID to the rule of `acquired`. The container can then keep its entry in the `containers` map. Does nothing if
+   * another container uses either rule.
    */
   redirect(inForce: RuleReference, acquired: RuleReference): void {
     const [from, to] = [this.#targets.get(inForce), this.#targets.get(acquired)];
@@ -337,7 +338,8 @@ export class PolicyTable {
 
   /**
    * Creates the rule for a container without waiting, by copying the policy's rule for that container name. Returns
-   * undefined if that is not possible, for example because the enforced or the latest policy has exceptions for it.
+   * undefined if a copy would be wrong, for example because the enforced or the latest version of the policy has
+   * exceptions for the container.
    */
   #copyCommonRule(entry: PolicyEntry, subject: ExceptionSubject): PolicyRule | undefined {
     const { spec, specInForce, phase } = entry;
@@ -364,7 +366,8 @@ export class PolicyTable {
     await this.#reconcile(entry, 'starting');
     const rule = entry.rules.of(subject);
     if (rule === undefined || rule.current !== undefined) return;
-    // If the previous version cannot be loaded either, the caller reports why the latest version failed.
+    // The latest version of the policy could not be loaded, so try the previous version. An error here is ignored,
+    // because the caller reports why the latest version failed.
     await this.#loadPreviousRule(entry, rule, subject).catch(() => undefined);
     this.#entries.breakGlass(rule);
   }
@@ -448,7 +451,8 @@ export class PolicyTable {
     if (!isOutdated(current, Date.now())) return;
     const version = await runInSlices(takeExceptionRule(this.#lists, current.resolution.spec, scope.subject));
     if (version === undefined) return;
-    // `breakGlass` may have applied the monitor mode of a newer version that failed to load. Keep that monitor mode.
+    // If a newer version of the policy asks for monitor mode but failed to load, `breakGlass` has switched this rule to
+    // monitor mode anyway. Recomputing the rule from the older version must not undo that.
     await this.#loadAndEnforce(entry, rule, withMonitoringOf(version, current, Date.now()));
   }
 
@@ -573,7 +577,8 @@ export class PolicyTable {
       return;
     }
     void this.#entries.serialized(entry, () => this.#dropIfUnused(entry, rule));
-    // The policy may have failed only because this rule's exceptions did not fit. Try again without the rule.
+    // The policy has failed to load, possibly only because the allow-list with this rule's exceptions did not fit into
+    // the maps. No container needs that allow-list any more, so try again.
     if (rule.wanted.resolution !== undefined && this.#entries.failed.has(entry)) void this.#retry([entry]);
   }
 

@@ -41,8 +41,9 @@ export interface PolicyValues {
   /** Reserves a free policy ID. Returns undefined if all IDs are in use. */
   allocate(): number | undefined;
   /**
-   * Announces the settings of a rule that may get a policy ID at any moment, so that the file checks it needs stay
-   * attached and changes of the wall clock are watched. Pass undefined to withdraw the settings.
+   * Announces the settings of a rule that no container uses yet, but that can be written to the kernel at any moment.
+   * The BPF programs that the settings need, such as the check of libraries, then stay attached, and changes of the
+   * wall clock are watched. Pass undefined to withdraw the settings.
    */
   prepare(rule: object, settings: RuleSettings | undefined): void;
   /** Sets the allow-list, mode and flags of a policy ID in one atomic write. Throws a NativeError. */
@@ -97,13 +98,14 @@ export function createPolicyValues(
    * decided either by the old rules or by the new rules.
    */
   const storeWithEnd = (id: number, wanted: PolicyValue): void => {
-    // Do not write an end time that has passed. It would end the monitor mode of the old value while that is still in
-    // use.
+    // Do not write an end time that has already passed. The end time is written before the new value, so it would cut
+    // short the monitor mode of the old value, which is still in force at that moment.
     const word = withoutEnded(wanted);
     const untilMs = endOf(word);
     const previous = untilMs === undefined ? 0n : readWord(map, id);
-    // The end of a temporary exception and `allowPodMonitorUntil` use the same map entry. Clear the exception's flag
-    // before writing the new time, or all containers would stay in monitor mode until that time.
+    // The end of temporary monitor mode and the time of `allowPodMonitorUntil` share one map entry, and a flag in the
+    // value says which is meant. If temporary monitor mode is being removed, clear its flag before writing the other
+    // time. Otherwise all containers of this ID would be in monitor mode between the two writes.
     if (word.openUntilMs === undefined && hasFlag(previous, PolicyFlag.POLICY_HAS_OPENING)) {
       const isOpen = readEnd(id) > Date.now();
       store(id, encodePolicyWord(isOpen ? word : decodePolicyValue(previous)));

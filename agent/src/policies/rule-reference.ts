@@ -98,8 +98,9 @@ export function hasExceptions(spec: WorkloadPolicySpec | undefined, subject: Exc
 }
 
 /**
- * Returns whether the policy has exceptions for a container that `version` does not include. This happens if `version`
- * is older than the policy, if it was inherited from the previous agent, or if the clock was set back.
+ * Returns whether the policy has exceptions for a container although `version`, the container's rules, includes none.
+ * This happens if the rules are older than the policy, if they were inherited from the previous agent, or if the clock
+ * was set back.
  */
 export function lacksExceptions(
   entry: PolicyEntry,

@@ -15,8 +15,8 @@ export function createRuntimeLabels(find: () => Promise<RuntimeProcesses> = find
   const scan = async (): Promise<void> => {
     processes = await find();
   };
-  // Start the first scan only when it is needed, because it reads files of every process. At startup the runtime
-  // usually connects before the labels are read, so a single scan serves both.
+  // The scan of /proc reads files of every process, so the first one is delayed until the runtime connects or the
+  // labels are read. The connection, which always triggers a scan, usually comes first, and then one scan is enough.
   let scanning: Promise<void> | undefined;
   return {
     connected({ name, version }) {

@@ -16,8 +16,9 @@ const MAX_WORKLOADS = 10_000;
 
 interface Workload {
   /**
-   * The workload's violations that are sent without waiting. They are stored by their key in the log, because a
-   * violation that repeats before it is sent gets a new sequence number.
+   * The workload's violations that are sent even if the controller has asked the agent to wait. They are identified by
+   * their key in the log. A sequence number would not do, because it changes if the violation repeats before it is
+   * sent.
    */
   readonly urgent: Set<string>;
   /** The `performance.now()` time of the workload's latest new violation. */
@@ -31,7 +32,8 @@ export class EntryCredit {
   readonly #workloads = new Map<string, Workload>();
   #reports: number;
   /**
-   * The sequence number up to which the log was searched for urgent violations. The next field is the last one found.
+   * The sequence number up to which the log has been searched for violations that must be sent without waiting.
+   * `#urgentSequence` is the sequence number of the last such violation.
    */
   #searchedSequence = 0;
   #urgentSequence = 0;
@@ -55,8 +57,9 @@ export class EntryCredit {
   }
 
   /**
-   * Returns which logs the next report may include. When the controller allows no more reports, violations are sent
-   * only if an urgent one is waiting. The log is read in order, so all earlier violations are then sent too.
+   * Returns what the next report may include. If the controller allows no more reports, the result is `none`, unless
+   * one of the first new violations of a workload is waiting. That is sent anyway, together with all earlier
+   * violations, because the log is read in order.
    * @param sentSequence the sequence number of the last violation that was sent
    */
   allows(sentSequence: number): 'all' | 'violations' | 'none' {

@@ -157,8 +157,8 @@ function boundedLabels(labels: ReadonlyMap<string, string>): ReadonlyMap<string,
 function toReportedContainer(container: BoundContainer, presentCgroupId: bigint): ReportedContainer {
   const { containerId, containerName, cgroupId, state, image, pid } = container;
   const { generation, mountNamespace, policyId } = container;
-  // A container that is bound only by its mount namespace has no entry in the `cgroups` map that a client could compare
-  // with, so report 0.
+  // A client such as the debugger compares `slot` with the `cgroups` map. A container whose cgroup is unknown has no
+  // entry in that map, because it is bound only by its mount namespace. So report 0, which means "no entry".
   const slot = cgroupId === 0n ? 0 : container.slot;
   return {
     id: containerId,

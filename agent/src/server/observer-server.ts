@@ -106,7 +106,10 @@ export function createObserverService(
     return revisions;
   };
   const withRoles = record(coverRoles);
-  /** The policy states for older controllers, which expect a digest of the rules alone. They are created on demand. */
+  /**
+   * The policy states for older controllers. Their digests cover only a policy's rules, and not whether it is a
+   * namespace's default or applies to all pods. They are created when such a controller first connects.
+   */
   let withoutRoles: PolicyRevisions | undefined;
 
   return {

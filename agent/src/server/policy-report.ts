@@ -1,11 +1,17 @@
 // Converts the states of this node's policies into the form that the agent reports to the controller.
-// The allow-lists in the kernel do not show a policy's roles: whether it is the namespace's default, or applies to all
-// pods. For a client that sets `with_roles`, the digest therefore also covers the roles (`digestWithRoles`). Other
-// clients, and `ListPoliciesStatus`, get the digest of the rules alone. An agent that supports this reports the feature
-// `roles`, and reports a change only after rebinding the running containers (cluster/confirmed-policies.ts).
-// An agent with the feature `owners` finds a pod's workload through owner references. If a policy has an exception for
-// a custom workload kind, the controller counts only such agents as ready. While an agent cannot read a pod, it reports
-// a digest of zeros for those policies of the namespace that have exceptions for workloads or images.
+//
+// A policy's digest normally covers only its rules. It does not show the policy's roles: whether it is the namespace's
+// default, or applies to all pods. For a client that sets `with_roles`, the digest covers the roles too
+// (`digestWithRoles`). Other clients, and `ListPoliciesStatus`, get the digest of the rules alone.
+//
+// The agent reports two features that show the controller how far it can trust these states:
+// - `roles`: the agent supports `with_roles`, and reports a change only after it has bound the running containers again
+//   (cluster/confirmed-policies.ts).
+// - `owners`: the agent finds a pod's workload through owner references. If a policy has an exception for a custom
+//   workload kind, the controller counts only such agents as ready.
+//
+// While an agent cannot read a pod, it reports a digest of zeros for those policies of the pod's namespace that have
+// exceptions for workloads or images.
 
 import type { Writable } from '@runtime-enforcer/api/base/writable';
 import type { ReportedPolicy } from '@runtime-enforcer/rpc/reported';

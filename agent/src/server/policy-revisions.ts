@@ -84,8 +84,9 @@ export function createPolicyRevisions({
       return true;
     },
     changedSince(cursor) {
-      // While a client pages through the whole list, its cursor has the form `ID@N`, where N is the sequence number at
-      // which the listing began. Removals before N do not matter to that client, even if they have been forgotten.
+      // While a client pages through the whole list, `cursor.incarnation` has the form `ID@N`, where N is the sequence
+      // number at which the listing began. That client never received the policies that were removed before N, so it
+      // does not matter if those removals have been forgotten.
       const [cursorIncarnation, listedAt = '0'] = cursor.incarnation.split('@');
       const isOurs = cursorIncarnation === incarnation && cursor.sequence <= sequence;
       const hasAllRemovals = Math.max(cursor.sequence, Number(listedAt)) >= forgotten;

@@ -9,9 +9,10 @@ import { nextTurn } from '../base/event-loop.ts';
 import { PAGE_BYTES, type PolicyRevisions } from './policy-revisions.ts';
 
 /**
- * Returns a function that summarizes the current states of all policies. That function returns undefined if the
- * policies that must be listed individually exceed one page, or if the client is too old to understand the summary. It
- * processes only the policies that changed since its previous call, and its calls must not overlap.
+ * Returns a function that summarizes the current states of all policies as one hash, plus a list of the policies that
+ * the hash does not cover, such as failed ones. The function returns undefined if that list exceeds one page, or if the
+ * client is too old to understand the summary. It processes only the policies that changed since its previous call, and
+ * its calls must not overlap.
  */
 export function createPolicySummarizer(
   revisions: PolicyRevisions,

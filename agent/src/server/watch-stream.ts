@@ -27,12 +27,13 @@ const HEARTBEAT_MS = 30_000;
 const DEBOUNCE_MS = 250;
 
 /**
- * If more policies than this have changed, the client gets a summary instead of a list. A short list costs no more than
- * a summary, and does not depend on the client recognizing a hash.
+ * If more policies than this have changed, the client gets one hash over all policies instead of a list of the changes.
+ * Up to this number, the list costs no more, and works even if the client expects another hash.
  */
 const MAX_LISTED = 16;
 /**
- * How many debounce intervals the stream pauses after a summary, because further changes tend to follow a large one.
+ * After the stream has sent a summary of many changed policies, it pauses for this multiple of `DEBOUNCE_MS`, because
+ * further changes tend to follow.
  */
 const DEBOUNCES_AFTER_SUMMARY = 4;
 

@@ -12,7 +12,8 @@ const MAX_FILE_BYTES = 16 * 1024 * 1024;
 /** The maximum size of one pod's labels as JSON. If the labels are larger, only the policy label is stored. */
 const MAX_LABELS_BYTES = 2_048;
 /**
- * The length at which a stored policy label is cut. No policy name is this long, so a cut value cannot name a policy.
+ * The length at which the value of a pod's policy label is cut before it is stored. No policy name is this long, so a
+ * cut value cannot name another policy by accident.
  */
 const MAX_POLICY_LENGTH = 256;
 

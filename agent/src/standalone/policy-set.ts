@@ -45,7 +45,8 @@ export interface PolicySet {
 
 export function createPolicySet(): PolicySet {
   /**
-   * The definitions of each policy, by `namespace/name` and then by file. A file that has become invalid has undefined.
+   * The definitions of each policy, by `namespace/name` and then by file. The value is undefined if the file defined
+   * the policy earlier and is invalid now.
    */
   const definitions = new Map<string, Map<string, WorkloadPolicy | undefined>>();
   const keysOfFile = new Map<string, readonly string[]>();

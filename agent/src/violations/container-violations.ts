@@ -24,7 +24,10 @@ import {
  * because the kernel keeps one for each allow-list, caller and command.
  */
 const MAX_KEYS_PER_CONTAINER = 4 * MAX_VIOLATIONS_PER_CONTAINER;
-/** How many times the counters are read before the agent stops waiting for the event that belongs to a new count. */
+/**
+ * The agent can find a new counter in the kernel before it has read the event that names the counter's executable.
+ * After this many reads of the counters, it stops waiting for that event.
+ */
 const READINGS_WITHOUT_RECORD = 2;
 /**
  * The maximum number of kernel counters that are saved with one violation, so that the next agent can continue them.
@@ -71,7 +74,8 @@ export class ContainerViolations {
   /** The kernel counters whose event has not arrived, each with the number of reads since the counter was found. */
   readonly #orphans = new Map<RecordKey, { latest: SeenEntry; readings: number }>();
   /**
-   * The violations that the previous agent counted, by {@link execOfKey}, with the time up to which it counted them.
+   * The violations that the previous agent counted, each with the time of its last counted occurrence. The key is
+   * {@link execOfKey}, which stays the same when the kernel starts a new counter for the same violation.
    */
   readonly #inherited = new Map<string, { readonly entry: ViolationEntry; readonly untilMs: number }>();
 
@@ -80,8 +84,8 @@ export class ContainerViolations {
   /** The number of violations that the previous agent had counted. It is reset at the first read of the counters. */
   #inheritedTotal = 0n;
   /**
-   * The part of `#total` that is missing from the kernel's own total. The kernel's total restarts from zero when the
-   * container moves to another entry of the `containers` map.
+   * The number of violations that the kernel counted under the container's earlier entries of the `containers` map. The
+   * kernel's total restarts from zero with each new entry, so this number is added to it.
    */
   #totalOfEarlierSlots = 0n;
 
@@ -103,7 +107,10 @@ export class ContainerViolations {
   /** The time of the latest occurrence that was counted without an entry, in milliseconds since 1970. */
   #overflowMs = 0;
   #isOverQuota = false;
-  /** The number of consecutive reads at which the kernel's total was higher than the entries account for. */
+  /**
+   * The number of consecutive reads at which the kernel's total of violations was higher than the sum of the violations
+   * that the agent knows individually.
+   */
   #readingsWithoutRecord = 0;
 
   constructor(container: ContainerFields, source?: ViolationSource) {
@@ -112,7 +119,8 @@ export class ContainerViolations {
   }
 
   /**
-   * Adds a violation event from the kernel. Returns `over quota` if there is no room for an entry for the violation.
+   * Adds a violation event from the kernel. Returns `over quota` if the container already has too many different
+   * violations, so that this one is only counted, without its path.
    */
   event(event: ExecEvent): 'new' | 'repeat' | 'over quota' {
     const { key } = event;
@@ -194,7 +202,10 @@ export class ContainerViolations {
     }
   }
 
-  /** Returns the violations that have changed since the last call. `time` is used as the timestamp of the overflow. */
+  /**
+   * Returns the violations that have changed since the last call. Occurrences whose executable is not known are
+   * returned as one violation with `overflow` set, which gets `time` as its timestamp.
+   */
   changed(time: string): NodeViolation[] {
     const changed = this.#displaced.splice(0);
     for (const entry of this.#entries.values()) {
@@ -275,10 +286,11 @@ export class ContainerViolations {
   }
 
   /**
-   * Handles the counters whose event never arrived, for example because the previous agent read it and exited before
-   * saving it. If the previous agent saved the same violation under another counter, the count is added there.
-   * Otherwise the kernel is made to send the event again at the next occurrence, which also gives an executable that
-   * found no room another chance.
+   * Handles the kernel counters whose event never arrived, so that their executable is not known. That happens, for
+   * example, if the previous agent read the event and exited before saving it. If the previous agent saved the same
+   * violation under another counter, the count is added to that violation. Otherwise the counter is deleted, so that
+   * the kernel sends a new event at the next occurrence. That also gives a violation that was over the container's
+   * limit another chance to be tracked.
    */
   #resolveOrphans(): void {
     for (const [key, orphan] of this.#orphans) {
@@ -287,7 +299,8 @@ export class ContainerViolations {
       this.#orphans.delete(key);
       const { latest } = orphan;
       const inherited = this.#inherited.get(execOfKey(key));
-      // Add only a counter that began after the previous agent's last count. An older one is already part of the entry.
+      // Add the counter to the saved violation only if it began after that violation's last saved occurrence. An older
+      // counter is already included in the saved count.
       if (inherited !== undefined && latest.firstMs > inherited.untilMs) {
         this.#counters.set(key, { entry: inherited.entry, count: latest.count });
         addRepeats(inherited.entry, latest, latest.count);
@@ -299,8 +312,9 @@ export class ContainerViolations {
   }
 
   /**
-   * Recomputes the number of occurrences that no entry accounts for. The number decreases at once, but increases only
-   * when no event is expected any more that would account for the difference.
+   * Recomputes how many occurrences the kernel has counted beyond those of the violations that the agent tracks. The
+   * number decreases at once. It increases only after a wait, because the event that explains the difference may still
+   * arrive.
    */
   #updateOverflow(): void {
     let explained = this.#displacedCount;

@@ -9,9 +9,9 @@ import type { RecordKey } from '../kernel/enforcer.ts';
 
 /**
  * A violation in one container of this node, with the number of its occurrences. The agent uses this type from the
- * kernel's event to the report for the controller. Its strings are chosen by tenants, and must not be trusted.
- * If `overflow` is set, the object instead counts all violations of the container that have no entry of their own.
- * `executablePath` is then empty, and `action` is that of the latest such violation.
+ * kernel's event to the report for the controller. Its strings are chosen by tenants, and must not be trusted. If
+ * `overflow` is set, the object instead counts all violations of the container that the agent does not track
+ * individually. `executablePath` is then empty, and `action` is that of the latest such violation.
  */
 export interface NodeViolation extends Violation {
   readonly containerId: string;
@@ -23,7 +23,8 @@ export interface NodeViolation extends Violation {
    */
   readonly recordKey?: RecordKey;
   /**
-   * How much of that kernel counter is included in `occurrences`. The next agent adds whatever was counted beyond it.
+   * The value of the kernel counter `recordKey` when `occurrences` was last updated. After a restart, the next agent
+   * adds to `occurrences` only what the kernel has counted beyond this value.
    */
   readonly recordCount?: number;
   /**
@@ -32,8 +33,9 @@ export interface NodeViolation extends Violation {
    */
   readonly otherRecords?: readonly (readonly [key: RecordKey, count: number])[];
   /**
-   * How many occurrences belonged to violations of this container and policy that were dropped to make room for others.
-   * The next agent needs the number to account for the kernel's total.
+   * The agent tracks a limited number of violations for each container and policy, and drops some to make room for
+   * others. This is the number of occurrences of all dropped violations. The next agent needs it, because the kernel's
+   * total still includes them.
    */
   readonly displacedCount?: number;
   /**

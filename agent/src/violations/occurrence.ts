@@ -57,8 +57,8 @@ const REDUCTIONS = [
 ];
 
 /**
- * Returns the occurrence without its arguments, and with `argumentsTruncated` set. This is used for a shell command
- * that there is no room to keep, so that readers know that the recorded commands are incomplete.
+ * Returns the occurrence without its arguments, and with `argumentsTruncated` set. This is used when too many shell
+ * commands are recorded already. The flag shows readers that the list of recorded commands is incomplete.
  */
 export function withArgumentsCut(occurrence: Occurrence): Occurrence {
   return { ...withoutArguments(occurrence), argumentsTruncated: true };
@@ -78,8 +78,9 @@ export function withoutCaller(occurrence: Occurrence): Occurrence {
 }
 
 /**
- * Removes from `occurrence` the details that `latest` lacks, such as the arguments or the caller. A violation that is
- * counted without those details then keeps its identity when `occurrence` replaces `latest`.
+ * Returns `occurrence` without the details that `latest` lacks, such as the arguments or the caller. `latest` is the
+ * previous occurrence of the same violation. Those details are part of a violation's identity, so adding them would
+ * turn it into a different violation.
  */
 export function reduceTo(latest: Occurrence, occurrence: Occurrence): Occurrence {
   const wanted = JSON.stringify(violationVariant(latest));

@@ -22,17 +22,21 @@ export const MAX_VIOLATIONS_PER_CONTAINER = 100;
  */
 export const HOLD_MS = 60_000;
 /**
- * After an executable found no room, others with the same cause and mode are refused for this long without being
- * ranked, because ranking takes time.
+ * When a container has too many different violations and a new executable is rejected, further executables with the
+ * same cause and mode are rejected at once for this long. That saves ranking all violations of the container again for
+ * each of them.
  */
 const REFUSAL_MS = 1_000;
 /**
- * The limits on entries that differ only in caller or arguments. `perContainer` applies to the whole container, and the
- * others to one executable. These entries have their own quota, so that changing arguments cannot displace other
- * executables. Beyond a limit, occurrences are counted without their arguments, and then without their caller.
- * Shell commands have separate limits, because users write exceptions from them. A sample of the commands is kept for
- * each caller and version of the rules. A command that a kept command already covers is counted without arguments. A
- * command that finds no room is counted with `argumentsTruncated`, which shows that the sample is incomplete.
+ * The limits on violations of one executable that differ only in their caller or arguments. `perContainer` applies to
+ * the whole container, and the others to one executable. These limits are separate from the limit on executables, so
+ * that changing arguments cannot displace other executables. Beyond a limit, occurrences are counted without their
+ * arguments, and then without their caller.
+ *
+ * Shell commands have limits of their own, because users write exceptions from them. A sample of the commands is kept
+ * for each caller and version of the rules. If a command in the sample already covers a new command, the new one is
+ * counted without its arguments. If the sample is full, it is counted with `argumentsTruncated`, which shows that the
+ * sample is incomplete.
  */
 export const MAX_VARIANTS = {
   withArguments: 8,

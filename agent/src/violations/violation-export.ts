@@ -12,8 +12,8 @@ import type { NodeViolation } from './node-violation.ts';
 export const VIOLATION_SCOPE = 'violation-reporter';
 const VIOLATION_EVENT = 'policy_violation';
 /**
- * How long a violation in monitor mode waits for another policy's denial of the same exec. The agent reads what all
- * policies report about one exec within this time.
+ * If two policies apply to a container, one can report an exec in monitor mode while the other denies it. The export of
+ * a violation in monitor mode waits this long for such a denial, which is enough to read both reports.
  */
 const PAIRING_MS = 250;
 

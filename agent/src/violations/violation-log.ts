@@ -26,8 +26,8 @@ export function createViolationLog(options: {
 }): ViolationLog {
   const { log, onChange } = options;
   /**
-   * The key under which each violation is stored in the log, by container ID and {@link nodeViolationKey}. The two keys
-   * can differ, for example because earlier releases stored keys without the policy's name.
+   * For each violation, the key under which the log stores it, by container ID and {@link nodeViolationKey}. The log's
+   * key is not always that of `nodeViolationKey`, for example because earlier releases left out the policy's name.
    */
   const keysByContainer = new Map<string, Map<string, string>>();
 
@@ -39,8 +39,8 @@ export function createViolationLog(options: {
 
   const put = (key: string, violation: NodeViolation): void => {
     const previous = log.get(key);
-    // The count of violations without an entry (`overflow`) decreases when one of them gets its own entry. Ignore the
-    // decrease, because the higher count has already been reported.
+    // A count can decrease: the `overflow` record counts occurrences whose executable is not known, and loses some when
+    // their executable becomes known. Ignore the decrease, because the higher count has already been reported.
     const added = violation.occurrences - (previous?.occurrences ?? 0);
     if (added < 0) return;
     const value =

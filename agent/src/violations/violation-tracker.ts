@@ -21,8 +21,8 @@ interface Tracked {
   slot: number;
   generation: number;
   /**
-   * The kernel's total restarts when the container is bound again. This is the sum of the totals before the current
-   * one.
+   * The number of violations that the kernel counted before the container was last bound again. The kernel's own total,
+   * `slotTotal`, restarts from zero at each such binding.
    */
   previousTotal: bigint;
   slotTotal: bigint;
@@ -123,8 +123,9 @@ export function createViolationTracker(options: {
     addCounters(container, slot, total, seen) {
       const { containerId } = container;
       const { key: policy = '', generation = 0 } = policyAt(container, slot) ?? {};
-      // Track a container with saved violations even if the kernel's total is 0. That total shows that the counter
-      // restarted since the previous agent saved them, and later totals must be added to the saved counts.
+      // A container without violations is normally not tracked. But if the previous agent saved violations for it, a
+      // total of 0 shows that the kernel's total has restarted since. Record that now, so that later totals are added
+      // to the saved counts.
       const isInherited = container.state === 'enforced' && recovered.has(containerId);
       if (total === 0n && !isInherited && tracked.get(containerId)?.byPolicy.has(policy) !== true) return;
       const known = track(container, slot);

@@ -121,7 +121,8 @@ export async function carryOverBindings(from: BindingMaps, to: BindingMaps): Pro
     const next = hasNext && extension ? slotsFrom(readU32(extension), left - 1) : [];
     return [{ slot, content, extension, policy: readU32(content, CONTAINER_LAYOUT.offsets.policy) }, ...next];
   };
-  // Read both indexes, because some containers are recorded only by their mount namespace and not by their cgroup.
+  // Collect the containers from both lookup maps. A refused container whose cgroup is unknown appears only in the map
+  // of mount namespaces.
   const bound = [...new Set([...numbersIn(cgroups), ...numbersIn(namespaces)])]
     .map((slot) => slotsFrom(slot))
     .filter((slots) => slots.length > 0);
@@ -132,8 +133,8 @@ export async function carryOverBindings(from: BindingMaps, to: BindingMaps): Pro
     slots.every(({ policy, slot }) => slot < to.containers.maxEntries && !left.has(listOf(policy))),
   );
 
-  // Renumber the policy IDs from 1, because the new `policies` map may be smaller than the old one. The kernel denies
-  // every exec of a container whose ID is outside the map.
+  // Give the copied policies new IDs, counting from 1. An ID is an index into the `policies` map, and the new map may
+  // be smaller than the old one. The kernel denies every exec of a container whose ID is outside the map.
   const ids = new Map([[0, 0]]);
   for (const { slot, content, extension, policy } of fitting.flat()) {
     const word = wordById.get(policy);
@@ -156,7 +157,8 @@ export async function carryOverBindings(from: BindingMaps, to: BindingMaps): Pro
   ] as const) {
     for (const [key, slot] of pairsOf(entries)) if (slots.has(readU32(slot))) map.update(key, slot);
   }
-  // The pattern hints depend on the allow-list IDs. Those IDs do not change, so the hints can be copied as they are.
+  // The map `pattern_hints` refers to allow-lists by their IDs. Unlike the policy IDs, those IDs are not renumbered, so
+  // the map can be copied as it is.
   const hints = from.patternHints?.lookup(u32(0));
   if (hints !== undefined) to.patternHints?.update(u32(0), hints);
   const settings = from.settings.lookup(u32(0));

@@ -6,7 +6,10 @@ export const DEFAULT_CAPACITY = 65_536;
 const MAX_CAPACITY = 16_777_216;
 /** The minimum number of entries of an allow-list map, and the lowest accepted `--capacity`. */
 const TABLE_ENTRIES_MIN = 64;
-/** For each key size, the number by which `--capacity` is divided to size that map. Long paths are rare. */
+/**
+ * For each key size in bytes, the divisor that gives the size of that allow-list map. For example, the map with
+ * 128-byte keys gets a quarter of `--capacity`, because long paths are rare.
+ */
 const SHARES: ReadonlyMap<number, number> = new Map([
   [32, 1],
   [48, 2],
@@ -17,11 +20,14 @@ const SHARES: ReadonlyMap<number, number> = new Map([
 ]);
 const SHARE_OF_LONGEST = 64;
 /**
- * The `policies` map gets one policy ID for this many paths of capacity. A container uses one ID for each of its
- * policies, and shares those IDs with its replicas.
+ * The size of the `policies` map is `--capacity` divided by this number, but at least `CONTAINERS_MAX`. Each entry is
+ * one policy ID. A container uses one ID for each of its policies, and its replicas share those IDs.
  */
 const PATHS_PER_POLICY_ID = 4;
-/** The `shell_tables` map gets one block of compiled shell commands for this many paths of capacity. */
+/**
+ * The size of the `shell_tables` map, which holds the compiled shell commands, is `--capacity` divided by this number,
+ * but at least `TABLE_ENTRIES_MIN`.
+ */
 const PATHS_PER_BLOCK = 128;
 /**
  * The number of containers that the maps hold, including those that have just ended. The BPF program needs this number

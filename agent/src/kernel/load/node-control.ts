@@ -8,7 +8,10 @@ import type { Native } from '../native.ts';
 import { createNodeSettings, type Override } from '../node-settings.ts';
 import { DEFAULT_PIN_ROOT, listPins, pinDirectory, pinnedAbis, removeAllPins } from './pins.ts';
 
-/** The longest time that a running agent is expected to need between reading the settings and writing them back. */
+/**
+ * A running agent changes the `settings` map by reading it and writing it back, which can undo a write of this command.
+ * This is the longest time that the agent is expected to need between the read and the write.
+ */
 const AGENT_WRITE_MS = 50;
 const WRITES_MAX = 20;
 
@@ -60,7 +63,8 @@ export async function setOverrideOnNode(
             'use the command of the agent that runs there, or release the node',
     );
   }
-  // A running agent can overwrite the override with settings that it read earlier. So wait, check, and write again.
+  // A running agent may have read the settings just before this write, and would then write the old override back. So
+  // wait, check that the override is still set, and otherwise write it again.
   for (let write = 0; write < WRITES_MAX; write++) {
     withSettings(native, pinRoot, (settings) => settings.setOverride(override));
     await delay(AGENT_WRITE_MS);

@@ -14,7 +14,10 @@ const MAP_TYPE_RINGBUF = 27;
 const NO_PREALLOC = 1;
 const LARGE_KEY_BYTES = 4100;
 
-/** A kernel function that exists only in kernels which never skip LSM programs because of preemption. */
+/**
+ * The name of a kernel function that was added with the fix that keeps the kernel from skipping LSM programs under
+ * preemption. If the function exists, the kernel has the fix.
+ */
 const REENTRY_FUNCTION = '__bpf_prog_enter_recur';
 
 /** The result of trying a kernel feature. `code` is the name of the errno, such as `EPERM`. */
@@ -120,8 +123,9 @@ export function gatherNodeFacts(native: Native, sources: FactSources): NodeFacts
 }
 
 /**
- * Returns whether the kernel never skips LSM programs. Before Linux 6.2, it looks for the backported function in the
- * BTF, and then in the slower /proc/kallsyms, because BTF from an old pahole omits static functions.
+ * Returns whether the kernel has the fix of Linux 6.2 that keeps it from skipping LSM programs. For an older kernel, it
+ * detects a backport by looking for the function that the fix added: first in the BTF, and then in the slower
+ * /proc/kallsyms, because BTF from an old pahole omits static functions.
  */
 function hasLsmReentry(native: Native): boolean {
   const kernel = parseKernelVersion(release());

@@ -192,7 +192,8 @@ async function openWithNewMaps(
     const target = createKernelMaps(maps, plan);
     createNodeSettings(target.settings).reset();
     const isWhole = replaced === undefined || (await carryOver(options, replaced, target));
-    // Even if the new maps cannot take effect yet, the agent reads its allow-lists from them, so complete those lists.
+    // If some containers could not be copied, the previous maps stay in effect for now. The agent reads its allow-lists
+    // from the new maps all the same, so add the entries that older agents did not write in this case too.
     await (isWhole ? commit() : completeLists(options, plan, maps));
     return {
       maps,
@@ -208,9 +209,9 @@ async function openWithNewMaps(
 }
 
 /**
- * Loads the BPF program with new maps, but reuses the pinned `entering_marks` map, which identifies the processes of
- * probes and `kubectl exec`. That map does not depend on the capacity, and a copy would miss the processes that the
- * previous program records until it is replaced.
+ * Loads the BPF program with new maps, except that it reuses the pinned map `entering_marks`. That map identifies the
+ * processes of probes and `kubectl exec`, and its size does not depend on `--capacity`. Copying it would not be enough,
+ * because the previous program keeps adding processes to it until that program is replaced.
  */
 async function loadWithMarksOf(
   replaced: PinDirectory | undefined,
@@ -420,7 +421,10 @@ async function removeOthers({ pinRoot = DEFAULT_PIN_ROOT }: OpenOptions, live: P
   }
 }
 
-/** Returns a hash that shows whether a pinned program equals the one that would be loaded. It ignores the hash seed. */
+/**
+ * Returns a hash of the BPF object file, its load settings and the kernel release. If the pinned program has the same
+ * hash, it need not be replaced. The random seed for hashing paths is left out, because it differs at each load.
+ */
 function buildDigest(object: Uint8Array, plan: LoadPlan, kernelRelease: string): string {
   const { programs, constants } = plan;
   return createHash('sha256')

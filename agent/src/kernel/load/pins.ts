@@ -38,7 +38,10 @@ export interface PinListing {
   /** The names of the programs that have a pinned link. Temporary pins are left out. */
   readonly links: readonly string[];
   readonly programs: readonly string[];
-  /** The digest of the build that the links belong to. Undefined if they may be incomplete or from different builds. */
+  /**
+   * The hash of the BPF build to which the pinned links belong. It is undefined if an agent was interrupted while it
+   * replaced the links, so that they may be incomplete or from different builds.
+   */
   readonly build: string | undefined;
 }
 
@@ -84,7 +87,10 @@ export async function markBuild(directory: PinDirectory, digest: string): Promis
   await mkdir(directory.build(digest));
 }
 
-/** Removes the `build_` directory that declares the links complete. An agent that finds none replaces the links. */
+/**
+ * Removes the `build_` directory, which says that all links of one build are pinned. If the agent is interrupted
+ * afterwards, the next agent finds no such directory and replaces the links.
+ */
 export async function unmarkBuild(directory: PinDirectory): Promise<void> {
   const names = (await namesIn(directory.path)) ?? [];
   for (const name of names.filter((each) => each.startsWith(BUILD_PREFIX))) {
@@ -92,7 +98,10 @@ export async function unmarkBuild(directory: PinDirectory): Promise<void> {
   }
 }
 
-/** Removes a pin directory if it exists. Links go first, so that no program runs with some maps unpinned. */
+/**
+ * Removes a pin directory if it exists. The links are removed first, which detaches the programs, so that no program
+ * keeps running while some of its maps are already unpinned.
+ */
 export async function removePins(path: string): Promise<void> {
   const names = await namesIn(path);
   if (names === undefined) return;

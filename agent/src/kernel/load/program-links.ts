@@ -22,7 +22,8 @@ export async function replaceLinks(
   // A killed agent may have left temporary pins.
   await removeAll(waiting);
   try {
-    // The kernel runs the most recently attached program first. The main program must run before its copies.
+    // On a kernel that can skip a program, backup copies of the exec check are attached too, and the main program must
+    // run before them. The kernel runs the most recently attached program first, so attach in reverse order.
     for (const name of programs.toReversed()) attachAndPin(object, name, directory);
   } catch (error) {
     await removeAll(waiting);

@@ -3,15 +3,19 @@
 
 import { FILE_HOOKS, type FileHook, isFileHook } from '../file-checks.ts';
 
-/** The hooks of the file checks that can deny. The `open` hook only reports, so skipping it allows nothing. */
+/**
+ * The kernel hooks at which the checks of interpreters and libraries can deny something. The program at the `open` hook
+ * only reports, so nothing is wrongly allowed if the kernel skips it.
+ */
 const DENYING_HOOKS = FILE_HOOKS.filter((hook) => hook !== 'open');
 
 export interface ProgramMisses {
   /** How often the kernel skipped any program that can deny. */
   readonly total: bigint;
   /**
-   * How often the kernel skipped each program, except for file checks that only learning needed. An exec ran unchecked
-   * only if all copies of the exec check were skipped. A file check has no copies, so each of its skips counts.
+   * How often the kernel skipped each program, by name. Skips are left out while a program was attached only for
+   * learning. The exec check can be attached in several copies, and an exec ran unchecked only if all were skipped. The
+   * checks of interpreters and libraries have no copies, so each of their skips is a missed check.
    */
   readonly byProgram: ReadonlyMap<string, bigint>;
 }
@@ -20,7 +24,9 @@ export interface MissSources {
   readonly execPrograms: readonly string[];
   /** Reads the kernel's count of skips for a program. Returns undefined while the program is not attached. */
   readonly read: (name: string) => { readonly id: number; readonly misses: bigint } | undefined;
-  /** Returns the hooks of the file checks that a policy has needed at any time since the previous call. */
+  /**
+   * Returns the kernel hooks, such as `mmap`, at which a policy has needed a check at any time since the previous call.
+   */
   readonly takeEnforcedHooks: () => ReadonlySet<FileHook>;
 }
 

@@ -88,7 +88,8 @@ export function createRunningEnforcer(parts: RunningEnforcerParts): KernelEnforc
         },
         { maxBatch: maxEntries },
       );
-      // Re-enable the notification for every container, because the previous agent may have exited before it did so.
+      // The kernel sends one notification when a container's counters change, and no more until the agent re-enables
+      // it. Do that for every container now, because the previous agent may have exited before it did so.
       const slots = Uint32Array.from({ length: maxEntries }, (_, slot) => slot);
       await maps.slotMarks.updateMany(
         new Uint8Array(slots.buffer),

@@ -5,11 +5,17 @@ import type { Native } from '../native.ts';
 import type { NodeSettings } from '../node-settings.ts';
 
 export const FTRACE_SWITCH = '/proc/sys/kernel/ftrace_enabled';
-/** A single exec can be skipped on kernels that preempt, and the command line may write the settings meanwhile. */
+/**
+ * How often the test exec is tried. One attempt can fail although the program works: a kernel with preemption can skip
+ * the program, and a command such as `agent override` can overwrite the test's setting.
+ */
 const ATTEMPTS = 4;
 const PAUSE_MS = 50;
 
-/** Implements `KernelEnforcer.selfTest`. */
+/**
+ * Makes a test exec to find out whether the kernel calls the BPF program. Returns a description of the problem if it
+ * does not, and otherwise undefined.
+ */
 export async function testProgram(
   native: Pick<Native, 'executeItself'>,
   settings: Pick<NodeSettings, 'setSelfTest' | 'selfTest'>,
@@ -17,7 +23,9 @@ export async function testProgram(
   let failure: Error | undefined;
   for (let attempt = 0; attempt < ATTEMPTS; attempt++) {
     if (attempt > 0) await delay(PAUSE_MS);
-    // Four ASCII characters, so that the complement is never a valid word.
+    // The test process gets a random name of four ASCII characters, which the settings hold as one 32-bit number. The
+    // BPF program answers by inverting the bits of that number. The inverted bytes are not ASCII, so an answer cannot
+    // be mistaken for another test's name.
     const name = randomBytes(3).toString('base64url');
     const word = Buffer.from(name).readUInt32LE();
     settings.setSelfTest(word);
@@ -34,7 +42,10 @@ export async function testProgram(
   return describeNotCalled(await readFile(FTRACE_SWITCH, 'utf8').catch(() => undefined));
 }
 
-/** @param ftraceSwitch the text of /proc/sys/kernel/ftrace_enabled */
+/**
+ * Returns the message for a kernel that does not call the attached program, with the likely cause and its remedy.
+ * @param ftraceSwitch the text of /proc/sys/kernel/ftrace_enabled
+ */
 export function describeNotCalled(ftraceSwitch: string | undefined): string {
   const why =
     ftraceSwitch?.trim() === '0'

@@ -1,11 +1,17 @@
 // Implements the log in memory from which the controller reads violations and the observations of learning. See
 // {@link CumulativeLog} for the protocol by which the controller counts each occurrence exactly once.
 
-/** How many outdated entries may wait for the reader's acknowledgement, in addition to one for each key. */
+/**
+ * When a key changes after its entry was read, the old entry is kept until the reader acknowledges it. The log may keep
+ * this many such entries, plus one for each key.
+ */
 const MAX_SUPERSEDED = 10_000;
 /** How many removed keys may wait for the reader's acknowledgement. Beyond that, the oldest ones are deleted. */
 const MAX_ENDED = 10_000;
-/** The factor by which `MAX_ENDED` may be exceeded, so that the oldest keys can be deleted in batches. */
+/**
+ * The number of removed keys may exceed `MAX_ENDED` by this factor before any is deleted, so that the oldest keys are
+ * deleted in batches.
+ */
 const EVICTION_SLACK = 1.125;
 /** The minimum number of dropped entries for which the array of entries is compacted. */
 const MIN_STALE = 64;
@@ -44,7 +50,8 @@ export interface CumulativeLog<T> {
   remove(key: string): void;
   /**
    * Returns up to `limit` entries after `cursor` in order, the cursor for the next call, and whether more are waiting.
-   * If too many outdated entries are unacknowledged, no new entries are returned until the reader acknowledges.
+   * The log must keep what was read until it is acknowledged. If the reader has left too much unacknowledged, it gets
+   * no new entries until it catches up.
    */
   changedSince(
     cursor: number,

@@ -127,7 +127,10 @@ class Replay<T> {
   #incarnation = '';
   #sequence = 0;
   #acknowledged = 0;
-  /** The number of keys that were read from files which a later snapshot has replaced. */
+  /**
+   * The number of keys that were read from older files and then discarded, because a later file holds a copy of the
+   * whole log.
+   */
   #replacedKeys = 0;
 
   get keysRead(): number {
@@ -188,11 +191,15 @@ class Replay<T> {
     return true;
   }
 
-  /** Adds an entry. If the previous entry that it refers to is missing, adds it as unchanged and returns false. */
+  /**
+   * Adds an entry to the entries of its key. The reader counts the difference to the entry `previousSequence`. If that
+   * entry is missing, the new entry is added with a difference of zero, and the method returns false.
+   */
   #addEntry(entry: KeptEntry<T>, previousSequence: number | undefined): boolean {
     const chain = this.#chains.get(entry.key) ?? [];
     this.#chains.set(entry.key, chain);
-    // Drop the entries between this entry and the one that it names as previous. No reader ever received them.
+    // This entry names the last entry that a reader had received. Any entries of the key after that one were replaced
+    // before they were read, so drop them.
     while ((chain.at(-1)?.sequence ?? 0) > (previousSequence ?? 0)) chain.pop();
     const last = chain.at(-1);
     const previous = last?.sequence === previousSequence ? last : undefined;

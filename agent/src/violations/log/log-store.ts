@@ -44,8 +44,8 @@ const CHUNK_LINES = 512;
 /** The number of files above which they are merged into one. Every start of the agent adds a file. */
 const MAX_SEGMENTS = 64;
 /**
- * How many changes are buffered beyond the size of the log, for example while writing fails. Above that, the buffer is
- * dropped, and the whole log is written anew.
+ * The number of unwritten changes may exceed the number of entries in the log by this much, for example while writing
+ * fails. Beyond that, the changes are discarded, and the whole log is written anew instead.
  */
 const MAX_PENDING = 20_000;
 /**
