@@ -30,8 +30,8 @@ import {
 export type { AdvisedExec };
 
 /**
- * What a user can do about one exec under one policy. The messages are clauses, and can contain a tenant's paths and
- * shell commands.
+ * What a user can do about one exec under one policy. The message fields, such as `cause`, hold parts of sentences.
+ * They can contain a tenant's paths and shell commands.
  */
 export interface Advice<Exec extends AdvisedExec = AdvisedExec> extends Question {
   readonly exec: Exec;
@@ -40,11 +40,14 @@ export interface Advice<Exec extends AdvisedExec = AdvisedExec> extends Question
    */
   readonly scope: NarrowScope | undefined;
   readonly isAllowed: boolean;
-  /** The reason why the exec may be an attack. If it is set, how to respond to an attack is shown before any option. */
+  /**
+   * The reason why the exec may be an attack. If it is set, the plugin explains how to respond to an attack before it
+   * suggests any change of the policy.
+   */
   readonly suspicion: Suspicion | undefined;
   /**
-   * Whether the program descends from a shell of the application that is a violation too. Such a program is never
-   * combined with other programs in one suggested command.
+   * Whether the application started a shell in violation of the policy, and that shell then started this program,
+   * directly or indirectly. The plugin never suggests one command that allows such a program together with others.
    */
   readonly isFromApplicationShell: boolean;
   /**
@@ -53,7 +56,8 @@ export interface Advice<Exec extends AdvisedExec = AdvisedExec> extends Question
    */
   readonly cause: string | undefined;
   /**
-   * How to change the application instead of the policy. If no such way is known, a warning about the policy change.
+   * Advice on how to change the application so that the policy can stay as it is. If no such advice is known, this is a
+   * warning about the suggested change of the policy, or undefined.
    */
   readonly hint: string | undefined;
   /**
@@ -113,8 +117,8 @@ export function findSuspicions<Exec extends AdvisedExec>(
 }
 
 /**
- * Returns the suggested rule for each exec that started a shell. A rule is derived from all shell violations that its
- * exception would cover, so the suggestion does not depend on which of them the user asks about.
+ * Returns the suggested rule for each exec that started a shell. The rule is derived from all shell violations of the
+ * same container and workload (or image), so the suggestion does not depend on which violation the user asks about.
  */
 function findEntries(cases: readonly Case[]): ReadonlyMap<AdvisedExec, SuggestedEntry> {
   const entries = new Map<AdvisedExec, SuggestedEntry>();
@@ -147,12 +151,12 @@ function findEntries(cases: readonly Case[]): ReadonlyMap<AdvisedExec, Suggested
 }
 
 /**
- * Converts an exec to a {@link ShellStart}. An exec that a user only asks about gets the count 0: if it has happened,
- * one of the violations counts it already.
+ * Converts an exec to a {@link ShellStart}. If the user only asks whether the exec would be allowed, its count is 0.
+ * Had the exec really happened, a violation would count it already, and it must not be counted twice.
  */
 function toStart(exec: AdvisedExec, own: readonly ViolationRecord[]): ShellStart {
-  // The ID alone is not enough. A preview also asks about the violations of other policies, which can have the same
-  // IDs.
+  // Compare the execs as well as their IDs. The preview of `protect` also passes in violations of other policies, and
+  // an ID is unique only within one policy.
   const record = own.find((each) => each.id === exec.id && isSameExec(each, exec));
   if (record !== undefined) return toReportedStart(record, own);
   return { count: exec.occurrences ?? 0, firstSeen: '', lastSeen: '', children: [], ...exec };
@@ -228,9 +232,9 @@ function answerForText(each: Case, entry: SuggestedEntry): CauseAndOptions {
   if (entry.lastResort === undefined || isBesideInjection) return found;
   if (entry.kind === 'unlistable' && !isDeniedToday(each))
     options.push(toOption('lastResort', entry.lastResort));
-  // The preview of `--restrict` may allow any shell command for a learned shell, but only if that shell reads its input
-  // or was not recorded. Commands that vary or are too long can come from a vulnerability scanner, and so can any
-  // command that a trial reported.
+  // The option `learnedShell` lets the caller run any shell command. It is suggested only if learning saw the shell,
+  // and the shell reads commands from its input or its command was not recorded. It is not suggested for commands that
+  // vary, are too long or were reported by a trial, because a vulnerability scanner may have sent those.
   const readsInput = entry.kind === 'unlistable' && entry.cause === 'openShell';
   if (exec.isLearned === true && (readsInput || entry.kind === 'unrecorded'))
     options.push(toOption('learnedShell', entry.lastResort));

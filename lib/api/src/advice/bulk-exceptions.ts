@@ -27,8 +27,8 @@ export type { WorkloadEvidence };
 
 const PLACE = '--from-violations -A';
 /**
- * The causes for leaving out a shell command that point to an attack or an earlier denial. If only such commands make a
- * container's rules unsafe together, the container's other commands are still allowed.
+ * The reasons for not allowing a shell command that point to an attack or to an earlier denial. If the rules for a
+ * container would be unsafe only with such commands included, the container's other commands are still allowed.
  */
 const REFUSED_CAUSES: ReadonlySet<LeftCause> = new Set(['suspected', 'intrusion', 'denied']);
 
@@ -37,8 +37,8 @@ const REFUSED_CAUSES: ReadonlySet<LeftCause> = new Set(['suspected', 'intrusion'
  * - `suspected`: it looks like an injection into another shell command of the same caller.
  * - `intrusion`: the workload shows signs of an attack.
  * - `denied`: protect mode has already denied it.
- * - `afterLoss`: it has an operator or a substitution, and the record of a command that it extends may have been lost.
- * - `addition`: it extends a command that only learning, another caller or an earlier version shows, or a similar one.
+ * - `afterLoss`: it has an operator such as `;`, and violations were lost, so an injection cannot be ruled out.
+ * - `addition`: it resembles a known command, for example from learning or another caller, with something added.
  * - `droppedCaller`: its caller is a program that was copied into the container, for example with `kubectl exec`.
  * - `token`: it contains a value that looks like a token, and none of the other causes applies.
  *
@@ -68,7 +68,10 @@ export interface LeftEntry {
   readonly entry: SuggestedEntry;
   /** The settings that would allow only this shell command, or undefined if no narrow rule exists. */
   readonly settings: Settings | undefined;
-  /** Set if `settings` contain a value that looks like a token, even if the command is left out for another cause. */
+  /**
+   * Set if `settings` contain a value that looks like a token, whatever `cause` says. `alternative` is a rule with a
+   * placeholder instead of the token, if such a rule exists.
+   */
   readonly token?: { readonly alternative: TokenSuggestion | undefined } | undefined;
 }
 
@@ -89,16 +92,17 @@ export interface BulkException {
   /** The settings of the exception, which allow `entries`. */
   readonly settings: Settings;
   readonly left: readonly LeftEntry[];
-  /** The exec that may be an attack, if a shell command is left out with the cause `intrusion`. */
+  /** If a shell command was not allowed because its workload shows signs of an attack, this is the suspicious exec. */
   readonly intrusion: AdvisedExec | undefined;
 }
 
 /**
- * Returns the exceptions that `policy allow --from-violations -A` writes in one namespace, and what it leaves out.
+ * Returns the exceptions that `policy allow --from-violations -A` writes in one namespace, and the shell commands that
+ * it does not allow.
  *
- * The exceptions allow no file, no value that looks like a token, and nothing in a workload with a suspected attack.
- * They allow no second command or substitution that was injected into a recorded command, even if the status has lost
- * that record. But they can allow an attacker's command that resembles no other, or that only adds an option to a lost
+ * The exceptions allow no file, no value that looks like a token, and nothing in a workload with a suspected attack. If
+ * `ping a` was recorded, they do not allow an injection such as `ping a; id`, even if the status has since lost that
+ * record. But they can allow an attacker's command that resembles no other, or that only adds an option to a lost
  * command.
  * @param execs the policy's active violations in which a shell was started
  */
@@ -123,9 +127,9 @@ export function findBulkExceptions(question: Question, execs: readonly AdvisedEx
 }
 
 /**
- * Returns the execs, changed so that some injected sidecars get an exception for their workload instead of their image.
- * That is needed if protect mode has denied an exec of the same sidecar in another workload, because an exception for
- * the image would also weaken that workload.
+ * An injected sidecar normally gets an exception for its image, which covers every workload with that sidecar. If
+ * protect mode has already denied an exec of that sidecar, such an exception would weaken a protected workload. This
+ * function marks the execs of those sidecars so that they get an exception for their own workload instead.
  */
 function besideDeniedSidecars({ policies }: Question, execs: readonly AdvisedExec[]): AdvisedExec[] {
   const denied = policies.flatMap(recordsOf).filter(({ action }) => action === 'protect');
@@ -170,8 +174,8 @@ function findBulkException(
   const entries = written.map(({ entry }) => entry);
   const grant = { policy, container, scope, steps, entries, settings: joinAll(written), left, intrusion };
 
-  // A user may also run every `policy allow` that is printed for the commands left out. So the written and the printed
-  // rules must be safe together, and not only one by one.
+  // For each shell command that is not allowed automatically, the plugin prints a `policy allow` command, and the user
+  // may run all of them. So check that the written and the printed rules are safe together, not only one by one.
   const printed = left.filter(({ settings }) => settings !== undefined);
   if (written.length + printed.length === 0) return grant;
   const problem = findJointProblem(first, joinAll([...written, ...printed]));
@@ -255,8 +259,8 @@ function leaveOut(grant: BulkException, cause: LeftCause): BulkException {
 }
 
 /**
- * Removes the suggested settings from a left-out shell command, and gives it a new cause. A command that may be an
- * attack keeps the cause `suspected`, which matters more to the user.
+ * Removes the suggested settings from a shell command that is not allowed automatically, and records `cause` as the
+ * reason. The reason `suspected` (a possible injection) is never replaced, because it matters more to the user.
  */
 function withoutRule(left: LeftEntry, cause: LeftCause): LeftEntry {
   if (left.settings === undefined) return left;

@@ -40,13 +40,13 @@ export interface Question {
   /** All policies of the namespace. Their violations show which program started an exec. */
   readonly policies: readonly WorkloadPolicy[];
   /**
-   * Facts from pods and proposals. Without them, attacks are recognized only from violations, and `kubectl exec` only
-   * from `matchedUsers`.
+   * Facts from the namespace's pods and proposals. If they are missing, only violations can reveal an attack, and only
+   * a violation's `matchedUsers` can show that the exec came from `kubectl exec`.
    */
   readonly workloads?: WorkloadEvidence;
   /**
-   * Set if the policy is nearly full. A placeholder for a credential normally gets extra entries, so that the
-   * credential may begin with a sign such as `-`. With this flag, those entries are not suggested.
+   * Set if the policy is close to its size limit. A shell command with a placeholder for a credential is normally
+   * suggested in extra variants, which match a credential that begins with a sign such as `-`. This flag omits them.
    */
   readonly omitsSignedEntries?: boolean;
   readonly nowMs: number;

@@ -38,17 +38,17 @@ export function conditionalCandidates(
   // be to add the caller to the list.
   const callers = isLauncher(caller) ? toRestriction(caller) : [];
   const candidates = [...commands, ...restricted];
-  // A fixed command is suggested with `allowedInScripts` only for shells, probes and hooks. The application's other
-  // programs get varying arguments, which no listed command would match.
+  // For a shell, a probe or a hook, also try adding the program to `allowedInScripts` and listing its exact command.
+  // Other programs of the application get varying arguments, so an exact command would not match the next time.
   if (isShell(path) || caller === RUNTIME) candidates.push(...withCommand(restricted));
   if (!isShell(path)) candidates.push(...listings, ...withCommand(listings));
   return [...candidates, ...callers];
 }
 
 /**
- * Whether a new program can safely be added to `allowedInScripts`. The application must never be on that list, because
- * it could then start every program on it, including a shell. A program that an entrypoint script starts may be the
- * application under a new name, but a program of a probe or of `kubectl exec` is not.
+ * Whether a program that is not listed yet can safely be added to `allowedInScripts`. The application must never be on
+ * that list, because it could then start every program on it, including a shell. So only shells, wrappers and the
+ * programs of probes or `kubectl exec` qualify. What an entrypoint script starts may be a renamed application.
  */
 function belongsToScripts(
   { executablePath: path, caller, origin }: RecordedExec,
@@ -105,7 +105,7 @@ function listCommand(
     const command = isOfCaller && hasShellName(other.executablePath, 'restricted') && toShellCommand(other);
     return command ? { ...command, count: other.occurrences ?? 1 } : [];
   });
-  // The exec gets the count 0, because if it has happened, one of the other violations counts it already.
+  // Pass this exec's command with the count 0. If the exec really happened, a violation in `others` counts it already.
   const answer = answerFor({ ...own, count: 0 }, others, rules);
   return answer.kind === 'listed' ? answer.settings : answer.why;
 }

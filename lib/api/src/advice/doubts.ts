@@ -17,7 +17,10 @@ import type { Suspicion } from './suspicion.ts';
 
 type CoveredPlace = Pick<Case, 'exec' | 'scope' | 'all'>;
 
-/** Caches the suspected attacks of a namespace. All execs of one call of `advise` share the list that is the key. */
+/**
+ * Caches the suspected attacks of a namespace. The key is the array of the namespace's violations, which one call of
+ * `advise` uses for all of its execs.
+ */
 const knownAttacks = new WeakMap<Case['all'], readonly AdvisedExec[]>();
 
 /** Returns the reasons against allowing the shell command of an exec with the given settings. */

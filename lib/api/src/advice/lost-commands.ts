@@ -36,9 +36,9 @@ export function hasLostCommands(subject: Subject, covered: readonly AdvisedExec[
 }
 
 /**
- * Whether the exception is for one workload, and that workload's object, pods, proposals and violations are all newer
- * than an entry of `lostEvidence`. A Job or a generated Deployment never qualifies, because its predecessor ran the
- * same commands under another name.
+ * Whether a workload was created after violations were lost, so that the loss cannot concern it. Its object, pods,
+ * proposals and violations must all be newer than `lostAt`. A Job, or a Deployment that an operator generates for each
+ * version, never qualifies, because its predecessor ran the same commands under another name.
  */
 function isNewerThan({ policies, workloads, exec, scope }: Subject, { lostAt }: LostEvidence): boolean {
   if (scope?.workload === undefined || exec.imageReason === 'revision') return false;
@@ -60,16 +60,16 @@ function isOnlyCounted(exec: AdvisedExec): boolean {
 }
 
 /**
- * Whether an entry of `lostEvidence` may concern the workload of an exec. When in doubt it returns true, so it matches
- * more than {@link EvidenceGaps.of}. That method knows a workload's pods and predecessors. Here, a violation may lack
- * its image, and an exception for an image also covers future workloads.
+ * Whether the lost violations in an entry of `lostEvidence` may belong to the workload of an exec. When in doubt it
+ * returns true. It matches more than {@link EvidenceGaps.of} does, because it knows less: a violation may not name its
+ * image, and an exception for an image also covers workloads that do not exist yet.
  */
 function mayConcern(loss: LostEvidence, exec: AdvisedExec, scope: NarrowScope | undefined): boolean {
   if (loss.workload === undefined) return loss.image === undefined || mayHaveImage(exec, loss.image);
   const workload = workloadOf(exec);
   if (scope?.workload === undefined) {
-    // An exception for an image also covers earlier Jobs or versions, which had other names. The entry does not show
-    // their image, so any workload of the same kind counts, and so does any other kind of one-off pod.
+    // The exception is for an image, so it also covers earlier Jobs or versions that had other names. `loss` names a
+    // workload but not its image. So assume a match if the kinds are equal, or if both kinds create one-off pods.
     const { kind } = fromExceptedWorkload(loss.workload);
     if (kind === workload.kind || (mayBeRun(kind) && mayBeRun(workload.kind))) return true;
   }

@@ -1,6 +1,5 @@
-// Lists which suggested changes of a policy ("options") each command and the browser page may print or apply. Such a
-// command or page is an outlet for advice. This table is what keeps risky changes from being applied, so safety does
-// not depend on guessing who caused a violation.
+// Lists, for each command and for the browser page, which kinds of suggested policy changes ("options") it may print or
+// apply. Recognizing an attacker is only a guess, so it is this table that keeps risky changes from being applied.
 import type { Settings } from '../resources/rule-settings.ts';
 
 /**
@@ -57,7 +56,7 @@ export interface Option {
 interface Row {
   readonly prints: readonly OptionKind[];
   readonly applies: readonly OptionKind[];
-  /** The reasons for which this command or page neither prints nor applies a change, whatever its kind. */
+  /** This command or page neither prints nor applies a change that has one of these objections, such as `intrusion`. */
   readonly withholds?: readonly Doubt[];
 }
 
@@ -78,17 +77,21 @@ const OUTLETS = {
   },
   '--from-violations -A': { prints: ['record'], applies: ['text'], withholds: ['intrusion', 'denied'] },
   /**
-   * The list at the end of `--from-violations -A`. It shows each shell command with the command that would allow it.
+   * The list of shell commands that `--from-violations -A` did not allow, each with a `policy allow` command for it.
    */
   'left out by -A': { prints: ['text', 'textBesideInjection', 'injection'], applies: [] },
-  /** The preview of `protect`. It prints no doubtful change, because a team may paste the whole list unread. */
+  /**
+   * The preview of `protect`. A team may paste all its suggested commands unread, so it prints no change against which
+   * there is an objection, such as a suspected attack.
+   */
   preview: {
     prints: ['record', 'program', 'writtenFile', 'flagged', 'text', 'unchecked'],
     applies: [],
     withholds: ['intrusion', 'denied', 'intendedDenial', 'suspectFile'],
   },
   /**
-   * The preview of `protect --restrict`. Answering yes to its question applies the same changes as `--allow-learned`.
+   * The preview of `protect --restrict`. The changes in `applies` are made if the user confirms them at the prompt, or
+   * passes `--allow-learned`.
    */
   'preview of --restrict': {
     prints: ['record', ...OF_TEXTS, 'lastResort'],
@@ -110,7 +113,10 @@ export function findApplied(options: readonly Option[], place: Outlet): Option |
   return OUTLETS[place].applies.flatMap((wanted) => usable.filter(({ kind }) => kind === wanted))[0];
 }
 
-/** Returns the suggested changes without those that the given command or page holds back because of their `doubts`. */
+/**
+ * Removes the suggested changes that the given command or page must not show because of an objection in their `doubts`,
+ * such as a suspected attack on the workload.
+ */
 export function withoutDoubted(options: readonly Option[], place: Outlet): Option[] {
   const { withholds = [] }: Row = OUTLETS[place];
   return options.filter(({ doubts = [] }) => !doubts.some((doubt) => withholds.includes(doubt)));

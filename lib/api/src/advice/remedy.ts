@@ -164,8 +164,8 @@ function candidates(
   const exempt = (path.includes('*') ? [] : toMarked(pattern ?? path)).map((entry) => ({
     allowedDrift: [entry],
   }));
-  // A file that is already listed needs only an entry in `allowedDrift`. If its name is generated, the next name must
-  // be allowed as well, so that candidate is not tried first.
+  // A changed file that is already on the allow-list needs only an entry in `allowedDrift`, so try that alone first.
+  // But if the file's name is generated, its next name will not be on the allow-list, so it needs a pattern too.
   const exemptAlone = pattern === undefined ? exempt : [];
   return [
     ...initCandidates(exec, current, similar),
@@ -199,8 +199,8 @@ function initCandidates(
 }
 
 /**
- * Returns the settings that allow every library in the directory of one that the container wrote, if they would allow
- * the exec. They are only shown to the user, and never applied automatically.
+ * For a library that the container wrote, returns settings that allow every library in the same directory, provided
+ * that they resolve the violation. These settings are only shown to the user, and never applied automatically.
  */
 export function findDirectoryRemedy(rules: EffectiveRules, exec: RecordedExec): Settings | undefined {
   return toMarked(libraryEntriesOf(exec)?.directory ?? '')
@@ -325,8 +325,9 @@ export function describeRemedy(
   const advice = findHint(exec);
   if (Object.keys(settings).join() === 'allowed') return exec.initFile === undefined ? undefined : advice;
   const costs = [...describeCosts(settings), describeWritable(exec, settings) ?? []].flat();
-  // If `memoryFiles` is not set, it follows `libraries`, so this change also allows memory files, and the user is
-  // warned. Writing `memoryFiles: Deny` instead would deny the shared mappings that are allowed today.
+  // An unset `memoryFiles` takes the value of `libraries`, so `libraries: Allow` also allows memory files. Warn the
+  // user about that. Adding `memoryFiles: Deny` is no way out, because it would also deny executable shared memory,
+  // which the present rules allow.
   if (settings.libraries === 'Allow' && allowsSharedMappings(rules.executables))
     costs.push(SWITCHES.memoryFiles.opens);
   const condition = advice === undefined ? 'if that is intended' : `${advice}; otherwise`;

@@ -21,8 +21,8 @@ export interface SharedEntries {
 
 /**
  * Returns the shell commands that one image needs in at least two namespaces, or that an exception already allows in
- * another namespace. An exception for a workload names no image, so the same workload name is taken to mean the same
- * image. The result is only a suggestion, which no command applies by itself.
+ * another namespace. An exception for a workload does not name an image, so workloads of the same name are assumed to
+ * run the same image. The result is only shown as a suggestion, and never applied automatically.
  * @param steps the advice for violations of one cluster policy
  * @param exceptions the exceptions of that cluster policy
  */

@@ -54,7 +54,7 @@ const TOO_MANY: Answer = {
 /**
  * Returns the suggested rules for the shells that were started in one container of one workload. A shell is considered
  * only if the rules deny it because of its caller, and an exception could allow it.
- * @param findAddedPart describes what a shell command injects into a command that is not among `starts`, if anything
+ * @param findAddition if a shell command looks like an injection into a command outside `starts`, says what it adds
  */
 export function suggestShellRules(
   rules: EffectiveRules,
@@ -85,7 +85,8 @@ export function suggestShellRules(
       );
     }
 
-    // Allowing a shell command removes its violations. After that, only the rules show that commands were recorded.
+    // When a shell command is allowed, its violations are removed, so `seen` can be empty although commands were
+    // recorded. In that case the listed commands in the rules are the only sign of the recording.
     const hasListed =
       isEnabled(rules.executables, 'violationArguments') && listedCommands(rules.executables).length > 0;
     const hasTexts = seen.length > 0 || hasListed;

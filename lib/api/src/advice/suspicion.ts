@@ -121,7 +121,8 @@ function compareTexts(
   rules: Settings | undefined,
 ): ReadonlyMap<string, string> {
   const injected = new Map<string, string>();
-  // `suggestCommands` also builds rules, which is slow. This quick test skips it when no injection is possible.
+  // `suggestCommands` finds the injections, but is slow because it also builds rules. Skip it if no command extends
+  // another one and the policy lists no commands, because then nothing can be an injection.
   const structures = seen.map(structureOf);
   const hasAddition = structures.some((one) =>
     structures.some((base) => findAddedPart(one, base) !== undefined),

@@ -1,6 +1,6 @@
-// Decides whether the plugin may suggest temporary monitor mode for a workload whose shells are denied after a release.
-// Monitor mode reveals all shell commands of the release at once. Recording arguments in protect mode would reveal only
-// one command for each crash.
+// Decides whether the plugin may suggest temporary monitor mode for a workload whose shells are denied since a new
+// version was deployed. Monitor mode reveals all shell commands of that version at once. In protect mode, the
+// application may crash at each denial, so every crash would reveal only one more command.
 import { isTrial, managerOf } from '../policy/applied-policies.ts';
 import { rulesForRecord } from '../policy/effective-rules.ts';
 import { isInScope, type NarrowScope } from '../policy/exceptions/narrow-scope.ts';
@@ -37,9 +37,9 @@ export interface WorkloadHistory {
 }
 
 /**
- * Returns the workload of a denied shell, if temporary monitor mode in this one policy and then
- * `policy allow --from-violations -A` can repair it. Returns undefined if any policy shows signs of an attack on the
- * workload. An injection whose command was not recorded leaves no such sign.
+ * Returns the workload of a denied shell, if two steps would repair it: switching it to monitor mode for a while in
+ * this one policy, and then running `policy allow --from-violations -A`. Returns undefined if any policy shows signs of
+ * an attack on the workload. An injected shell command goes unnoticed here if its arguments were not recorded.
  */
 export function findBlockedWorkload(advice: Advice<ViolationRecord>): BlockedWorkload | undefined {
   const { policy, policies, exec, scope, options, nowMs } = advice;
@@ -60,9 +60,9 @@ export function findBlockedWorkload(advice: Advice<ViolationRecord>): BlockedWor
 }
 
 /**
- * Whether the first denial came within an hour after the workload or a new revision was created, and no older pod has a
- * denial. Acknowledged denials count too, unless they ended more than an hour before the active ones began, as those of
- * an earlier, repaired release did. Only times are compared, so this does not prove that the release is the cause.
+ * Whether the denials of a workload began with a new version: the first denial came within an hour after the workload
+ * or one of its revisions was created, and no older pod has a denial. Acknowledged denials count too, unless they ended
+ * over an hour before the active ones began. Only times are compared, so this does not prove the cause.
  */
 export function beganWithRelease(
   { active, acknowledged }: BlockedWorkload,
@@ -88,9 +88,9 @@ export interface AllowedScope {
 }
 
 /**
- * Returns a container's shell violations without a recorded command. Allowing commands cannot end their alerts, because
- * it is unknown which commands they ran. Returns none unless protect mode denied one of them, and none if the policy
- * shows signs of an attack on those containers.
+ * Returns a container's shell violations that have no recorded command. Allowing shell commands cannot resolve them, so
+ * their alerts keep firing. The result is empty if protect mode denied none of these shells, or if the policy shows
+ * signs of an attack on the container.
  */
 export function findLeftStarts({ policy, container, scope }: AllowedScope): ViolationRecord[] {
   const left = (policy.status?.violations ?? []).filter(

@@ -16,9 +16,9 @@ export class RepeatFilter {
   }
 
   /**
-   * Returns undefined if the line must be suppressed, and otherwise the number of repeats that were suppressed before
-   * it. The count of a key whose interval has passed is dropped when a line with another key is written.
-   * @param detail a line whose detail differs from the last written one, such as another error, is written at once
+   * Returns undefined if a log line must be suppressed. Otherwise returns how many lines with this key were suppressed
+   * since the last written one. That count is lost if the interval ends and a line with another key is written first.
+   * @param detail if it differs from that of the last written line, as for a new error, the line is written at once
    */
   admit(key: string, nowMs: number, detail = ''): { readonly repeats: number } | undefined {
     const last = this.#written.get(key);

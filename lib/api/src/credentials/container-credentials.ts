@@ -20,15 +20,18 @@ export const MAX_VARIABLE_BYTES = MAX_NAME_BYTES + MAX_VALUE_BYTES;
 export const MIN_VALUE_BYTES = 8;
 /** Matches a short value of only lowercase letters, such as `postgres`, which could also be an ordinary word. */
 const SHORT_WORD = /^[a-z]{0,9}$/;
-/** The fewest bytes of a credential that must end a truncated argument to be redacted. Fewer could match by chance. */
+/**
+ * If an argument was truncated in the middle of a credential, the remaining part is redacted only if it has at least
+ * this many bytes. Fewer bytes could match by chance.
+ */
 const MIN_CUT_BYTES = 3;
 /** Matches a URL that has no user, password or query, such as `https://auth.example.org:8443/token`. */
 const URL_WITHOUT_CREDENTIAL = /^\w+:\/\/[\w.:/[\]-]*$/;
 
 export class ContainerCredentials implements KnownValues {
   /**
-   * Whether all variables of the container are searched. Credentials from further variables are redacted only where
-   * they stand in a recognizable position, such as after `--password`.
+   * False if the container has so many environment variables that some were skipped. A credential from a skipped
+   * variable is redacted only where its position reveals it, such as after `--password`.
    */
   readonly isComplete: boolean;
   /** The credentials found so far, with one character for each byte. The field is private so that no log shows it. */

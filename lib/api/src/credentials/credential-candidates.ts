@@ -9,7 +9,10 @@ import { ContainerCredentials, MAX_VARIABLE_BYTES, MIN_VALUE_BYTES } from './con
 const MAX_VARIABLES = 4096;
 /** The most bytes that are kept for one container. This bounds both the memory and the work of the search. */
 export const MAX_CANDIDATE_BYTES = 128 * 1024;
-/** The most bytes between two adjacent variables in the runtime's protobuf message, which are a tag and a length. */
+/**
+ * The largest gap between two adjacent environment variables in the runtime's protobuf message. The gap holds the next
+ * field's tag and length.
+ */
 const MAX_GAP_BYTES = 3;
 
 const EQUALS = '='.charCodeAt(0);

@@ -1,6 +1,6 @@
-// Finds credentials by their position in a command. This file has the forms that depend on other words, such as the
-// word after `--api-key`. word-forms.ts has those that a single word shows. Shell quoting has already been removed from
-// the words.
+// Finds credentials by their position in a command. This file handles the cases in which a neighbouring word reveals
+// the credential, as in `--api-key VALUE`. word-forms.ts handles those within one word, as in `PASSWORD=VALUE`. Shell
+// quoting has already been removed from the words.
 import { fileNameOf } from '../paths/executable-path.ts';
 import {
   CREDENTIAL_HINT,

@@ -17,8 +17,8 @@ export interface CredentialForm {
 }
 
 /**
- * Match the values that are not credentials, even after a name such as `password`: switches, authentication methods,
- * references to variables or files, and paths.
+ * Patterns for values that are not credentials, even after a name such as `password`: switches such as `true`,
+ * authentication methods such as `md5`, references to variables or files, and paths.
  */
 const NO_CREDENTIAL = [
   /^(?:-|\d|true|false|yes|no|on|off|none|null|stdin|trust|peer|md5|scram-sha-256)$/i,

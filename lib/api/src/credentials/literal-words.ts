@@ -28,11 +28,14 @@ export interface LiteralWord {
 export interface WordList {
   readonly words: LiteralWord[];
   /**
-   * Whether the words form a command. They do not if they are the target of a redirection, are a comment, or follow a
-   * construct that this reader does not understand.
+   * Whether the words form a command. They do not if they are the target of a redirection or a comment, or if they
+   * follow shell syntax that `readLiteralWords` cannot parse, such as a here-document.
    */
   isCommand: boolean;
-  /** The command that gets the output of this one by a pipe or a substitution, or that reads this here-string. */
+  /**
+   * The command that receives these words' output through a pipe or `$(...)`. For a here-string (`<<< WORD`), it is the
+   * command that reads the string.
+   */
   receiver: WordList | undefined;
 }
 

@@ -8,11 +8,9 @@ import { EXPANSION, type WordList } from './literal-words.ts';
 export interface PipedText {
   /** The indexes of the words that the command prints. */
   readonly indexes: readonly number[];
-  /** The index of the format of `printf`, if that format embeds the printed words in further output. */
+  /** The index of the format of `printf`, if the format adds text around the words, as in `printf 'ls %s' DIR`. */
   readonly formatAt?: number;
-  /**
-   * The words of each command that receives the output: the rest of the pipeline, and a command that substitutes it.
-   */
+  /** The words of each command that receives the output, either later in the pipeline or through `$(...)`. */
   readonly receivers: readonly (readonly string[])[];
 }
 
@@ -22,7 +20,10 @@ const MAX_RECEIVERS = 8;
 const VALUED_OPTION = /^[-+][a-z]*[oO]$/;
 const PLAIN_FORMAT = /^%[bs](?:\\n)?$/;
 
-/** Returns which words a command prints and which commands receive them, or undefined if there are none of either. */
+/**
+ * For `echo`, `printf` or a here-string, returns the printed words and the commands that receive them. Returns
+ * undefined for any other command, and if nothing receives the output.
+ */
 export function findPipedText(list: WordList): PipedText | undefined {
   if (list.receiver === undefined) return undefined;
   const printed = list.isCommand ? findPrinted(textsOf(list)) : { indexes: [0] };
@@ -53,8 +54,8 @@ function findPrinted(words: readonly string[]): Omit<PipedText, 'receivers'> | u
 }
 
 /**
- * Whether a command starts a shell that runs its standard input. A shell that is given a script or a fixed command does
- * not: it passes the input on, which may be a passphrase.
+ * Whether a command starts a shell that runs its standard input as commands, as in `echo ls | sh`. With `sh FILE` or
+ * `sh -c COMMAND`, the input is only data for that script, and may be a passphrase.
  */
 function runsInput(words: readonly string[]): boolean {
   // The shell is looked for in every word, because any program can be a wrapper, as in `ssh HOST sh`.

@@ -134,8 +134,8 @@ function replaceCredentials(
   replace: typeof toMark,
 ): readonly string[] {
   const search = { known, isCut, depth: 0 };
-  // The caller can pass any name as the first argument, so a shell is recognized by its file instead. Only a multi-call
-  // binary such as busybox acts on that name.
+  // A process can pass any name as `argv[0]`, so a shell is recognized by its executable file instead. The exception is
+  // a multi-call binary such as busybox, for which `argv[0]` really selects the program.
   const isShellFile = isShell(executablePath) && !isMultiCall(executablePath);
   const words = isShellFile ? ['sh', ...command.slice(1)] : command;
   if (command.length < 2 || command.some(hasMark) || !isWorthSearching(words.join(' '), search))
@@ -221,7 +221,8 @@ function maskWord(word: string, role: Role, search: Search): Mask | undefined {
   if (role === 'program' || !isWorthSearching(word, search)) return undefined;
   const mayDescend = search.depth < MAX_DEPTH;
   if (role !== 'data' && mayDescend) return maskText(word, role, search);
-  // A word with blanks may be a command for a program that is not known to run one, so it is also split into words.
+  // A word with blanks, such as `mysql -pSECRET`, may be a whole command that some unknown wrapper runs. So it is also
+  // split into words and searched like a command.
   const ofWords =
     mayDescend && /[ \t\n]/.test(word) && !JSON_START.test(word) ? maskText(word, 'code', search) : undefined;
   const ofValues = hide(word, ofWords, search.known?.findIn(word, search) ?? [], HIDDEN.byValue);

@@ -1,6 +1,6 @@
-// Recognizes a token by its random look, where its position does not reveal it. This is used only for commands that go
-// into a policy. An agent never redacts by look, because an attacker's encoded payload looks the same, and an incident
-// responder needs to see it.
+// Recognizes a token because it looks random, even if no name such as `--token` precedes it. This is used only to warn
+// about commands that go into a policy. Agents do not redact random-looking values, because an attacker's encoded
+// payload looks random too, and an incident responder needs to see it.
 
 /** The settings that hold commands. */
 interface CommandLists {
@@ -12,7 +12,10 @@ interface CommandLists {
 export const TOKEN_CAVEAT =
   'a value in the command looks like a token, and is visible to everybody who can read the policy; if the value is a credential, write {}{} in its place, or pass it in an environment variable or a file';
 
-/** Match the parts of a command that can look random but are not secret. They are removed before the search. */
+/**
+ * Patterns for the parts of a command that can look random but are not secret. `findTokens` removes these parts before
+ * it looks for tokens.
+ */
 const PUBLIC_PARTS = {
   /** A UUID, such as `3f2b8c1e-9d4a-4e7b-a1c6-5e8f0d2b7a93`. */
   uuid: /[\da-f]{8}(?:-[\da-f]{4}){3}-[\da-f]{12}/gi,
@@ -34,8 +37,8 @@ const ENCODED_RUN = /[\w+/-]{16,}/g;
 const PART = /[a-z\d]+/gi;
 const MIN_CHARACTERS = 16;
 /**
- * The share of unusual pairs of adjacent characters from which a string counts as random. That share is about 0.7 in
- * Base64, 0.5 in random letters, and 0.1 in names.
+ * A string counts as random if at least this share of its adjacent character pairs is unusual in words, such as `qz` or
+ * `x7`. The share is about 0.7 in Base64, 0.5 in random letters, and 0.1 in names.
  */
 const MIN_ODD_SHARE = 0.4;
 /**

@@ -28,7 +28,10 @@ interface NamedPlace extends CredentialForm {
 interface PatternPlace extends CredentialForm {
   /** Matches the credential with its context. The first capture group is the credential itself. */
   readonly pattern: RegExp;
-  /** Matches the credential at the end of a word that the kernel has truncated, where the rest is missing. */
+  /**
+   * Used in addition to `pattern` if the kernel has truncated the word. It matches a credential at the end of the word,
+   * even though what normally follows it, such as `@host`, is missing.
+   */
   readonly cutPattern?: RegExp;
   readonly accepts?: (value: string) => boolean;
 }
@@ -40,7 +43,10 @@ const QUOTED_VALUE = /^(?:"(?:[^"\\]|\\.)*|'(?:[^'\\]|\\.)*)/s;
 const NEXT_FIELD = /[&; ][a-zA-Z_]{2,}=/;
 const FIELD_NAME = /^[a-zA-Z][a-z_]+$/;
 const HEADER_NAME = /^(?:-H)?(?:x-|(?:proxy-)?authorization$|cookie$|private-token$)/i;
-/** Matches the characters of which every `pattern` in `PATTERN_PLACES` needs one. Words without them are skipped. */
+/**
+ * A quick test before the slower `PATTERN_PLACES`. Each `pattern` there needs an `@` or a quote, so a word without
+ * these characters is skipped.
+ */
 const PATTERN_HINT = /[@'"]/;
 
 /**

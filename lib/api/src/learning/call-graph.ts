@@ -31,8 +31,9 @@ export interface Handlers {
 }
 
 /**
- * Returns the observations of one container, with the shell commands that a policy should allow. Those are the commands
- * that a user has chosen, or else the recorded ones without those that look like an injection.
+ * Returns what learning observed in one container, with the shell commands that a policy should allow. If a user has
+ * chosen commands with `proposal allow --command`, those are used. Otherwise the recorded commands are used, except any
+ * that look like an injection.
  */
 export function observationsOf(
   { metadata, status }: WorkloadPolicyProposal,
@@ -129,7 +130,10 @@ export function declaredCalls(
   });
 }
 
-/** Returns the commands of the probes and hooks whose program is `path`. `paths` lists all candidates for a program. */
+/**
+ * Returns the commands of the probes and hooks that start the program `path`. `paths` are the files to which a command
+ * name such as `sh` may refer.
+ */
 export function commandsStarting(path: ExecutablePath, handlers: Handlers, paths: readonly ExecutablePath[]) {
   const commands = handlers.commands.filter((command) =>
     declaredCalls({ ...handlers, commands: [command.slice(0, 1)] }, paths).some((call) => call.path === path),
@@ -153,8 +157,9 @@ export function withoutPersonalCalls(calls: readonly Call[], handlers: Handlers)
   );
   const hasHandlers = handlers.commands.length > 0;
   const own = new Set<string>(calls.filter((call) => call.outside !== true).map(({ path }) => path));
-  // If the container has a probe or a hook, it may be a script that starts anything, so most callers are kept. The
-  // container's own programs are kept too, because in a shared PID namespace a daemon looks as if it came from outside.
+  // Decide which callers a probe or a hook may need. A probe can be a script that starts anything, so if the container
+  // has a probe or a hook, most callers are kept. Programs that the container itself started are kept too: in a shared
+  // PID namespace, the execs of a daemon look as if they came from outside the container.
   const mayBeNeeded = (caller: string): boolean =>
     personal.has(caller)
       ? hasHandlers && (runsCode(caller) || isLauncher(caller))

@@ -16,8 +16,8 @@ import { dangerOf } from '../policy/dangerous-executables.ts';
 import { programsOfCommand } from './hook-command.ts';
 
 /**
- * The caller that is recorded when a policy could not name the real one, or when a program has too many callers. It
- * replaces all of the program's callers except the container runtime.
+ * The value that learning stores as the caller if the real caller's path cannot be listed in a policy, or if a program
+ * has too many callers. It then replaces all of that program's callers except the container runtime.
  */
 export const UNKNOWN_CALLER = 'Unknown';
 
@@ -91,7 +91,8 @@ export function mergeCallers(callers: readonly ObservedCaller[]): readonly Obser
     const isShown = scripts.length <= MAX_OBSERVED_SCRIPTS && group.some((each) => each.scripts);
     return merged.slice(index, index + 1).map((call) => (isShown ? { ...call, scripts } : call));
   });
-  // If the callers are too large, their script names are dropped first. Those only serve to draw the tree of a review.
+  // If the callers exceed the size limit, first try without their script names. Only the tree that `proposal review`
+  // prints needs those names.
   const fitting = [withScripts, merged].find(
     (each) =>
       each.length <= MAX_OBSERVED_CALLERS && Buffer.byteLength(JSON.stringify(each)) <= MAX_CALLER_BYTES,

@@ -6,12 +6,15 @@ import type { Call } from './call-graph.ts';
 import { isRestrictable, runsCode } from './callers.ts';
 
 /**
- * The annotation in which `--add-draft` stores the programs that an image's scripts start, as JSON by container and
- * caller. Without a known caller, `--restrict` would have to let the application start such a program.
+ * The annotation in which `--add-draft` stores which programs the image's scripts start, as JSON by container and
+ * caller. `--restrict` needs these callers, because it lets the application start any program whose caller is unknown.
  */
 const DRAFTED_CALLS_ANNOTATION = `${GROUP}/drafted-calls`;
 
-/** Returns a stored proposal with the calls that the drafts found in an annotation. Without drafts, it is unchanged. */
+/**
+ * Returns the proposal with an annotation that says which program starts which, as `--add-draft` found by reading the
+ * image's scripts. If `drafts` is empty, the proposal is returned unchanged.
+ */
 export function withDraftedCalls<Proposal extends { readonly metadata: { readonly annotations?: object } }>(
   proposal: Proposal,
   drafts: readonly { readonly container: string; readonly calls: readonly Call[] }[],

@@ -52,9 +52,9 @@ export function hookCommands(spec: unknown): ReadonlyMap<string, readonly string
 }
 
 /**
- * Returns the origin to store for a learned exec, given the container's {@link hookCommands}. The kernel reports only
- * that an exec came from outside the container. It counts as a probe if a probe or a hook names its program, even if a
- * user ran it.
+ * Returns the origin to store for a learned exec. The kernel reports only that an exec came from outside the container,
+ * and cannot distinguish a probe from `kubectl exec`. So the origin becomes `probe` if a probe or a hook names the
+ * program, even if a user ran it. `commands` are the container's {@link hookCommands}.
  */
 export function learnedOrigin(
   origin: ExecOrigin,

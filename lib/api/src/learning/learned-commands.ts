@@ -130,7 +130,8 @@ export function listLearnedCommands(
       suggestCommands(commands.filter((each) => each.some(hasMark)).map(toSeen));
     const offered = new Set<string>();
     for (const offer of offers.map(withChosenCodeListed)) {
-      // A shell that reads commands from its input is allowed unchanged by the next loop, and has its own warning.
+      // A shell that reads commands from its input, such as `sh -s`, is skipped here. The next loop lists its command
+      // line as it is, and `--restrict` warns about it separately.
       if (offer.kind === 'unlistable' && offer.cause === 'openShell') continue;
       for (const { command } of offer.seen) offered.add(command.join('\0'));
       if (offer.kind === 'listed') settings.push(offer.settings);
@@ -152,8 +153,8 @@ export function listLearnedCommands(
 }
 
 /**
- * Accepts the suggested entry for a command in which the application chooses the code that runs, and turns its risks
- * into warnings. A promotion must allow what was learned, as it also does for a shell that reads its input.
+ * Turns a risky suggestion into an accepted one with warnings, if the risk is that the application chooses which code
+ * the shell command runs. Learning saw the application run that command, so the promoted policy must allow it.
  */
 function withChosenCodeListed(offer: CommandSuggestion<SeenCommand>): CommandSuggestion<SeenCommand> {
   if (offer.kind !== 'unlistable' || offer.cause !== 'chosenCode' || offer.wider === undefined) return offer;

@@ -39,8 +39,8 @@ const MEMORY_FILE = '/memfd:';
 const DISTANCES: readonly FileState[] = ['Image', 'Volume', 'Metadata', 'Modified', 'Created'];
 
 /**
- * The states of a file with respect to init containers. When observations are merged, the latest in this list wins.
- * `undefined` means a volume that init containers do not fill.
+ * The values of `initFile`, which says whether an init container wrote a file on a volume. If observations of one file
+ * disagree, the value that comes last here wins. `undefined` means that init containers do not fill the volume.
  */
 const INIT_DISTANCES: readonly (InitFile | undefined)[] = ['Unknown', 'Left', undefined, 'Changed'];
 
@@ -62,7 +62,8 @@ export function mergeStates(all: readonly State[]): State {
 }
 
 /**
- * Returns a key that is equal for the loaded files which one entry of a policy allows, or undefined if no entry can.
+ * Returns a key for grouping loaded files, such as libraries. Two files get the same key if the same path or pattern in
+ * a policy would allow both. Returns undefined if no path or pattern can allow the file.
  */
 export function loadKey(file: LoadedFile): string | undefined {
   if (file.path.length > MAX_MARKED_BYTES) return undefined;

@@ -234,7 +234,8 @@ export function mergeTraits(...all: readonly ExecTraits[]): ExecTraits {
 
 /**
  * Appends new paths to the allow-lists, up to the limits of a proposal. Existing paths stay, even beyond the limits.
- * The one exception is a volume's file listed under the kubelet's timestamped directory, which its plain path replaces.
+ * Only a path with the kubelet's timestamped directory, such as `/config/..2026_01_02_03_04_05.123/run`, is replaced
+ * when its plain form `/config/run` is added.
  */
 export function addPaths(
   before: RulesByContainer,
@@ -272,8 +273,9 @@ export function mergeObservation(known: Observation, repeat: Observation): Obser
 }
 
 /**
- * Returns the observation of each listed path, by {@link observationKey}. A volume's file can be observed under several
- * of the kubelet's timestamped directories, and those observations are merged into the file's listed path.
+ * Returns the observation of each listed path, by {@link observationKey}. The kubelet keeps the files of a ConfigMap or
+ * Secret volume in a directory that is named after a timestamp, so one file can be observed under several paths. Those
+ * observations are merged into one for the listed path.
  */
 export function observationsOfRules({
   spec,

@@ -161,8 +161,8 @@ export function unusedPaths(
     );
   const isUnused = (each: Observation): boolean =>
     Date.parse(each.lastSeen) < sinceMs && !isOfHook(each) && !running.some((pod) => isNeededBy(pod, each));
-  // A volume's file can be listed under several of the kubelet's timestamped directories. It is unused only if all of
-  // those paths are.
+  // The kubelet keeps the files of a ConfigMap or Secret volume in a directory that is named after a timestamp, so one
+  // file can be listed under several paths. The file is unused only if all of those paths are.
   const byFile = Map.groupBy(
     observationsOfRules(proposal).values(),
     (each) => `${each.containerName} ${lookedUpInVolume(each.executablePath).path}`,

@@ -10,8 +10,8 @@ import { hasShellName, isLauncher } from '../shell/known-programs.ts';
 const MAX_TEXT_BYTES = 4 * 1024;
 const MAX_BYTES = 5 * 1024;
 /**
- * The limits for sampling only the commands that change the suggested rules. They do not limit the number of commands,
- * because the limits in bytes do that.
+ * Limits for a `CommandSample` that keeps only one of several shell commands that differ only in their values. The
+ * total number of commands is not limited here, because the size limits in bytes do that.
  */
 const NEEDED = { ofOneShape: 1, regular: Infinity, additions: Infinity, all: Infinity };
 const EVIDENCE = { ...NEEDED, ofOneShape: SAMPLE_OF_SHAPE };
@@ -29,9 +29,9 @@ export function toShellStarts(path: string, call: ObservedCaller, time: string):
 }
 
 /**
- * Merges samples of shell commands. A command is dropped if the kept ones already lead to a rule that allows it.
- * Commands that do not fit are counted in an entry without a command. A repeated report must not raise a count, so each
- * count is a lower bound.
+ * Merges samples of the shell commands that learning recorded. A command is dropped if the rule that is suggested for
+ * the kept commands allows it too. Commands beyond the size limit are only counted, in an entry without a command. The
+ * same report can arrive twice, so counts from overlapping periods are not added, and may be too low.
  */
 export function mergeShellStarts(all: readonly ObservedShellStart[]): readonly ObservedShellStart[] {
   const merged = mergeEqual(all);
@@ -44,7 +44,8 @@ export function mergeShellStarts(all: readonly ObservedShellStart[]): readonly O
     if (bytes <= MAX_TEXT_BYTES) withText.add(start);
     else withoutText.push(counted);
   }
-  // An entry without a command shows that the sample is incomplete. Those entries come first, so that they survive.
+  // An entry without a command shows that the sample is incomplete. Put those entries first, so that the limits below
+  // never cut them off.
   const kept = [...mergeEqual(withoutText), ...merged.filter((start) => withText.has(start))];
   let total = 0;
   return kept.slice(0, MAX_OBSERVED_SHELL_STARTS).filter((start) => (total += sizeOf(start)) <= MAX_BYTES);

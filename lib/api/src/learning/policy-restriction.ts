@@ -103,8 +103,9 @@ function describeNewCallers(
 }
 
 /**
- * Applies the derived rules to a container's present rules. If the container already denies drift, its entries for
- * files from outside the image are kept as they are, so that entries which a user removed do not return.
+ * Merges the rules that `--restrict` derived into a container's present rules. If the container already has
+ * `drift: Deny`, lists such as `allowedDrift` and `allowedLibraries` stay as they are. Otherwise, entries that a user
+ * has removed from them would come back.
  */
 function withConditionsOf(present: ExecutableRules, derived: ExecutableRules): ExecutableRules {
   if (!isEnabled(present, 'drift')) return derived;

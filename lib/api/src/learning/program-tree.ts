@@ -12,7 +12,10 @@ export interface ProgramNode {
   readonly executablePath: ExecutablePath;
   /** Whether `--restrict` puts the program into `allowedInScripts`, so that the application may not start it freely. */
   readonly restricted: boolean;
-  /** Set if the program is the interpreter of its parent script. At the top of the tree, that script is unknown. */
+  /**
+   * Set if the program is the interpreter of the script in the parent node. If the node has no parent, learning did not
+   * see which script the interpreter ran.
+   */
   readonly interpreter?: true;
   readonly keepsRunning?: true;
   /** The commands that `--restrict` allows for this call. */
@@ -44,7 +47,8 @@ export function createProgramTree(facts: TreeFacts): ProgramTree {
   );
   const shown = new Set<Call>();
 
-  // A restricted shell runs only its listed commands for the application, so its other calls are shown under startup.
+  // Under `--restrict`, the application may run only listed commands in a shell. So only the programs that those
+  // commands name are shown under the application. The shell's other children are shown under start-up.
   const programs = [...programsOf(inside)];
   const ofCommands = new Set(
     inside.flatMap((call) =>
@@ -63,8 +67,8 @@ export function createProgramTree(facts: TreeFacts): ProgramTree {
     .toSorted((one, other) => Number(children.has(one)) - Number(children.has(other)))
     .flatMap((path) => applicationPart.expandRoot(path));
 
-  // A call that a listed command explains is shown only under the application. It also stays under startup if its
-  // program starts further programs, or is the application itself.
+  // A program that one of the application's listed shell commands names is shown only under the application. It is also
+  // shown under start-up if it starts further programs, or if it is the application itself.
   const callers = new Set<string>(inside.map(({ caller }) => caller));
   const isOfCommand = (call: Call): boolean =>
     shown.has(call) &&
@@ -138,8 +142,8 @@ class TreePart {
   }
 
   /**
-   * Returns the nodes for the programs that the runtime starts. They are followed by the callers that nothing in this
-   * part starts, which are taken to be interpreters.
+   * Returns the nodes for the programs that the container runtime starts. Some callers are never started by any program
+   * in this section of the tree. They are assumed to be interpreters of scripts, and are appended as further roots.
    */
   expandFrom(runtime: string): ProgramNode[] {
     const nodes = this.#childrenOf(runtime);

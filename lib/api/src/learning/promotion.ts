@@ -167,8 +167,8 @@ export function promote(proposal: WorkloadPolicyProposal, mode: PolicyMode): Par
 }
 
 /**
- * The obstacles to `--restrict` that a user can remove, and that therefore make the command fail. A container with any
- * other obstacle keeps its rules, and gets a warning.
+ * The reasons against `--restrict` that a user can remove, for example by restarting the workload. They make the
+ * command fail. If a container cannot be restricted for any other reason, it keeps its rules and gets a warning.
  */
 const REPAIRABLE: ReadonlySet<Obstacle['kind']> = new Set(['noCallers', 'noStart', 'noPodSpec']);
 

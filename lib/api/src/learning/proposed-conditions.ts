@@ -109,9 +109,9 @@ interface ContainerFacts {
 }
 
 /**
- * Derives the rules of `--restrict` for each container of a proposal. They deny the programs of startup, probes and
- * hooks to the application and to `kubectl exec`. They allow the learned execs, except those that only a person can
- * have caused and the shell commands that the findings name.
+ * Derives the rules of `--restrict` for each container of a proposal. The rules deny the programs of start-up, probes
+ * and hooks to the application and to `kubectl exec`. Every learned exec stays allowed, with two exceptions: execs that
+ * can only have come from `kubectl exec`, and shell commands that `findings` reports as left out or denied.
  */
 export function proposeConditions(
   proposal: WorkloadPolicyProposal,
@@ -195,7 +195,7 @@ function deriveConditions(facts: ContainerFacts) {
 }
 
 interface CallGraph {
-  /** The calls of allowed programs that learning saw, including those that only a person made. */
+  /** The calls of allowed programs that learning saw, including the calls that only `kubectl exec` caused. */
   readonly observed: readonly Call[];
   /** The calls that the commands of probes and hooks imply. */
   readonly declared: readonly Call[];
@@ -212,7 +212,8 @@ function collectCalls(facts: ContainerFacts): CallGraph {
     .filter(({ executablePath: path }) => listed.includes(path) || isAllowedOnlyByPattern(facts, path))
     .flatMap(({ executablePath: path, callers = [] }) => callers.map((each) => toCall(path, each)));
   const declared = declaredCalls(handlers, listed);
-  // The map keeps the last of equal calls. Observed calls follow the drafted ones, because only they have commands.
+  // If a call occurs twice, the map keeps the later one. The observed calls must come after those from `--add-draft`,
+  // because only observed calls carry shell commands.
   const kept = [...drafted, ...withoutPersonalCalls(observed, handlers), ...declared];
   const calls = [...new Map(kept.map((each) => [callKey(each), each])).values()];
   const ownPrograms = programsOf(calls.filter(({ outside }) => outside !== true));
@@ -228,7 +229,10 @@ interface Division {
   readonly running: ReadonlySet<ExecutablePath>;
   readonly application: ReadonlySet<ExecutablePath>;
   readonly isApplicationKnown: boolean;
-  /** The programs that every caller may start. Each is mapped to the call that requires this, if there is one. */
+  /**
+   * The programs that stay in `allowed`, so that any caller may start them. If a program is here because another such
+   * program starts it, the map's value is that call.
+   */
   readonly open: ReturnType<typeof reachFrom>;
   readonly restricted: ReadonlySet<ExecutablePath>;
   /** The listed paths that stay in `allowed`. */
@@ -239,9 +243,9 @@ interface Division {
 }
 
 /**
- * Divides a container's programs into those that any caller may start and those that move to `allowedInScripts`. Any
- * caller may start a program that may be the application or has an unknown caller, and whatever that program starts
- * without a recorded command.
+ * Divides a container's programs into those that stay in `allowed` and those that move to `allowedInScripts`. A program
+ * stays in `allowed` if it may be the application, or if its caller is unknown. So does every program that such a
+ * program starts, unless learning recorded the exact command.
  */
 function dividePrograms(
   facts: ContainerFacts,
@@ -309,10 +313,10 @@ function findReceivers({ calls, programs }: CallGraph, withTexts: readonly Call[
 }
 
 /**
- * Returns `shells: Deny` and `shellCallers` for a container whose application runs listed shell commands.
- * A program in `allowedInScripts` may normally start a shell. A program that a listed command starts could then run a
- * value from that command as code, which `shells: Deny` prevents. Other programs that were seen to start a shell are
- * listed in `shellCallers`.
+ * Returns `shells: Deny` and `shellCallers` for a container whose application runs listed shell commands. Such a
+ * command passes values from the application to a program in `allowedInScripts`. Without `shells: Deny`, that program
+ * could start a second shell that runs the value as code. Programs that learning saw start a shell in other ways are
+ * put into `shellCallers`, so that they keep working.
  */
 function toShellRules(
   { rules, observations }: ContainerFacts,

@@ -56,13 +56,16 @@ interface ReplayedContainer {
   /** The rules of the future policy. */
   readonly rules: ExecutableRules | undefined;
   readonly observations: readonly Observation[];
-  /** The proposal with only this container, and only the observations that the policy has to allow. */
+  /**
+   * A copy of the proposal that has only this container. If the container is restricted, the copy lacks the execs that
+   * only `kubectl exec` caused, because the policy is meant to deny those.
+   */
   readonly proposal: WorkloadPolicyProposal & { readonly status: WorkloadPolicyProposalStatus };
 }
 
 /**
- * Checks every observation of a proposal, with its callers and its file's state, against the proposal's future policy.
- * `--restrict` is meant to deny what only a person ran, so those execs are skipped for a restricted container.
+ * Checks whether the policy that a proposal will become allows every exec that learning saw. For a container with the
+ * rules of `--restrict`, execs that only `kubectl exec` caused are skipped, because those rules are meant to deny them.
  */
 export function replayProposal(
   learned: WorkloadPolicyProposal,
@@ -174,10 +177,10 @@ function reviewUnlisted({ name, learnedRules, proposal }: ReplayedContainer, fin
 }
 
 /**
- * Returns a container's observations without the calls that only a person made. An observation with no other call is
- * dropped, unless it holds the container's loaded libraries.
- * A remaining call by the runtime may be a probe whose command is a link to the program. Such a call therefore gets the
- * commands of all probes that could not be resolved.
+ * Returns a container's observations without the calls that only `kubectl exec` caused. An observation with no other
+ * call is dropped, unless it holds the container's loaded libraries.
+ * A probe can name its program through a symbolic link, so its file may be unknown. Any program that the runtime
+ * started may then be that probe, so each such call gets the commands of all those probes.
  */
 function withoutPersonal(
   proposal: WorkloadPolicyProposal,
@@ -205,7 +208,8 @@ function withoutPersonal(
 
 /**
  * Returns a clause that says how often a file ran, how long after the container's start, and who started it.
- * @param runs the observations that one entry allows. An interpreter has none, because it has no exec of its own.
+ * @param runs the observations of the files that one path or pattern allows. It is empty for a script's interpreter,
+ * which the kernel loads without a separate exec.
  * @param all all observations of the container
  */
 function describeRuns(runs: readonly Observation[], all: readonly Observation[]): string {

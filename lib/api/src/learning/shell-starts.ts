@@ -10,7 +10,10 @@ import { type Call, handlersOf, isProgram, observationsOf, withoutPersonalCalls 
 import type { Writable } from '../base/writable.ts';
 import type { RecordedExec } from '../policy/recorded-exec.ts';
 
-/** A program that a shell starts within this time after its own start is attributed to that start. */
+/**
+ * If a shell is the caller of a program that ran within this time after the shell was started, the program is listed
+ * among the `children` of that {@link ShellStart}.
+ */
 const CHILD_MS = 5_000;
 
 /**

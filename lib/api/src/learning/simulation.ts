@@ -25,11 +25,17 @@ import type { Writable } from '../base/writable.ts';
 /** A recorded exec with the number of times that it occurred. Its workload and image decide which exceptions apply. */
 export interface CountedExec extends RecordedExec, RecordedContainer {
   readonly occurrences: number;
-  /** The callers and arguments that share this count. If one of them violates the policy, the whole count does. */
+  /**
+   * The different callers and arguments with which the program was started. `occurrences` is their total, so if one of
+   * them violates the policy, all occurrences count as violations.
+   */
   readonly calls?: readonly RecordedCall[];
 }
 
-/** An exec with the policy's decision. Its workload or image is kept only if an exception that names it applies. */
+/**
+ * An exec with the policy's decision. The fields for its workload and image are set only if an exception for that
+ * workload or image applies.
+ */
 export interface SimulatedExec extends CountedExec {
   readonly decision: Decision;
 }
@@ -112,8 +118,8 @@ export function execsOfViolations(violations: readonly ViolationRecord[]): Count
 type Place = Omit<RecordedContainer, 'containerName'>;
 
 /**
- * Returns the workload, pod name and image of a record, by which exceptions are matched. The pod's name is included
- * because a second name of the workload can be derived from it.
+ * Returns the fields of a record that decide which exceptions apply: its workload, pod name and image. The pod's name
+ * is included because an exception can also match a workload name that is derived from it.
  */
 export function toRecordScope({ podName, workloadKind, workloadName, image }: Place): Place {
   const place: Writable<Place> = {};

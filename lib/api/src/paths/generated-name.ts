@@ -20,8 +20,9 @@ const TEMPORARY = new RegExp(
   'gi',
 );
 /**
- * Matches the random end of a directory from `mktemp -d NAME.XXXXXX`. One such name in ten looks like a word, so only
- * the length is checked. A wrong guess costs little, because the container can write to the exact directory too.
+ * Matches the random end of a directory name from `mktemp -d NAME.XXXXXX`. Only its length is checked, because one
+ * random suffix in ten looks like a word. A needless wildcard adds little risk, because the container can already write
+ * to the directory.
  */
 const TEMPLATE_SUFFIX = /(?<=[^.]\.)(?:[A-Za-z0-9]{6}|[A-Za-z0-9]{10})$/;
 /** Matches ordinary words in camel case, which may end with an acronym or a number, and so are not random. */

@@ -87,7 +87,10 @@ export function splitPattern(bytes: string): {
   return { directory, shape: { stars, subtree: components.at(-1) === SUBTREE, distance } };
 }
 
-/** Returns the first pattern that gives its directory more different wildcard positions than the kernel can store. */
+/**
+ * The kernel stores a limited number of shapes (positions of the wildcards) for each directory. For example, `/a/x*`
+ * and `/a/xy*` are two shapes for `/a/`. Returns the first pattern that exceeds this limit, or undefined.
+ */
 export function findExcessShape(patterns: readonly PathPattern[]): PathPattern | undefined {
   if (patterns.length <= PATTERN_LIMITS.shapesPerDirectory) return undefined;
   const byDirectory = new Map<string, Set<string>>();

@@ -27,8 +27,8 @@ const CHANGING = new RegExp(
   'gi',
 );
 /**
- * Matches what {@link CHANGING} matches, and also smaller numbers, which count as generated only if they differ between
- * paths. The digits in `base64` and `sha256sum` never match.
+ * Matches the parts of a name that count as generated if they differ between two paths. These are everything that
+ * {@link CHANGING} matches, and also smaller numbers. The digits in `base64` and `sha256sum` never match.
  */
 const GENERATED = new RegExp(`${CHANGING.source}|(?<![a-z0-9])\\d+(?![a-z0-9])|\\d{4,}`, 'gi');
 

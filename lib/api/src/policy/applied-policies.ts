@@ -37,8 +37,8 @@ export interface SelectedContainer extends ExceptionSubject {
   readonly isStatic?: boolean;
   readonly hostNetwork?: boolean;
   /**
-   * The current time in milliseconds since 1970. If it is absent, every exception with an end time and
-   * `allowPodMonitorUntil` count as ended.
+   * The current time in milliseconds since 1970. If it is absent, everything temporary counts as ended: all exceptions
+   * with an end time, and `allowPodMonitorUntil`.
    */
   readonly nowMs?: number | undefined;
 }
@@ -146,8 +146,8 @@ export function selectRoles(
     policy !== undefined && isRestricted(policy.spec, container)
       ? [{ role, name: policy.metadata.name }]
       : [];
-  // Ignore a label that names a policy for all pods. That policy applies anyway, so a pod could otherwise name it to
-  // escape the namespace's default policy.
+  // A policy for all pods applies whether or not a pod names it. If the pod's label names such a policy, ignore the
+  // label. Otherwise the pod could use that label to escape the namespace's default policy.
   const canBeOwn = ({ name }: { readonly name: string }): boolean =>
     [namespaceWide, clusterWide, clusterTrial].every((each) => each?.metadata.name !== name);
   const own =
@@ -189,8 +189,8 @@ export function selectPolicies<P extends Selectable = WorkloadPolicy>(
     const policy = role === 'named' ? labelled : implicit[IMPLICIT_ROLES[role]];
     if (policy === undefined) return [];
     const rules = resolveRules(policy.spec, subject, nowMs ?? AFTER_ALL_ENDS);
-    // Use the mode that applies once all temporary monitor mode has ended. A container that started without its policy
-    // during that time could not be protected afterwards.
+    // Whether the container may be refused depends on the mode after all temporary monitor mode has ended. If the
+    // container started without its policy during that time, it could not be protected afterwards.
     const lasting = resolveRules(policy.spec, subject, AFTER_ALL_ENDS);
     const isRefusable = role === 'named' || (!isEssential && lasting.mode === 'protect');
     return [{ role, policy, rules, mode: rules.mode, isRefusable }];

@@ -38,7 +38,7 @@ export function proposalNameOf({ kind, name }: NamedObject): string {
   return `${PREFIXES.get(kind) ?? kind.toLowerCase()}-${name}`;
 }
 
-/** Whether the admission webhook adds this policy's label to the pods of the workload (`binding.autoBind`). */
+/** Whether the admission webhook adds the label that names this policy to the workload's pods (`binding.autoBind`). */
 export function isAutoBound({ metadata, spec }: DefaultCandidate, workload: NamedObject): boolean {
   const { autoBind, workload: target } = spec.binding;
   if (target === undefined) return autoBind && metadata.name === proposalNameOf(workload);

@@ -143,8 +143,8 @@ export function toTrialPolicy(policy: ClusterWorkloadPolicy, namespace: string):
 }
 
 /**
- * Returns each namespace that an exception names, plus {@link WITHOUT_EXCEPTIONS} for all other namespaces. Together
- * they yield every different copy of the cluster policy.
+ * Returns each namespace that an exception names, plus {@link WITHOUT_EXCEPTIONS} for all other namespaces. The copies
+ * of a cluster policy differ only by their exceptions, so checking the copies for these names checks all of them.
  */
 export function distinctNamespaces(policy: ClusterWorkloadPolicy): ReadonlySet<string> {
   const { exceptions } = withTrialAdopted(policy).spec;

@@ -56,7 +56,10 @@ export interface InitLayout {
 /** An `emptyDir` on disk that an init container mounts writable. */
 export interface InitVolume {
   readonly name: string;
-  /** How many of `initContainers` precede the first sidecar that can write the volume. */
+  /**
+   * How many of `initContainers` start before the first sidecar that can write the volume. If there is no such sidecar,
+   * it is the number of all of them.
+   */
   readonly beforeSidecar: number;
 }
 
@@ -69,7 +72,9 @@ export interface ContainerStart {
   readonly atMs: number;
 }
 
-/** The container starts of one pass through a pod's init containers. The list can end early, but it has no gaps. */
+/**
+ * The container starts of one pass through a pod's init containers. Later starts may be missing, but none in between.
+ */
 export type InitRun = readonly ContainerStart[];
 
 /** A span of time in milliseconds since 1970, which includes `fromMs` and excludes `untilMs`. It can be empty. */
@@ -80,13 +85,16 @@ export interface Span {
 
 /** The times that the kernel needs in order to decide which files a pod's init containers have written. */
 export interface InitTimes {
-  /** For each volume name, the spans in which only init containers could write it: one per run, the earliest first. */
+  /**
+   * For each volume name, the spans of time in which only init containers could write the volume, the earliest first.
+   * There is one span for each time that the pod ran its init containers.
+   */
   readonly spans: ReadonlyMap<string, readonly Span[]>;
-  /** True if the init containers cannot have run again, and written the volumes, after the last known span. */
+  /** True if it is certain that the init containers have not run again since the last of `spans`. */
   readonly isCurrent: boolean;
 }
 
-/** A container name that stands for all application containers in a run that is read from a pod's status. */
+/** A pseudo container name for the start of a pod's main containers, after all of its init containers have finished. */
 const APPLICATION = '';
 
 export function readInitLayout(spec: InitSpec): InitLayout {
@@ -168,16 +176,16 @@ export function readEarliestBegin(layout: InitLayout, status: InitStatus): numbe
       (times) => times !== undefined,
     );
     const previous = instances.find(({ startedAt }) => !(toMs(startedAt) >= startedMs));
-    // A `restartCount` of 0 on the init container does not prove that this is the pod's first run, because the count
-    // starts again once the container and its logs have been removed. So check the other container's count too.
+    // Check whether this container may have run before the pod was restarted. The init container's `restartCount` of 0
+    // does not rule that out, because the count starts again once a container and its logs have been removed.
     const mayHaveRunBefore = restartCount > 0 || first?.restartCount !== 0;
     if (previous !== undefined) {
       const endedMs = toMs(previous.finishedAt) + SECOND_MS;
       if (!(endedMs <= startedMs)) return undefined;
       beginMs = Math.max(beginMs, endedMs);
     } else if (mayHaveRunBefore && instances.length <= restartCount) {
-      // The status keeps only the last two instances of a container. An older instance may belong to the previous run,
-      // and the time at which it ended is unknown.
+      // The status keeps only the last two instances of a container. An older instance may have been running before the
+      // pod was restarted, and it is unknown when that instance ended.
       return undefined;
     }
   }
@@ -228,22 +236,30 @@ export function spanOfRun(run: InitRun): Span {
   return { fromMs: Math.min(...times), untilMs: Math.max(...times) };
 }
 
-/** Merges two reports of the same run of init containers. If both have a container, the earlier time is kept. */
+/**
+ * Merges two reports about the same pass through a pod's init containers. If both reports have a start time for a
+ * container, the earlier time is kept.
+ */
 export function joinRuns(one: InitRun, other: InitRun): InitRun {
   const byContainer = Map.groupBy([...one, ...other], ({ container }) => container);
   return Array.from(byContainer, ([container, starts]) => ({ container, atMs: spanOfRun(starts).fromMs }));
 }
 
-/** Whether a container other than an init container has started. After that, the run's spans can no longer grow. */
+/**
+ * Whether a container other than an init container has started. From then on, the span of time in which only init
+ * containers could write a volume is final.
+ */
 export function isRunOver({ initContainers }: InitLayout, run: InitRun): boolean {
   return run.some(({ container }) => !initContainers.some(({ name }) => name === container));
 }
 
 /**
- * Returns the span in which only init containers could write a volume. It begins when the first init container starts,
- * which is after the runtime has relabelled the volume. It ends when another container starts that could write the
- * volume. Until that happens, the span ends at the latest start, so an init container may run files that earlier init
- * containers left, but not files that it writes itself.
+ * Returns the span of time in which only init containers could write a volume. It begins when the first init container
+ * starts, and so after the runtime has relabelled the volume. It ends when another container starts that could write
+ * the volume.
+ *
+ * While the init containers are still running, the span ends at the start of the latest one. So an init container may
+ * run files that earlier init containers left, but not files that it writes itself.
  */
 export function findSpan({ initContainers }: InitLayout, volume: InitVolume, run: InitRun): Span {
   const regular = new Set(initContainers.filter(({ isSidecar }) => !isSidecar).map(({ name }) => name));

@@ -27,8 +27,8 @@ const SHARED_DIRECTORY =
 
 export interface LibraryEntries {
   /**
-   * An entry that matches this library, also under its future names. Undefined if such an entry would have to match the
-   * other libraries of the directory too.
+   * A path or pattern that matches this library, also if its generated name changes. Undefined if the whole name is
+   * generated, so that any such pattern would match the other libraries of the directory too.
    */
   readonly own: ExecutablePath | PathPattern | undefined;
   /** A wider pattern that also matches the neighbouring libraries. Undefined if there is no valid wider pattern. */
@@ -47,7 +47,8 @@ export function findLibraryEntries(path: ExecutablePath, file: FileFacts): Libra
   const seen = lookedUpInVolume(path).path;
   const given = seen.split('/');
   const last = given.length - 1;
-  // For a file on a volume, keep the top-level directory as it is, because it is the mount point or lies above it.
+  // Do not put a wildcard into the top-level directory of a file on a volume. That directory is the mount point or lies
+  // above it, so the container has not generated its name.
   const names = given.map((name, index) =>
     index > 1 || index === last || file.fileState === 'Created'
       ? toLastingName(name, index === last ? 'file' : 'directory')
@@ -84,8 +85,8 @@ export function findLibraryEntries(path: ExecutablePath, file: FileFacts): Libra
 }
 
 /**
- * Replaces the changing part of a name with `*`, so `libfoo-1.2.3.so` becomes `libfoo-*.so`. One wildcard covers
- * everything from the first random part or version to the last, because a kernel release can end with any words.
+ * Replaces the changing part of a name with `*`, so `libfoo-1.2.3.so` becomes `libfoo-*.so`. The wildcard also covers
+ * the words after a version, because they can change too, as in the kernel release `6.1.0-cloud-amd64`.
  */
 function toLastingName(name: string, kind: 'file' | 'directory'): string {
   const starred = withTemporaryWildcard(name, kind);

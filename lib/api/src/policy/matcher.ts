@@ -189,7 +189,10 @@ interface Reader {
   /** Whether the setting is on or has entries. Unlike the other methods, this one records no step. */
   has(setting: SettingName): boolean;
   lists(setting: ListName): boolean;
-  /** Whether the rules allow a shared mapping of a memory file. If so, `memoryFiles` is recorded as not applying. */
+  /**
+   * Whether the rules allow mapping a memory file as shared, executable memory, as a JIT compiler does. If they do, the
+   * recorded step says that `memoryFiles` does not apply.
+   */
   sparesSharedMappings(): boolean;
   isShell(): boolean;
   /** Whether the caller may start the programs in `allowedInScripts`, or (for `shellCallers`) may start a shell. */
@@ -227,7 +230,8 @@ function createReader(
       take({
         setting: 'allowedCommands',
         holds: (rules?.allowedCommands ?? []).some(
-          // The kernel stores a command like a path, with one extra byte at each end, so the limit for paths applies.
+          // The kernel looks a command up in the same map as paths, with one extra byte at each end. So it can match
+          // only a command that stays within the length limit for paths.
           (entry) => fitsCommand(entry, attempt) && commandBytes(entry.command) + 2 <= maxPathBytes,
         ),
       }),
@@ -327,7 +331,8 @@ function match(
   const { kind, mountNamespace, foreignRoot = false, loadedAs = 'Program' } = attempt;
   const pathProblem = findPathProblem(attempt.path, maxPathBytes);
   const unlistable = findUnlistableReason(attempt) ?? pathProblem;
-  // A deleted file keeps the path that it had in the container.
+  // The path of a deleted file can still be compared with the rules, because the kernel reports the path that the file
+  // had in the container.
   const isDeletedFromContainer = unlistable === 'Unlinked' && pathProblem === undefined && !foreignRoot;
   const isOwnPath = unlistable === undefined || isDeletedFromContainer;
 

@@ -39,8 +39,8 @@ export interface RuleSettings {
   /** The settings that are switched on, in the order of `FLAG_SETTINGS`. */
   readonly enabled: readonly FlagSetting[];
   /**
-   * Set if shared mappings of memory files are allowed (see `allowsSharedMappings`). The digest leaves this field out,
-   * because earlier releases do not have it.
+   * Set if the container may map a memory file as shared, executable memory (see `allowsSharedMappings`). The policy's
+   * digest ignores this field, because it must equal the digest of earlier releases, which lack the field.
    */
   readonly sharedMappings?: true;
   readonly ownMode?: PolicyMode;
@@ -107,7 +107,10 @@ export function* toNodeRule(rules: EffectiveRules, monitorUntil: string | undefi
 
 const NAME_ENTRIES = Object.values(SHELL_NAMES).flatMap(toNameEntries);
 const POSIX_SHELL_ENTRIES = Object.values(POSIX_SHELL_NAMES).flatMap(toNameEntries);
-/** The entries for shell names that later releases added. Digests leave them out, so that all releases agree. */
+/**
+ * The allow-list entries for shell names that the first releases did not know. A policy's digest ignores them, so that
+ * agents and a controller of different releases compute the same digest.
+ */
 const UNDIGESTED_ENTRIES: ReadonlySet<string> = new Set(NAME_ENTRIES).difference(
   new Set(DIGESTED_SHELL_NAMES.flatMap(toNameEntries)),
 );
@@ -162,7 +165,8 @@ export function rulesDigest(rules: readonly RuleDigest[]): string {
   const sorted = rules
     .toSorted(([one], [other]) => (one < other ? -1 : 1))
     .map(([container, { enabled, ownMode, monitorUntilMs, exceptions }, list]) => {
-      // The two oldest settings have their own positions in the hashed array, which must stay for digests to match.
+      // `otherMountNamespaces` and `foreignRoot` are hashed at fixed positions, and not in the list of settings.
+      // Earlier releases hash them that way, and all releases must compute the same digest.
       const named = enabled.filter((name) => name !== 'otherMountNamespaces' && name !== 'foreignRoot');
       return [
         container,
@@ -197,7 +201,8 @@ export function selectedKeys(selected: NamespacePolicies): readonly string[] {
 }
 
 /**
- * Mixes a policy's roles into the digest of its rules. An empty digest, or one without roles, is returned unchanged.
+ * Combines the digest of a policy's rules with the ways in which the policy applies to pods that do not name it, for
+ * example as the namespace's default. If `digest` or `roles` is empty, `digest` is returned unchanged.
  */
 export function digestWithRoles(digest: string, roles: readonly ImplicitRole[] = []): string {
   if (digest === '' || roles.length === 0) return digest;

@@ -57,7 +57,10 @@ export interface PolicyTest extends Circumstances {
 
 const MAX_EXECS = 10_000;
 const SHOWN_EXCEPTIONS = 3;
-/** The most arguments of a tested exec. It exceeds the limit of `allowedCommands`, because of `moreArguments`. */
+/**
+ * The most arguments of a tested exec. It is higher than the limit of `allowedCommands`, because an entry with
+ * `moreArguments` also allows longer commands.
+ */
 const MAX_ARGUMENTS = 256;
 const MAX_ARGUMENT_CHARACTERS = 16_384;
 const name = text({ max: 253 });
@@ -165,8 +168,8 @@ export function runPolicyTest(test: PolicyTest, policy: TestedPolicy, nowMs: num
     const failure = findFailure(own, rules);
     const place = formatFieldPath(['execs', index]);
     cases.push(failure === undefined ? { title } : { title, failure: `${place}: ${failure}` });
-    // An exception can put this exec into another mode than the test's `expectMode`, which must fail the test. In a
-    // cluster policy, any other mode comes from an exception, because it has no `rulesByContainer`.
+    // If an exception puts this exec into another mode than the test's `expectMode`, the test must fail. A cluster
+    // policy has no per-container mode, so there every differing mode comes from an exception.
     const isModeExcepted =
       policy.kind === 'cluster' || rules.exceptions.some(({ mode }) => mode !== undefined);
     if (isModeExcepted && own.expectMode === undefined && rules.mode !== test.expectMode)

@@ -58,8 +58,9 @@ const PATHLESS_REASONS = new Set<string | undefined>(['Unresolved', 'TooLong', '
 type RecordedFile = Pick<RecordedExec, 'executablePath' | 'reason' | 'origin'>;
 
 /**
- * Returns the kind of a recorded file. A tenant can name a file so that it looks deleted, so the kernel's reason
- * decides. The name decides only where there is no such reason: in learning, and for processes found running.
+ * Returns whether a recorded file is a regular, deleted or memory file, or is on a foreign mount. A tenant can give a
+ * file a name that ends in ` (deleted)`, so the violation's reason decides. The name is used only if the kernel gave no
+ * reason, which is the case for learned execs and for processes that were found running.
  */
 function kindOf({ executablePath, reason, origin }: RecordedFile): ExecutableKind {
   const kind = KIND_BY_REASON.get(reason);
@@ -103,8 +104,8 @@ export function decideRecordedUnderAll(
 }
 
 /**
- * Whether it depends on a redacted value if the rules allow a recorded command. In that case {@link decideRecorded}
- * returns a violation although the kernel may allow the exec, so treat the result as unknown.
+ * Whether the decision on a recorded command depends on a credential that was redacted from it. In that case
+ * {@link decideRecorded} returns a violation although the kernel may allow the exec, so treat the result as unknown.
  */
 export function isHiddenByRedaction(rules: Settings | undefined, exec: RecordedExec): boolean {
   const { command = [], caller } = toCallFacts(exec);
@@ -156,12 +157,15 @@ export function toCallFacts(exec: RecordedExec): CallFacts {
   };
 }
 
-/** Infers from a violation's reason and origin the facts that `shells: Deny` depends on, but that no record holds. */
+/**
+ * `shells: Deny` depends on facts that no record holds, such as whether the caller descends from a probe. This function
+ * infers those facts from the violation's reason and origin.
+ */
 function inferShellFacts(exec: RecordedExec): CallFacts {
   const { executablePath, reason, origin, caller = '' } = exec;
   if (!hasShellName(executablePath, 'restricted')) {
-    // The file is not named like a shell, but `argv[0]` can make it act as one. When the kernel denies a file for that
-    // reason, it records `argv[0]` if it can read it.
+    // The file is not named like a shell, but a multi-call binary acts as one if `argv[0]` names a shell. When the
+    // kernel denies such an exec, it records `argv[0]`, or marks the arguments as truncated if it cannot read them.
     const [startedAs] = exec.arguments ?? [];
     const mayBeShell =
       startedAs === undefined ? exec.argumentsTruncated === true : mayStartAsShell(startedAs);
@@ -178,8 +182,9 @@ function assumeCaller({ reason, origin, arguments: given }: RecordedExec): strin
   // A process that was found running has already passed its exec. Treat it as the container's first program, so that
   // only its file is checked.
   if (origin === 'snapshot') return FIRST_PROGRAM;
-  // Older agents recorded no caller, so an exec from outside the container may have been made by the runtime. An agent
-  // that records arguments, or checks callers, would have named the runtime.
+  // Older agents recorded no caller, so assume that the runtime made an exec that came from outside the container. That
+  // does not hold for a record with arguments or with the reason `Caller`. It comes from a newer agent, which would
+  // have recorded the runtime as the caller.
   const mayBeRuntime =
     given === undefined && reason !== 'Caller' && (origin === 'exec' || origin === 'probe');
   return reason === 'Command' || mayBeRuntime ? RUNTIME : undefined;

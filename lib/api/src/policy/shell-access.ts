@@ -13,7 +13,7 @@ import { toProtectingRules, type EffectiveRules } from './effective-rules.ts';
  * How freely the application in a container can start a shell, from the least to the most restricted:
  * - `allowed`: it can run any shell command. That includes rules with `shellCallers`, because the application may be
  *   such a caller or start one, and listed commands whose value or script the application can choose freely.
- * - `reported`: it can, because the policy is in monitor mode, but that can be reported as a violation.
+ * - `reported`: the rules limit or forbid shells, but the policy is in monitor mode and only reports violations.
  * - `limited`: it can run only the listed shell commands.
  * - `denied`: it cannot start a shell.
  */

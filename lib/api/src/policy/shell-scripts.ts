@@ -17,8 +17,8 @@ class WrittenFiles {
   /** The file names without their directories, because different paths can lead to the same file. */
   readonly names = new Set<string>();
   /**
-   * The directories in which any file may be written: operands of programs such as `tar` and `cp`, and directories in
-   * which a placeholder names the file.
+   * The directories in which the commands may write a file of any name. These are the operands of programs such as
+   * `tar` and `cp`, and the directory of a path with a placeholder, such as `/data/{}`.
    */
   readonly directories = new Set<string>();
 

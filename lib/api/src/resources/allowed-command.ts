@@ -71,7 +71,9 @@ export function commandBytes(command: readonly string[]): number {
   return command.reduce((sum, argument) => sum + Buffer.byteLength(argument) + 1, 0);
 }
 
-/** Returns a map key that is equal for two entries exactly if they are equal apart from written-out defaults. */
+/**
+ * Returns a map key for an entry. Two entries get the same key if they differ only in whether defaults are written out.
+ */
 export function commandKey(entry: AllowedCommand): string {
   return JSON.stringify(withoutCommandDefaults(entry));
 }

@@ -63,7 +63,7 @@ export const GRANTED_AT_ANNOTATION = `${GROUP}/granted-at`;
  * digest of that annotation. See temporary-exceptions.ts.
  */
 export const TEMPORARY_EXCEPTIONS_KEY = `${GROUP}/temporary-exceptions`;
-/** The field manager with which the plugin writes everything except temporary exceptions. */
+/** The field manager (in `managedFields`) that the plugin uses for all writes except those of temporary exceptions. */
 export const PLUGIN_MANAGER = 'kubectl-runtime_enforcer';
 /**
  * The field manager with which temporary exceptions are written. It differs from {@link PLUGIN_MANAGER} because Flux

@@ -47,7 +47,8 @@ export const clusterPolicyStatus = withDefaults(
     {
       observedGeneration: count,
       /**
-       * The digest of the temporary exceptions that this status reflects. Editing them does not change the generation.
+       * The digest of the temporary exceptions that this status reflects. They are stored in an annotation, so editing
+       * them does not change `metadata.generation`.
        */
       observedTemporaryExceptions: text({ max: 63 }),
       phase: oneOf(POLICY_PHASES),

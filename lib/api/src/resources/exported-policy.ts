@@ -101,7 +101,8 @@ function asSets(value: unknown, field = ''): unknown {
   }
   if (typeof value !== 'object' || value === null || field === 'matchLabels') return value;
   const fields = Object.entries(value).map(([name, each]) => [name, asSets(each, name)] as const);
-  // Keep the empty rules of a container and empty `defaultRules`. They allow nothing, which differs from no rules.
+  // Drop empty lists and objects, except for a container's rules and `defaultRules`. Empty rules allow no program,
+  // which is not the same as having no rules.
   const isAbsent = (name: string, each: unknown): boolean =>
     field !== 'rulesByContainer' && name !== 'defaultRules' && /^(?:\[\]|\{\})$/.test(JSON.stringify(each));
   return Object.fromEntries(fields.filter(([name, each]) => !isAbsent(name, each)));

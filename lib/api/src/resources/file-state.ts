@@ -3,12 +3,13 @@ import type { Writable } from '../base/writable.ts';
 
 /**
  * How a file relates to the container's image.
- * - `Image`: unchanged. `Volume`: on another file system, so it cannot be compared.
- * - `Created`: new in the container. A changed file that has several hard links in the image also gets this state,
- *   unless the overlay is mounted with `index=on`.
- * - `Modified`: a copy of an image's file, made by a write, `chmod`, `chown` or `touch`.
- * - `Metadata`: its content is still the image's, as below a renamed directory. Only overlay mounts with `metacopy` or
- *   `redirect_dir` distinguish this.
+ * - `Image`: it is an unchanged file of the image.
+ * - `Volume`: it is on another file system, so it cannot be compared with the image.
+ * - `Created`: it is new in the container. A changed file that has several hard links in the image also gets this
+ *   state, unless the overlay is mounted with `index=on`.
+ * - `Modified`: it is a file of the image that a write, `chmod`, `chown` or `touch` has changed.
+ * - `Metadata`: only its metadata changed, for example because its directory was renamed. Only overlay mounts with
+ *   `metacopy` or `redirect_dir` distinguish this from `Modified`.
  */
 export type FileState = (typeof FILE_STATES)[number];
 export const FILE_STATES = ['Image', 'Volume', 'Created', 'Modified', 'Metadata'] as const;

@@ -7,19 +7,19 @@ export const MAX_CONTAINERS = 64;
 export const MAX_PATHS_PER_CONTAINER = 1000;
 export const MAX_COMMANDS_PER_CONTAINER = 100;
 /**
- * The most arguments of an allowed command or a violation, including the program. The next limit is for
- * `moreArguments`.
+ * The most arguments of an allowed command or a violation, including the program. `MAX_PREFIX_ARGUMENTS` is the lower
+ * limit for an entry with `moreArguments`.
  */
 export const MAX_COMMAND_ARGUMENTS = 32;
 export const MAX_PREFIX_ARGUMENTS = 4;
 /**
- * The most bytes of a command, with a NUL after each argument. The kernel's key of 1 KiB also holds the ID of the
- * allow-list and one byte at each end of the command.
+ * The most bytes of a command, with a NUL after each argument. The kernel looks a command up in a BPF map whose keys
+ * have 1 KiB. The rest of a key holds the ID of the allow-list, and one marker byte at each end of the command.
  */
 export const MAX_COMMAND_BYTES = 1018;
 /**
- * The most characters in the lists of all containers with `extendsDefault`, where each counts its own copy of
- * `defaultRules`. It equals what one Kubernetes object could hold if the lists were written out.
+ * The most characters in the lists of all containers with `extendsDefault`, after `defaultRules` has been merged into
+ * each of them. It is the size limit of a Kubernetes object, so inheriting allows no more than writing the lists out.
  */
 export const MAX_MERGED_CHARACTERS = 1536 * 1024;
 /** The most paths that learning collects in one proposal, for all containers together. */
@@ -45,7 +45,7 @@ export const MAX_VIOLATION_RECORD_BYTES = 192 * 1024;
 /** The most entries in `status.mergedFrom`, which records how far each agent's log has been counted. */
 export const MAX_MERGE_POSITIONS = 5_000;
 export const MAX_INCARNATION_CHARACTERS = 128;
-/** The longest user name that is stored. The next limit is the most users that one violation records. */
+/** The longest user name that is stored. `MAX_MATCHED_USERS` is the most users that one violation records. */
 export const MAX_USER_CHARACTERS = 253;
 export const MAX_MATCHED_USERS = 3;
 export const MAX_CONDITIONS = 16;
@@ -55,8 +55,8 @@ export const MAX_MESSAGE_CHARACTERS = 1024;
 export const MAX_OBSERVED_IMAGES = 3;
 export const MAX_IMAGE_CHARACTERS = 512;
 /**
- * The most callers that a proposal records for one learned program. The next two limits are for the shell commands of
- * one caller, and for the programs that kept running in a container.
+ * The most callers that a proposal records for one learned program. `MAX_SAMPLED_COMMANDS` limits the shell commands of
+ * one caller, and `MAX_OBSERVED_PROCESSES` limits the programs that kept running in a container.
  */
 export const MAX_OBSERVED_CALLERS = 16;
 export const MAX_SAMPLED_COMMANDS = 8;

@@ -1,7 +1,10 @@
 import { MAX_INCARNATION_CHARACTERS, MAX_MERGE_POSITIONS } from './limits.ts';
 import { list, object, text, wholeNumber, type Check, type ValueOf } from '../schema/validators.ts';
 
-/** The most logs per node whose position is kept. While a new agent takes over from an old one, both logs are read. */
+/**
+ * The most agent logs per node for which a status remembers how far it has counted. There are two, because during an
+ * upgrade the controller reads both the old and the new agent.
+ */
 export const MAX_INCARNATIONS = 2;
 
 /**

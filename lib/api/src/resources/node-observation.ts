@@ -9,8 +9,8 @@ export interface NodeObservation extends Observation {
   /** The name of the proposal in `namespace`. */
   readonly proposal: string;
   /**
-   * The proposal's UID, which keeps a later proposal of the same name from counting this report. It is absent if the
-   * agent has not read the proposal, or is of an older release.
+   * The proposal's UID. If the proposal is deleted and created again, it keeps this report from being counted in the
+   * new one. It is absent if the agent has not read the proposal, or is of an older release.
    */
   readonly proposalUid?: string;
   /** The programs of the container's probes and hooks. Only one of the container's reports includes them. */

@@ -22,7 +22,8 @@ import {
 export const TEMPLATE_HASH_LABEL = 'pod-template-hash';
 
 /**
- * The length of a workload's name from which Kubernetes truncates its pods' names so far that they no longer show it.
+ * If a workload's name has at least this many characters, Kubernetes truncates the names of its pods so much that the
+ * workload's name cannot be read from them.
  */
 const HIDDEN_FROM_CHARACTERS: ReadonlyMap<string, number> = new Map([
   ['Deployment', 54],
@@ -58,7 +59,7 @@ export interface OwnedPod {
   readonly controller: Controller | undefined;
 }
 
-/** What is needed from the ReplicaSet or Job that owns a pod: that object's own controller. */
+/** The one field that is needed from a pod's ReplicaSet or Job: its controller, such as a Deployment or a CronJob. */
 export interface ReadOwner {
   readonly controller: WorkloadReference | undefined;
 }
@@ -128,8 +129,8 @@ export function provisionalWorkload(podName: string, labels: ReadonlyMap<string,
 }
 
 /**
- * Returns the workload in which a violation occurred. A violation has no labels, so the `alias` is derived from the
- * pod's name alone.
+ * Returns the workload in which a violation occurred. Its `alias` is the name that agents up to 0.3.0 guessed for the
+ * workload. A violation has no pod labels, so the alias is derived from the pod's name alone.
  */
 export function workloadOfRecord(
   record: Pick<ViolationRecord, 'workloadKind' | 'workloadName'> & { readonly podName?: string | undefined },

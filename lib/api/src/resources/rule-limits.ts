@@ -36,7 +36,10 @@ export function* findLimitError(
   return excessive && fieldError(['spec', ...excessive.at], excessive.problem);
 }
 
-/** Checks the limits of each container with all exceptions added, because a pod's author could make them all apply. */
+/**
+ * Checks the limits of each container's rules with all exceptions added at once. Exceptions select by workload and
+ * image, which a pod's author chooses, so the check assumes the worst case.
+ */
 function* exceptionProblem({
   rulesByContainer,
   defaultRules,
@@ -115,8 +118,9 @@ function hasRestrictingList({ executables }: ContainerRules): boolean {
 }
 
 /**
- * Checks the kernel's limit on the different wildcard positions below one directory. The kernel identifies a directory
- * only by its length and last bytes, so patterns of different lists can count towards the same limit.
+ * Checks the kernel's limit on how many different wildcard positions the patterns below one directory may have. The
+ * kernel identifies a directory only by its length and last bytes, so patterns in different lists, such as
+ * `allowedPatterns` and `denied`, can count towards the same limit.
  */
 function shapeProblem({ executables }: ContainerRules) {
   const lists = LIST_NAMES.map((name) => toListEntries({ [name]: executables[name] }).patterns);

@@ -40,7 +40,8 @@ interface Setting {
    */
   readonly effect: 'permits' | 'restricts' | 'reports';
   /**
-   * The `policy_flag` in bpf/abi.h that is set while the setting is on or has entries. The digest covers these flags.
+   * The `policy_flag` in bpf/abi.h that is set while the setting is on or has entries. These flags are part of the
+   * digest by which the controller checks that a node has loaded a policy.
    */
   readonly flag?: `POLICY_${string}`;
   /** The question that `explain` prints when it consults this setting. `PATH` is replaced with the file's path. */
@@ -48,7 +49,10 @@ interface Setting {
 }
 
 interface ListSetting extends Setting {
-  /** The prefix of this list's entries in the kernel, where all lists share one allow-list, and in the digest. */
+  /**
+   * The letter that precedes each of this list's entries in the kernel, such as `D` for `denied`. The kernel stores all
+   * lists in one map, and keeps them apart by this letter. The letter is also part of a policy's digest.
+   */
   readonly mark: string;
 }
 
@@ -57,7 +61,10 @@ interface SwitchSetting extends Setting {
   readonly on: string;
   /** What the less strict value of the setting permits, as a clause for warnings. */
   readonly opens: string;
-  /** The name of another setting whose on/off state this one takes if it is absent. By default, absent means off. */
+  /**
+   * The name of another setting that supplies the default. For example, `libraries` follows `drift`, so it is `Deny`
+   * whenever it is absent and `drift` is `Deny`. A setting without `follows` is off by default.
+   */
   readonly follows?: string;
   /** Set if the setting compares files with the image, which requires the container's root to be an overlay mount. */
   readonly comparesWithImage?: true;
@@ -111,7 +118,10 @@ export const LISTS = {
   },
 } as const satisfies Record<string, ListSetting>;
 
-/** The on/off settings of `executables`. The digest depends on their order, so add new ones at the end. */
+/**
+ * The on/off settings of `executables`. Add new ones at the end, because their order is part of a policy's digest, on
+ * which agents and controllers of different releases must agree.
+ */
 export const SWITCHES = {
   otherMountNamespaces: {
     ...values('deny', 'unchecked'),
@@ -294,9 +304,9 @@ export function formatEntries(settings: Settings, name: AnyListName): readonly s
 type AnyEntry = string | AllowedCommand;
 
 /**
- * Merges settings. Lists are joined without repeats, and the last value of an on/off setting wins. A volume path with
- * and without the kubelet's timestamped directory stays as two entries, because the kernel's allow-list and its digest
- * are built from the result.
+ * Merges settings. Lists are joined without repeats, and the last value of an on/off setting wins. Paths that differ
+ * only in the kubelet's timestamped directory (`..2026_01_02_…`) are not treated as repeats, because the kernel's
+ * allow-list and its digest are built from the result.
  */
 export function joinSettings(base: Settings, ...added: readonly Settings[]): Settings {
   return finishSteps(joinInSteps(added, base));
@@ -354,8 +364,8 @@ export function splitSettings(
 export function findMissing(present: Settings | undefined, wanted: Settings): Settings {
   const { common, rest } = splitSettings(wanted, present);
   if (common.allowed === undefined) return rest;
-  // A path with the kubelet's timestamped directory is allowed only in a volume. The same path without that directory
-  // allows more, so it still counts as missing.
+  // An entry with the kubelet's timestamped directory (`/config/..2026_01_02_…/run`) applies only in a volume. The
+  // plain path `/config/run` allows more, so it counts as missing even if the timestamped form is listed.
   const listed = new Set(present?.allowed);
   const plain = common.allowed.filter(
     (path) => !listed.has(path) && withoutDatedDirectory(path) === undefined,
@@ -393,7 +403,10 @@ function toFileKey(entry: AnyEntry): string {
   return lookedUpInVolume(entry as ExecutablePath).path;
 }
 
-/** Whether the settings have a rule on callers or arguments. `allowedCommands` alone only exempts from such rules. */
+/**
+ * Whether the settings have a rule on callers or arguments, such as `shells: Deny`. `allowedCommands` does not count,
+ * because it only allows execs that such a rule would deny.
+ */
 export function hasConditions(settings: Settings | undefined): boolean {
   return CONDITIONS.some((name) => isEnabled(settings, name));
 }

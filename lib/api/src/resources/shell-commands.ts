@@ -14,11 +14,11 @@ import { MAX_COMMANDS_PER_CONTAINER } from './limits.ts';
  * busy.
  */
 const MAX_POLICY_COST = 6 * MAX_SHELL_TABLE_COST;
-/** The work that is counted for each entry of a list whose table has already been compiled. */
+/** The compile cost that is counted for each shell command if an identical list of commands was already compiled. */
 const LOOKUP_COST = 20;
 /**
- * A repeated list counts as already compiled if it is among this many recent lists. The number affects which policies
- * are valid, so it must be the same in all releases.
+ * When the compile cost of a policy is added up, a list of shell commands counts as already compiled if it equals one
+ * of this many recent lists. The number affects which policies are valid, so it must be the same in all releases.
  */
 const REMEMBERED_LISTS = 128;
 
@@ -49,8 +49,8 @@ const entry: Check<string> = (input, at, findings) => {
         : 'a shell command in quotation marks, such as "ping -c1 {}"',
     });
   }
-  // A tolerant reader accepts any string, because a newer release may allow more syntax. An entry that this release
-  // considers invalid matches no command here.
+  // When reading what a newer release may have written (`isTolerant`), accept any string, because that release may
+  // allow more syntax. An entry that this release considers invalid then matches no command.
   if (findings.isTolerant) return input;
   if (!isWithinObjectLimit(input, findings)) {
     return report(findings, at, {
@@ -82,16 +82,22 @@ export function toOperand(text: string): string {
   return escapeUnprintable(text) === text && parseOperand(text) === text ? text : formatShellCommand(text);
 }
 
-/** Reverses {@link toOperand}. Quotes that {@link toOperand} would not have added stay, as in `"/opt/my app/run"`. */
+/**
+ * Reverses {@link toOperand}. It removes quotes only from a JSON string that {@link toOperand} could have written. In
+ * `"/opt/my app/run"`, for example, the quotes are part of the shell command, and stay.
+ */
 export function parseOperand(operand: string): string {
   if (!JSON_STRING.test(operand)) return operand;
   const text = JSON.parse(operand) as string;
   return toOperand(text) === text ? operand : text;
 }
 
-/** All shell commands that a policy can give one container, and the field to blame if they exceed a limit. */
+/** All shell commands that a policy can give one container. `at` is the field that an error about a limit names. */
 export interface JoinedShellCommands {
-  /** The commands as indexes into a list of the policy's distinct commands, so that their length costs no time. */
+  /**
+   * The shell commands, as indexes into a list of the policy's distinct commands. Comparing and joining numbers is
+   * faster than doing so with long strings.
+   */
   readonly entries: ReadonlySet<number>;
   readonly at: readonly PathSegment[];
 }

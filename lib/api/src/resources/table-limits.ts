@@ -1,4 +1,5 @@
-// Checks that the shell commands of each container fit into the kernel's lookup table, which only compiling them shows.
+// Checks that the shell commands of each container fit into the kernel's lookup table. The size of that table is known
+// only after the commands have been compiled.
 import { hash } from 'node:crypto';
 import { setNewest } from '../base/bounded-map.ts';
 import type { Steps } from '../base/steps.ts';
@@ -29,7 +30,10 @@ interface ShellException {
   readonly entries: readonly number[];
 }
 
-/** The exceptions that apply to every pod (`common`), and the groups of which a pod can have one in addition. */
+/**
+ * The exceptions with shell commands. `common` has those that apply to every pod. Each of `groups` has those for one
+ * workload or image, which a pod can get in addition.
+ */
 interface ExceptionGroups {
   readonly common: readonly ShellException[];
   readonly groups: readonly (readonly ShellException[])[];
@@ -88,8 +92,9 @@ function* toShellLists({ rulesByContainer, defaultRules, exceptions = [] }: Limi
 }
 
 /**
- * Groups the exceptions that can apply to a container at the same time, given that it has one workload and one image.
- * Only the largest pair of a workload and an image is included, because there are quadratically many pairs.
+ * Groups the exceptions that can apply to a container at the same time: those for its workload, and those for its
+ * image. Checking every combination of a workload and an image would take quadratic time, so only the workload and the
+ * image with the most shell commands are combined.
  */
 function groupBySubject(exceptions: readonly ShellException[]): ExceptionGroups {
   const ofWorkloads = Map.groupBy(exceptions, ({ workload }) => workload);

@@ -107,8 +107,9 @@ type VariantFacts = Pick<
 >;
 
 /**
- * Returns the values that separate violations of the same executable: the caller and the arguments, if the violation
- * depends on them or arguments are recorded. Otherwise the result is empty, so all callers share one record.
+ * Returns the caller and the arguments of a violation, if they make it a separate record from other violations of the
+ * same executable. They do if arguments are recorded, or if a rule on callers or arguments was violated. Otherwise the
+ * result is empty, so all callers share one record.
  */
 export function violationVariant(facts: VariantFacts): readonly unknown[] {
   if (facts.arguments === undefined && !isConditionReason(facts.reason)) return [];
@@ -120,7 +121,10 @@ export function isConditionReason(reason: ViolationReason | undefined): reason i
   return reason === 'Caller' || reason === 'Command';
 }
 
-/** Whether the latest occurrence ran a file of the host. A container's file with the same path shares the record. */
+/**
+ * Whether the latest occurrence of a violation ran a file of the host. Earlier occurrences may differ, because a file
+ * of the container with the same path is counted in the same record.
+ */
 export function isHostFile({
   foreignRoot,
   reason,
@@ -139,8 +143,8 @@ export function mergeViolation<T extends Omit<ViolationRecord, 'id'>>(known: T, 
   const latest = later(known.lastObservedTimestamp, repeat.lastObservedTimestamp);
   const [older, newer] = latest === known.lastObservedTimestamp ? [repeat, known] : [known, repeat];
   const details = { ...older, ...newer } as Writable<T>;
-  // These facts suggest that a setting such as `readOnlyVolumes` would allow the file. Drop them if the latest
-  // occurrence lacks them, because the suggestion would be wrong.
+  // The plugin uses these facts to suggest a setting, such as `readOnlyVolumes: Allow`. If the latest occurrence lacks
+  // a fact, do not keep the older value, because the suggested setting would not allow that occurrence.
   for (const fact of ['readOnlyVolume', 'initFile', 'sharedMapping'] as const)
     if (newer[fact] === undefined) Reflect.deleteProperty(details, fact);
   const users = new Set([...(repeat.matchedUsers ?? []), ...(known.matchedUsers ?? [])]);
@@ -182,7 +186,10 @@ const facts = {
   origin: oneOf(EXEC_ORIGINS),
   /** Who made the exec (see `ExecCaller`). It is absent if the kernel could not name the caller. */
   caller: text({ max: MAX_CALLER_CHARACTERS }),
-  /** True if the caller would be trusted, but its file was changed in the container and `drift` is `Deny`. */
+  /**
+   * True if the caller's path would let it start the program, but the caller's file was changed in the container and
+   * `drift` is `Deny`.
+   */
   callerChanged: flag,
   /**
    * The arguments, escaped like paths and with credentials redacted. Recorded only with `violationArguments: Record`.

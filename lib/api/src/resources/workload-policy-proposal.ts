@@ -90,8 +90,8 @@ const observedCaller = object(
     /** True if the caller's shell commands were not kept, because they vary or no rule can list them. */
     textVaries: flag,
     /**
-     * The scripts that the caller was running when it made the exec. The caller's own path stands for an exec outside
-     * any script. The field is absent if all of its execs were outside scripts.
+     * If the caller is an interpreter, the scripts that it was running when it made the exec. If it also made the exec
+     * outside any script, the list includes the caller's own path. The field is absent if no script was involved.
      */
     scripts: list(programText, { max: MAX_OBSERVED_SCRIPTS }),
   },
@@ -107,7 +107,7 @@ const observedShellStart = object(
   {
     caller: programText,
     /**
-     * The number of starts. It is a lower bound, because only the highest of several overlapping reports is counted.
+     * The number of starts. It can be too low, because if two reports overlap in time, only the higher count is kept.
      */
     count: wholeNumber({ min: 1 }),
     firstSeen: timestamp,
@@ -174,7 +174,10 @@ export const observation = withDefaults(
       callers: list(observedCaller, { max: MAX_OBSERVED_CALLERS }),
       /** For a shell or a wrapper, the commands with which it was started. Absent if an older agent reported it. */
       shellStarts: list(observedShellStart, { max: MAX_OBSERVED_SHELL_STARTS }),
-      /** The programs that kept running in the container. They are recorded on the container's first program. */
+      /**
+       * The programs that kept running in the container. Only the observation of the container's first program has
+       * this.
+       */
       processes: list(observedProcess, { max: MAX_OBSERVED_PROCESSES }),
       /**
        * How the file relates to the image. If several states were seen, this is the one that differs most from the

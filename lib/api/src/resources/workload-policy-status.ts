@@ -90,7 +90,10 @@ const observedExceptions = list(observedException, { max: MAX_OBSERVED_EXCEPTION
 const observedRules = object(
   { generation: count, digest, exceptions: observedExceptions },
   {
-    /** The exceptions of the earlier version, which the nodes with the reason `PreviousExceptions` still enforce. */
+    /**
+     * The exceptions of the policy's previous version. Nodes that the status lists with the reason `PreviousExceptions`
+     * still enforce these.
+     */
     previousExceptions: observedExceptions,
   },
 );
@@ -121,7 +124,8 @@ const lostEvidence = object(
     image: text({ max: 1024 }),
     container: text({ max: 253 }),
     /**
-     * True if the entry only records that the rules became stricter, in a way that cannot have hidden a shell command.
+     * Set if nothing was lost, but the rules became stricter at `lostAt`, so that earlier monitoring may have missed
+     * violations. That change did not affect which shell commands are reported.
      */
     shellsUnaffected: flag,
   },
@@ -148,7 +152,8 @@ export const workloadPolicyStatus = withDefaults(
     {
       observedGeneration: count,
       /**
-       * The digest of the temporary exceptions that this status reflects. Editing them does not change the generation.
+       * The digest of the temporary exceptions that this status reflects. They are stored in an annotation, so editing
+       * them does not change `metadata.generation`.
        */
       observedTemporaryExceptions: text({ max: 63 }),
       /** A summary of the rules that this status reflects. See status/nodes/observed-rules.ts. */
@@ -178,7 +183,7 @@ export const workloadPolicyStatus = withDefaults(
       /** The active violations, newest first. */
       violations: list(violationRecord, { max: MAX_VIOLATION_RECORDS, key: ({ id }) => String(id) }),
       /**
-       * Counts the alerts that are missing because `violations` was full. See
+       * Counts the alerts that cannot fire, because `violations` was full and their violations were dropped. See
        * status/violations/displaced-violations.ts.
        */
       displacedViolations: list(displacedViolations, { max: 2 }),

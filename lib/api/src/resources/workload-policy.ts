@@ -53,8 +53,8 @@ const bindingFields = object(
   {
     autoBind: flag,
     /**
-     * If true, the policy applies to each container of the namespace that is not restricted by a policy that its pod
-     * names.
+     * If true, this is the namespace's default policy. It applies to a container if its pod names no policy, or if the
+     * named policy does not restrict that container.
      */
     namespaceDefault: flag,
     /** The policy applies to every pod of its namespace, in addition to the pod's own. */
@@ -145,8 +145,9 @@ function* completePolicy(
 }
 
 /**
- * Appends the temporary exceptions to `spec.exceptions`. Those that are invalid or exceed a limit are ignored and do
- * not make the policy invalid, because nodes would then keep enforcing its previous version.
+ * Appends the temporary exceptions to `spec.exceptions`. If they are invalid, all are ignored. If they exceed a limit,
+ * those that add rules are ignored. Neither case makes the whole policy invalid, because nodes would then keep
+ * enforcing its previous version.
  */
 function* withTemporaryExceptions(
   policy: WorkloadPolicy,

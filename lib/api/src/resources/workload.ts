@@ -39,7 +39,10 @@ export interface WorkloadReference {
 
 /** The workload of a pod, as `workloadOfPod` names it. */
 export interface PodWorkload extends WorkloadReference {
-  /** The name that {@link workloadFromPod} guesses, if it differs. Agents up to 0.3.0 knew the workload only by it. */
+  /**
+   * The workload as {@link workloadFromPod} guesses it from the pod's name and labels, if that differs. Agents up to
+   * 0.3.0 reported only this name, so existing exceptions may use it.
+   */
   readonly alias?: WorkloadReference;
 }
 
@@ -79,7 +82,8 @@ export const MAX_NAME_CHARACTERS = 253;
 const TRUNCATED_SUFFIX = '-trnc';
 
 /**
- * A workload name up to this length was not truncated, because Kubernetes keeps 58 characters of a pod name's prefix.
+ * Kubernetes keeps 58 characters before the random end of a generated pod name. So a workload name of up to this length
+ * cannot have been truncated.
  */
 const MIN_TRUNCATED_CHARACTERS = 57;
 /** Length of the random end that Kubernetes gives to a generated pod name. */
@@ -136,8 +140,8 @@ export function workloadOfProposal(name: string): WorkloadReference | undefined 
 }
 
 /**
- * Whether a workload that an exception or a filter names is the same as `other`, or as its alias. If only a truncated
- * name is known for `other`, as on a node without an API server, every name with that beginning matches.
+ * Whether `written`, a workload that an exception or a filter names, equals `other` or its `alias`. On a node without
+ * an API server, only a truncated name may be known for `other`. Every name with that beginning then matches.
  */
 export function isSameWorkload(written: WorkloadReference, other: PodWorkload): boolean {
   const { kind, name } = fromExceptedWorkload(written);
@@ -160,7 +164,8 @@ export function toExceptedWorkload({ kind, name }: WorkloadReference): WorkloadR
 }
 
 /**
- * Whether a pod's owners must be read to match it with this workload, because its name and labels do not show the kind.
+ * Whether the workload is of a kind, such as Rollout, that a pod's name and labels do not reveal. The pod's owners must
+ * then be read to find out whether the pod belongs to it.
  */
 export function isKnownOnlyByOwners(written: WorkloadReference): boolean {
   return !DERIVED_KINDS.has(fromExceptedWorkload(written).kind);

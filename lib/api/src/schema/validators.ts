@@ -76,7 +76,7 @@ export function postpone(findings: Findings, at: PathSegment[], run: (at: PathSe
 
 /**
  * Creates a validator for a list whose items are expensive to check. Within {@link parseInSteps}, the items are checked
- * in later steps and the returned list is empty until then, so enclosing validators must not read it.
+ * in later steps. The returned array is filled only then, so a validator that calls this one must not read the array.
  * @param toList creates the validator of the whole list from the validator of one item
  * @param max the most items. A longer list is passed to the list's validator at once, which rejects it.
  */
@@ -314,7 +314,10 @@ function kindOf(input: unknown): string {
   }
 }
 
-/** Whether a string has more than `max` code points. They are counted only if the string's length leaves that open. */
+/**
+ * Whether a string has more than `max` code points. A code point takes one or two UTF-16 units, so the slow count is
+ * needed only if `length` lies between `max` and twice `max`.
+ */
 function exceeds(input: string, max: number): boolean {
   if (input.length <= max) return false;
   return input.length > 2 * max || Array.from(input).length > max;

@@ -20,8 +20,8 @@ import { decodeText, type Position } from './text-file.ts';
 
 export const MAX_YAML_BYTES = 8 * 1024 * 1024;
 /**
- * The most separators, such as `,` and `- `, in a file. They estimate the number of values, each of which costs the
- * parser several hundred bytes of memory.
+ * The most separators, such as `,` and `- `, that a file may have. Their number estimates the number of YAML values,
+ * and each value costs the parser several hundred bytes of memory.
  */
 const MAX_SEPARATORS = 600_000;
 const SEPARATOR = /[,[{]|[-?:](?=\s)|\n[ \t]*(?=[#\n])/g;
@@ -30,9 +30,15 @@ const MAX_TOKENS = 1_500_000;
 const MAX_DOCUMENTS = 1000;
 /** Deepest nesting of a document; a policy needs seven levels. */
 const MAX_DEPTH = 32;
-/** Aliases may expand a file by this many times its own size, which lets all 64 containers share one allow-list. */
+/**
+ * YAML aliases (`*name`) may expand a file by this many times its own size. That is enough for all 64 containers of a
+ * policy to share one allow-list through an alias.
+ */
 const MAX_ALIAS_FACTOR = 100;
-/** Matches a line's indentation, list markers and key, where text copied from a web page can have no-break spaces. */
+/**
+ * Matches a line's indentation, list markers and key. Text that was copied from a web page can have no-break spaces
+ * there, which `readYaml` replaces with ordinary spaces.
+ */
 const LINE_START = /^[- \u00a0]*(?:[\w"'][\w./"'-]*[ \u00a0]*:[ \u00a0]*)?/gm;
 /** Common causes of syntax errors that the parser's message does not explain, each with the remedy to show. */
 const FOREIGN_LINES = [

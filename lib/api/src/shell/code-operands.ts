@@ -12,15 +12,15 @@ export interface Operand {
    */
   readonly beforePlaceholder: string | undefined;
   /**
-   * True if the word has a command substitution, or both a placeholder and a wildcard. It can then expand to several
-   * words, which a placeholder's value may choose.
+   * True if the word has a command substitution, or both a placeholder and a wildcard. The shell can then expand it to
+   * several words, and a placeholder's value may decide what those words are.
    */
   readonly isExpanded?: boolean;
 }
 
 /**
- * The options of an interpreter that may precede its script. After any other option, it is unknown which word is the
- * script.
+ * The known options that may precede an interpreter's script. If a command has any other option, it is unknown which
+ * word is the script, because that option may take a value.
  */
 interface InterpreterOptions {
   readonly flag: RegExp;

@@ -20,7 +20,7 @@ const QUALIFIERS =
   /(?:_(?:b64|base|base64|dev|hash|new|old|prod|production|ro|rw|staging|string|value))?_?\d*$/;
 /** Matches the names of webhook URLs, such as `SLACK_WEBHOOK_URL`, `WEBHOOK_SLACK_URL` and `--webhook`. */
 const WEBHOOK = /(?:web_?hook(?:(?:_[a-z\d]+){1,2}_url)?|hook_(?:url|uri|endpoint))$/;
-/** Matches a credential variable followed by one or two words that say whose it is, as in `PGPASSWORD_STANDBY`. */
+/** Matches the name of a credential variable with one or two further words at the end, as in `PGPASSWORD_STANDBY`. */
 const WITH_OWNER =
   /^([A-Z\d_]*(?:PASSWORD|PASSWD|PASSPHRASE|_PASS|_PAT|_PWD|SECRET|TOKEN|(?:ACCESS|API|PRIVATE|SECRET)_?KEY|WEBHOOK(?:_URL)?))_([A-Z\d]+)(?:_([A-Z\d]+))?$/;
 /** Words that name a property of a credential, so that a variable such as `TOKEN_TTL` is not itself a credential. */

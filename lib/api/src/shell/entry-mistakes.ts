@@ -21,8 +21,8 @@ const TAKES_BRACES = /\b(?:g?awk|docker|e?grep|jq|kubectl|sed)\b/;
 export function findEntryMistake(entry: string): string | undefined {
   if (entry.includes('\\{redacted'))
     return `contains the marker of a redacted value, which is compared literally; replace the marker with ${WIDE_PLACEHOLDER}`;
-  // Surrounding whitespace is no mistake in a command of several lines, because applications take such commands from a
-  // YAML or Python block with that whitespace included.
+  // Do not warn about whitespace at the start or end of a command that has several lines. Applications take such
+  // commands from a YAML or Python block, and really run them with that whitespace.
   const isBlock = entry.trim().includes('\n');
   if (!isBlock && entry.endsWith('\n'))
     return 'ends with a line break, which is compared literally; if the real command has no line break, write |- instead of | in the YAML file';

@@ -9,7 +9,10 @@ import type { RedactionMark } from './redaction-mark.ts';
 import { BYTE_CLASS, CLASS_SYMBOL_BASE, classOf, DIGITS, NOT_AT_WORD_START } from './symbols.ts';
 import { advanceInWord, canEndWord, listSymbolsInWord, type WideWord } from './wide-word.ts';
 
-/** One step of an entry. A word is always followed by a fixed byte, and is never directly preceded by a placeholder. */
+/**
+ * One step of an entry of `allowedShellCommands`: a fixed byte, a `{}`, or a whole word that contains `{}{}`. Such a
+ * word is always followed by a fixed byte, and never directly follows a placeholder.
+ */
 export type EntryStep = number | Placeholder | WideWord;
 
 /**
@@ -26,17 +29,18 @@ const PLUS = 0x2b;
 const ZERO = 0x30;
 
 /**
- * Tracks whether a placeholder's value ends inside a multibyte character. A four-byte character begins with a byte
- * above 127 and a digit in GB18030, and with 0x8e and a plane byte in EUC-TW. bash then takes whatever follows as the
- * third byte, even a closing quote, so the value must not end there.
+ * Tracks whether a placeholder's value ends in the middle of a multibyte character. bash would take the next byte as
+ * part of that character, even if it is the closing quote, so a value must not end there. This can happen after a byte
+ * above 127 and a digit (in GB18030), and after 0x8e and a byte from 0xa1 to 0xb0 (in EUC-TW).
  */
 const TAIL = { ascii: 0, nonAscii: 1, beforePlane: 2, halfCharacter: 3 } as const;
 const BEFORE_PLANE = 0x8e;
 const PLANES = Array.from({ length: 16 }, (_, index) => 0xa1 + index);
 
 /**
- * A position is encoded as `stepIndex * PLACES + state`. In a word with `{}{}`, the state is the progress within that
- * word. Elsewhere it is the {@link TAIL} of the preceding placeholder's value.
+ * The matcher's position in an entry is stored as one number, `stepIndex * PLACES + state`. Within a word that has
+ * `{}{}`, `state` says how much of that word has matched. Elsewhere it is the {@link TAIL} of the preceding
+ * placeholder's value.
  */
 const PLACES = 2 ** 16;
 
@@ -74,8 +78,8 @@ export function advance(steps: readonly EntryStep[], positions: readonly number[
 }
 
 /**
- * Returns the positions that are reached by reading a redacted value, whatever that value was. The value is read as a
- * byte class, which equals no fixed byte of the entry, so only a placeholder can match it.
+ * Advances the match of a shell command over a redacted value, and returns the positions in the entry that are reached
+ * whatever that value was. Only a placeholder can match a redacted value, and fixed text of the entry never does.
  */
 export function advanceOverMark(
   steps: readonly EntryStep[],
@@ -84,8 +88,8 @@ export function advanceOverMark(
 ): number[] {
   if (fit === 'unfit') return [];
   const byteClass = fit === 'quoted' ? BYTE_CLASS.doubleQuoted : BYTE_CLASS.plain;
-  // Also check the value's first byte, because a placeholder refuses a sign at the start of a word, and a digit after a
-  // byte above 127.
+  // Also check the value's first byte. A placeholder does not match `-`, `+`, `@` or `=` at the start of a word, nor a
+  // digit after a byte above 127. Redaction has recorded only whether the value began with such a sign.
   const firstByte = isSigned ? PLUS : ZERO;
   const reached = positions.flatMap((position) => {
     if (fit === 'wide' && !isWord(steps[Math.floor(position / PLACES)])) return [];
@@ -97,7 +101,7 @@ export function advanceOverMark(
   return [...new Set(reached)];
 }
 
-/** Returns all positions that some continuation of the command could reach from the given ones. */
+/** Returns all positions in the entry's steps that can be reached from `positions` by reading any further text. */
 export function advanceOverAny(steps: readonly EntryStep[], positions: readonly number[]): number[] {
   // The loop also visits the positions that it adds.
   const reached = new Set(positions);
@@ -120,9 +124,9 @@ function toNextTail(tail: number, symbol: number): number {
 }
 
 /**
- * Returns the symbols that are worth trying from these positions: the byte classes if a placeholder is adjacent, and
- * the single bytes that behave differently from their class. The descending order determines how a table's states are
- * numbered, and so affects a policy's digest.
+ * Returns the symbols for which a table needs transitions from these positions in an entry. They are the next fixed
+ * byte, the byte classes that an adjacent placeholder matches, and single bytes that it treats differently from their
+ * class. Keep the descending order: it determines how a table's states are numbered, and so a policy's digest.
  */
 export function symbolsAt(steps: readonly EntryStep[], positions: readonly number[]): number[] {
   const symbols = new Set<number>();

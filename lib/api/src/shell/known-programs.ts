@@ -132,47 +132,53 @@ const LOADERS = [
 ];
 
 /**
- * The tools of a multi-call binary that start no other program. List only tools that every build of coreutils has,
- * because under a name that it lacks, coreutils picks the tool from its first argument.
+ * The tools that start no other program, and so are harmless when busybox or the multi-call `coreutils` runs as one of
+ * them. List only tools that every build of coreutils has. If it is started under a name that it lacks, coreutils runs
+ * the tool that its first argument names, which could be `env`.
  */
 const APPLETS =
   `base64 basename cat chgrp chmod chown cksum cp cut date dd df dirname du echo expr false head id ln ls
   md5sum mkdir mkfifo mktemp mv nproc printenv printf pwd readlink realpath rm rmdir seq sha1sum sha256sum sha512sum
   sleep stat stty sync tail tee test touch tr true tty uname uniq wc whoami`.split(/\s+/);
 /**
- * Further tools that are harmless only in busybox, which refuses names that it lacks, and whose `sed` and `sort` start
- * no program.
+ * Further tools that are harmless only in busybox. Unlike coreutils, busybox refuses to run under a name that it lacks,
+ * and its `sed` and `sort` cannot start a program.
  */
 const BUSYBOX_APPLETS =
   `bunzip2 bzip2 clear cmp diff egrep fgrep free grep gunzip gzip hostname ifconfig kill netstat
   nslookup pgrep pidof ping ping6 ps sed sort traceroute unzip uptime which zcat`.split(/\s+/);
 
 /**
- * The sets of file names that the kernel needs for `shells: Deny`, each with its prefix letter in the allow-list.
- * `restricted` is what the application may not start, and `callers` is what may start those programs. A dynamic loader
- * is not a caller, because a program that it started still appears to run the loader's file.
+ * The sets of file names that the kernel needs for `shells: Deny`. `mark` is the letter that precedes a set's entries
+ * in the kernel's allow-list. The application may not start the `restricted` programs, but the `callers` may. A dynamic
+ * loader is not among the `callers`, because any program that it started appears to be the loader.
  */
 export const SHELL_NAMES = {
   restricted: { mark: 'N', names: new Set([...KNOWN_PROGRAMS.keys(), ...LOADERS]) },
   callers: { mark: 'W', names: new Set(KNOWN_PROGRAMS.keys()) },
-  // toybox is left out, because it follows a symbolic link when it is called under a name that it lacks.
+  // toybox is not in this set, so its `argv[0]` is never trusted. If toybox is started under a name that it lacks, it
+  // follows that symbolic link and runs the tool that the link's target names.
   busybox: { mark: 'M', names: new Set(['busybox', 'busybox.static']) },
   coreutils: { mark: 'O', names: new Set(['coreutils']) },
   applets: { mark: 'A', names: new Set(APPLETS) },
   busyboxApplets: { mark: 'B', names: new Set(BUSYBOX_APPLETS) },
-  // These coreutils tools can start programs, but are not wrappers. Red Hat's UBI images have a script for each, which
-  // the application may start.
+  // These coreutils tools can start programs, but are not wrappers like `env`. In Red Hat's UBI images, each is a
+  // script that runs the multi-call `coreutils`, and the application may start those scripts.
   startingTools: { mark: 'U', names: new Set(['install', 'runcon', 'sort', 'split']) },
 } as const;
 
-/** The part of {@link SHELL_NAMES} that a policy's digest includes. */
+/**
+ * The names in {@link SHELL_NAMES} that release 0.3.0 knew. Only these are part of a policy's digest, which must be the
+ * same in all releases.
+ */
 export const DIGESTED_SHELL_NAMES = [
   { mark: SHELL_NAMES.restricted.mark, names: [...Object.keys(DIGESTED_PROGRAMS), ...LOADERS] },
   { mark: SHELL_NAMES.callers.mark, names: Object.keys(DIGESTED_PROGRAMS) },
 ] as const;
 
 /**
- * The names to which `allowedShellCommands` applies: `files` for the executed file, and `started` for its `argv[0]`.
+ * The shells to which `allowedShellCommands` applies. The executed file must have a name in `files`, and its `argv[0]`
+ * must have a name in `started`.
  */
 export const POSIX_SHELL_NAMES = {
   files: { mark: 'X', names: [...KNOWN_PROGRAMS.keys()].filter(hasPosixShell) },

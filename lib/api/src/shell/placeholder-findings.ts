@@ -4,8 +4,9 @@
 export class Refusal extends Error {}
 
 /**
- * Ranks the most permissive placeholder whose value can reach a command. `plain` is an unquoted `{}`, and `wide` is
- * `{}{}` or any placeholder in quotes.
+ * Ranks how freely an attacker can choose a value that reaches a command through a placeholder. With `plain`, an
+ * unquoted `{}`, the value has no spaces or shell syntax. With `wide`, which is `{}{}` or a quoted `{}`, it can have
+ * both.
  */
 export const REACH = { none: 0, plain: 1, wide: 2 } as const;
 
@@ -20,8 +21,8 @@ export class PlaceholderFindings {
   isNewer = false;
 
   /**
-   * Records that a command could run a placeholder's value. Nothing is recorded if `reach` says that no value gets
-   * there.
+   * Records the risk that a command runs a placeholder's value as code. `reach` is a value of `REACH`, and with
+   * `REACH.none` no placeholder's value gets to the command, so nothing is recorded.
    */
   addCodeRisk(clause: string, reach: number): void {
     if (reach !== REACH.none) this.risks.add(clause);

@@ -35,7 +35,10 @@ interface AcceptedEntry {
 
 export type PlaceholderPositions = AcceptedEntry | { readonly ok: false; readonly reason: string };
 
-/** The shell parser sees this text in place of each `{}`. It has the same length, so all positions stay valid. */
+/**
+ * Each `{}` is replaced with this text before the shell parser reads an entry. It has the same length as `{}`, so the
+ * positions that the parser reports also apply to the original entry.
+ */
 const STAND_IN = 'xx';
 const MAX_PLACEHOLDERS = 16;
 /** The most opening brackets in an entry. It bounds the nesting that the parser has to follow. */
@@ -54,13 +57,15 @@ const ACTIVE_CHARACTERS: Readonly<Record<Quoting, RegExp | undefined>> = {
 const PLAIN_SUBSTITUTION = /^(?:\$\([^()`\\#\n]+\)|`[^()`\\#\n"]+`)$/;
 const FILE_OPERATORS = new Set(['<', '>', '>>', '>|', '&>', '&>>']);
 /**
- * Special builtins, after which an assignment such as `A={} :` stays in effect. A later command could then expand it.
+ * The special builtins of the shell. An assignment before one of them, as in `A={} :`, stays in effect afterwards, so a
+ * later command could expand the placeholder's value.
  */
 const KEEPS_VARIABLES = new Set([':', 'break', 'continue', 'set', 'times']);
 /** A placeholder in a redirection below this directory is a risk, because bash opens a connection for `/dev/tcp/…`. */
 const DEVICES = '/dev/';
 /**
- * Matches database clients, which can run their other arguments but never the value attached to their password option.
+ * Matches database clients. They can run most of their arguments as code, but not a password that is attached to its
+ * option, as in `-pSECRET`.
  */
 const DATABASE_CLIENT = /(?:^|\/)(?:mariadb|mongo|mongosh|mysql)$/;
 const PASSWORD_OPTION = /^['"]?(?:-p|--password=)/;
@@ -94,8 +99,8 @@ class PlaceholderFinder {
   private readonly placeholders: LocatedPlaceholder[] = [];
   private readonly findings = new PlaceholderFindings();
   /**
-   * The files into which a placeholder's value may have been written: the fixed arguments and redirection targets of
-   * the commands that have or follow a placeholder. Only file names are kept, because one file can have several paths.
+   * The files into which a placeholder's value may have been written. From the first placeholder on, every fixed
+   * argument and redirection target counts. Only file names are kept, because one file can have several paths.
    */
   private readonly touchedFiles = new Set<string>();
   /** The words that only pass a credential to a program, which is assumed neither to run it nor to pass it on. */
@@ -103,7 +108,8 @@ class PlaceholderFinder {
   /** True while visiting a command whose input comes from a pipe, or from a redirection of the group around it. */
   private hasInput = false;
   /**
-   * True while visiting a background command, which can read what later commands do with their placeholders' values.
+   * True while visiting a background command (`COMMAND &`) that precedes all placeholders. It keeps running, so it can
+   * still read the values that later commands write.
    */
   private precedesValues = false;
   /** True once a placeholder's value has chosen the working directory, as in `cd {}`. */
@@ -257,8 +263,8 @@ class PlaceholderFinder {
   }
 
   /**
-   * Whether a variable only passes a credential. It does not if the entry reads the variable again or prints the
-   * environment, because the value could then reach another program.
+   * Whether a variable such as `PGPASSWORD` only passes a credential to one program. That is not the case if the shell
+   * command reads the variable again or prints the environment, because the value could then reach another program.
    */
   private isCredential(variable: string): boolean {
     if (!isCredentialName(variable) || /printenv|environ|\bENV|\benv\b(?! \w+=)/.test(this.entry))
@@ -426,8 +432,8 @@ class PlaceholderFinder {
         `in ${this.show(word)}, a value could hide the backslash after it; write ${WIDE_PLACEHOLDER}`,
       );
     const start = piece.pos === word.pos ? written.replace(/^~\//, '/') : written;
-    // Remove escapes and placeholders. Keep a backslash before a placeholder, because it would escape part of the
-    // value.
+    // Remove escapes and placeholders, to see whether special characters remain. A backslash before a placeholder must
+    // remain and be refused, because it would escape the first character of the value.
     const unescaped = start.replaceAll(/\\\{\}|\\.|\{\}/gs, (match) =>
       match.length > PLACEHOLDER.length ? '\\' : '',
     );

@@ -16,7 +16,7 @@ export interface CommandInputs {
   readonly followsPlaceholder: boolean;
   /** The `REACH` of the most permissive placeholder whose value can get to the command's arguments, input or files. */
   readonly reach: number;
-  /** Whether a variable only passes a credential to its program. */
+  /** Whether the named variable, such as `PGPASSWORD`, only passes a credential to its program, and so is not run. */
   readonly isCredential: (name: string) => boolean;
 }
 
@@ -40,8 +40,8 @@ const TEST_OPERATORS = toSet('-b -c -d -e -f -h -L -n -p -r -s -S -w -x -z');
 const COMMAND_OPTION =
   /^--?(?:\w+-)*(?:askpass|cmd|command|editor|eval|exec|execute|pager|f?plugin|program|rsh|script|shell|wrapper)(?:=|$)/;
 /**
- * For single programs, further options whose value is run. The patterns are short because GNU tools accept any unique
- * abbreviation of a long option.
+ * Options of particular programs whose value is run as a command, such as `sort --compress-program`. The patterns match
+ * only the first letters, because GNU tools accept any unique abbreviation of a long option.
  */
 const COMMAND_OPTION_OF = new Map([
   ['find', /^-(?:execdir|ok|okdir)$/],
@@ -69,8 +69,8 @@ const DATA_VARIABLE = /^(?:LANG|LANGUAGE|LC_[A-Z]+|TZ)$/;
 /** The wrappers of daemontools. They take one operand and no options, and `shells: Deny` does not restrict them. */
 const ONE_OPERAND_WRAPPERS = toSet('envdir envuidgid s6-envdir setuidgid');
 /**
- * The wrappers after which release 0.4.0 accepted placeholders, provided that the wrapper's own arguments were fixed
- * and each option's value was a separate word.
+ * The wrappers whose command could have placeholders in release 0.4.0. That release also required the wrapper's own
+ * arguments to be fixed, and each option's value to be a separate word.
  */
 const RELEASED_WRAPPERS = toSet('env gosu ionice nice nohup setsid stdbuf su-exec timeout');
 /** For each wrapper, the options that take no value and do not change which command it starts. */
@@ -84,8 +84,8 @@ const WRAPPER_FLAGS = new Map([
   ['timeout', /^--(?:foreground|preserve-status)$/],
 ]);
 /**
- * Wrappers whose own arguments may safely be placeholders. Those of other wrappers choose a user, a directory or
- * variables.
+ * Wrappers whose own arguments may safely be placeholders, as in `timeout {} ls`. The arguments of other wrappers
+ * choose a user, a directory or variables, so a placeholder there is a risk.
  */
 const WRAPPERS_WITH_DATA_OPERANDS = toSet('flock ionice nice stdbuf taskset timeout');
 
@@ -316,7 +316,10 @@ function hasAttachedValue(wrapper: string, word: string): boolean {
   );
 }
 
-/** Returns, for each argument with a placeholder, the option whose value that placeholder could be. */
+/**
+ * Returns, for each argument with a placeholder, the option that it may belong to. That is `--out=` for `--out={}`, and
+ * `-o` for `-o {}`.
+ */
 function listOptionsOfPlaceholders(operands: readonly Operand[]): string[] {
   const options: string[] = [];
   for (const [at, { beforePlaceholder }] of operands.entries()) {

@@ -1,7 +1,7 @@
 // Reads and writes the marker that replaces a redacted value, such as `\{redacted:quoted}`. Identifiers call it a
-// "mark". In a stored record it begins with a backslash, in an escape that `escapeArgument` never writes. In a parsed
-// command it begins with NUL, which no argument or rule can contain. So a tenant can forge neither form, and a release
-// that does not know the marker treats the argument as unknown.
+// "mark". A tenant cannot forge a marker. In a stored record it begins with `\{`, which `escapeArgument` never writes.
+// In a parsed command it begins with NUL, which no argument or rule can contain. A release that does not know the
+// marker treats the whole argument as unknown.
 import { escapeArgument, unescapeArgument } from '../paths/executable-path.ts';
 import type { Quoting } from './placeholders.ts';
 import { BYTE_CLASS, classOf, NOT_AT_WORD_START } from './symbols.ts';
@@ -23,7 +23,10 @@ export interface RedactionMark {
 
 const BODY = String.raw`\{redacted(?::(?:quoted|wide|unfit))?(?::signed)?(?::env)?\}`;
 const MARK = new RegExp(String.raw`\0(${BODY})`, 'g');
-/** Matches a marker in a stored record. It also consumes `\\`, so that the second backslash cannot begin a marker. */
+/**
+ * Matches a redaction marker in a stored record. It also matches an escaped backslash (`\\`), so that the text
+ * `\\{redacted}` from a tenant is not mistaken for a marker.
+ */
 const ESCAPE = new RegExp(String.raw`\\(?:\\|(${BODY}))`, 'g');
 const BEFORE_VALUE = /(?:^|[\s;&|(])(?:\w+=)?['"]*$/;
 
@@ -57,8 +60,8 @@ function findFit(written: string, quoting: Quoting): RedactionMark['fit'] {
   if (classes.size === 0) return 'plain';
   const confusesBash = quoting !== 'single' && MARKS_OF_BASH.some((each) => written.includes(each));
   if (confusesBash || !WIDE_VALUE[quoting].test(written)) return 'unfit';
-  // Leave non-ASCII characters in the set, so that they yield `wide`. Whether `{}` matches one depends on the bytes
-  // around it, and only `{}{}` always does.
+  // Remove the character classes that `{}` matches within these quotes. If any class remains, the value needs `{}{}`.
+  // Non-ASCII characters always remain, because whether `{}` matches one depends on the bytes around it.
   if (quoting !== 'none') classes.delete(BYTE_CLASS.doubleQuoted);
   if (quoting === 'single') classes.delete(BYTE_CLASS.singleQuoted);
   return classes.size === 0 ? 'quoted' : 'wide';
@@ -84,7 +87,10 @@ function parseMark(body: string): RedactionMark {
   return { fit, isSigned: body.includes(':signed'), isByValue: body.includes(':env') };
 }
 
-/** Returns the positions of the redacted values that begin with a sign, and that start a word or a variable's value. */
+/**
+ * Returns the positions of the redacted values that begin with `-`, `+`, `@` or `=`, and that stand at the start of a
+ * word or of a variable's value.
+ */
 export function findSignedMarks(text: string): { readonly start: number; readonly end: number }[] {
   const signed = text
     .matchAll(MARK)
@@ -93,7 +99,8 @@ export function findSignedMarks(text: string): { readonly start: number; readonl
 }
 
 /**
- * Replaces each redacted value with `replacement`. Adjacent markers count as one value whose quotes have been removed.
+ * Replaces each redacted value with `replacement`. A value with quotes inside is redacted as several markers, which are
+ * adjacent once the quotes are removed. So adjacent markers are replaced together.
  */
 export function replaceMarks(text: string, replacement: string): string {
   return text.replaceAll(MARK, '\0').replaceAll(/\0+/g, () => replacement);

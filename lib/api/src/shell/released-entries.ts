@@ -25,8 +25,8 @@ interface ListingSpec {
 }
 
 /**
- * Explains why release 0.4.0 rejects an entry that this release accepts, as a clause. An agent of that release then
- * rejects the whole policy. Returns undefined for other entries, which both releases read alike.
+ * If this release accepts an entry of `allowedShellCommands` but release 0.4.0 does not, returns the reason as a
+ * clause. An agent of 0.4.0 would reject the whole policy. Returns undefined for all other entries.
  */
 export function findNewerSyntax(entry: string): string | undefined {
   const review = reviewEntry(entry);
@@ -87,8 +87,9 @@ function acceptedEntriesOf(listing: Listing | undefined): string[] {
 }
 
 /**
- * Measures a table as release 0.4.0 does. There, each state has one edge for each byte class that is not rejected, and
- * one for each byte that differs from its class. `pairs` counts the pairs of neighbouring bytes that the edges cover.
+ * Measures a shell command table in the two units that release 0.4.0 limits. `edges` counts, for each state, one for
+ * each byte class that is not rejected and one for each byte that differs from its class. `pairs` counts the map
+ * entries for those edges, each of which covers two neighbouring byte values.
  */
 function measureAsReleased(table: ShellTable): { edges: number; pairs: number } {
   const size = { edges: 0, pairs: 0 };
@@ -104,8 +105,8 @@ function measureAsReleased(table: ShellTable): { edges: number; pairs: number } 
     for (const [byteClass, bytes] of BYTES_BY_CLASS.entries()) {
       const byNext = Map.groupBy(bytes, (byte) => nextByByte[byte]);
       const rejected = byNext.get(REJECTED)?.length ?? 0;
-      // A class's edge leads to the state that most of its bytes lead to. Control characters have no such edge, because
-      // no placeholder of that release matches them.
+      // The edge for a byte class leads to the state that most bytes of that class lead to. Control characters have no
+      // such edge, because no placeholder of release 0.4.0 matches them.
       const usual =
         byteClass === BYTE_CLASS.control
           ? rejected

@@ -21,15 +21,22 @@ const MAX_PAIRS = 16_384;
 const MARK = 'T';
 const STATE_VALUES = 2 ** 16;
 /**
- * Two control characters. They lead to the same state only in `{}{}`, which shows that a table uses that placeholder.
+ * Two control characters, by which a table with `{}{}` is recognized. Only that placeholder matches control characters,
+ * so only there does one transition cover both.
  */
 const CONTROL_BYTES = { first: 0x02, last: 0x03 };
 
 export interface PairTransition {
   readonly state: number;
-  /** The number of the pair, which covers the bytes `2 * pair` and `2 * pair + 1`. */
+  /**
+   * Release 0.4.0 stores one entry for every two neighbouring byte values. This entry is for the input bytes `2 * pair`
+   * and `2 * pair + 1`.
+   */
   readonly pair: number;
-  /** The two next states: for the even byte in the low 16 bits, and for the odd byte in the high 16 bits. */
+  /**
+   * The states that follow `state`. The low 16 bits hold the state after the input byte `2 * pair`, and the high 16
+   * bits hold the state after the input byte `2 * pair + 1`.
+   */
   readonly nextStates: number;
 }
 
@@ -77,7 +84,10 @@ export function fromPairTransitions(transitions: readonly PairTransition[]): She
   return toShellTable(rows);
 }
 
-/** Returns the strings that represent a table in the digest of an allow-list. No other entry begins with their `T`. */
+/**
+ * Returns the strings that represent a shell command table in the digest of an allow-list. Each begins with `T`, which
+ * no other entry of an allow-list does, so they cannot collide.
+ */
 export function toDigestedTexts(table: ShellTable): string[] {
   const pairs = toPairTransitions(table);
   if (pairs === undefined) return [MARK + hash('sha256', table.transitions)];

@@ -13,8 +13,9 @@ import { END_OF_TEXT, NOT_AT_WORD_START, SIGNS, toBytes } from './symbols.ts';
 export const MAX_SHELL_ENTRY_BYTES = 1000;
 
 /**
- * The most credentials in one command that may begin with `-`, `+`, `@` or `=` at the same time. Each such credential
- * multiplies the number of entries that are needed by five.
+ * The most credentials in one shell command that may begin with `-`, `+`, `@` or `=` at the same time. A placeholder
+ * does not match those signs, so each needs a variant of the entry. That makes five times as many entries per
+ * credential.
  */
 export const MAX_SIGNED_VALUES = 2;
 
@@ -159,15 +160,16 @@ function follow(entry: string, text: string, passMark = advanceOverMark): { leng
 }
 
 /**
- * Whether only the redacted values of a shell command could show if it matches an entry of `allowedShellCommands`. That
+ * Whether it depends on the hidden values if a redacted shell command matches an entry of `allowedShellCommands`. That
  * is the case, for example, if the entry has fixed text where the command has a redacted value.
  */
 export function dependsOnRedacted(entry: string, text: string): boolean {
   if (!hasMark(text) || fitsShellEntry(entry, text)) return false;
-  // Each redacted value costs a search of the whole entry, so with many, check only the part before the first one.
+  // Each redacted value needs a search through the whole entry. If there are many, save that work, and check only
+  // whether the command matches up to the first redacted value.
   if (marksOf(text).length > MAX_SEARCHED_MARKS) return follow(entry, text).length >= text.indexOf('\0');
-  // If the entry has placeholders in the right places, then the redaction markers already show that a value does not
-  // match its placeholder, so the answer is known.
+  // Check whether the entry has a placeholder for every redacted value. If so, the result does not depend on the hidden
+  // values: their markers record which placeholders they match, and the match above has already failed.
   const isMisfit = follow(entry, text, advanceAsIfFitting).fits;
   return !isMisfit && follow(entry, text, advanceOverAny).fits;
 }
@@ -202,8 +204,8 @@ export function fitsShellEntries(entries: readonly string[], text: string): bool
   if (entries.some((entry) => fitsShellEntry(entry, text))) return true;
   const marks = findSignedMarks(text).slice(0, MAX_SIGNED_VALUES);
   if (marks.length === 0) return false;
-  // Try every combination of signs. For each sign, the value can be the sign alone or the sign followed by more, and
-  // one entry must match both.
+  // Try every combination of first characters (`-`, `+`, `@`, `=`). For each character, the hidden value can be that
+  // character alone or be longer, and one entry must match both cases.
   let choices = [[text]];
   for (const { start, end } of marks.toReversed()) {
     const withSign = (each: string, sign: string): string[] =>

@@ -7,7 +7,10 @@ import { END_OF_TEXT } from './symbols.ts';
 
 /** The kernel stores a table in blocks of this many transitions. No row crosses the end of a block. */
 export const TRANSITIONS_PER_BLOCK = 2016;
-/** The largest table. A row is addressed by the index of its first transition, which must fit into 16 bits. */
+/**
+ * The most transitions in a table. A state is addressed by the index of its first transition, which must fit into 16
+ * bits.
+ */
 export const MAX_TRANSITIONS = 32 * TRANSITIONS_PER_BLOCK;
 
 export const REJECTED = 0;

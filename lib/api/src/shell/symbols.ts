@@ -3,8 +3,8 @@
 /** Classifies bytes by the quoting that they need in a shell: none (`plain`), double quotes, or single quotes. */
 export const BYTE_CLASS = { control: 0, plain: 1, doubleQuoted: 2, singleQuoted: 3, nonAscii: 4 } as const;
 /**
- * A symbol below this number is a byte. This number plus a class stands for any byte of that class which needs no
- * special treatment at the current position.
+ * The matcher reads symbols. A symbol below this number is a single byte. This number plus a `BYTE_CLASS` stands for
+ * all bytes of that class, except those that have their own transition at the current position.
  */
 export const CLASS_SYMBOL_BASE = 256;
 /** The symbol that follows the last byte of a shell command. No placeholder matches it. */
@@ -25,7 +25,10 @@ export const SIGNS = ['-', '+', '@', '='] as const;
 export const NOT_AT_WORD_START = toBytes(SIGNS.join(''));
 export const DIGITS = toBytes('0123456789');
 
-/** Returns a byte's class. `'` is in `doubleQuoted`, so code for single quotes must exclude it separately. */
+/**
+ * Returns the `BYTE_CLASS` of a byte. `'` is in the class `doubleQuoted`, which is otherwise also safe in single
+ * quotes. So code that matches a value in single quotes must reject `'` separately.
+ */
 function classify(byte: number): number {
   if (byte > 0x7f) return BYTE_CLASS.nonAscii;
   if (byte < 0x20 || byte === 0x7f) return BYTE_CLASS.control;

@@ -18,7 +18,10 @@ import { BYTES_BY_CLASS, CLASS_SYMBOL_BASE, END_OF_TEXT } from './symbols.ts';
 /** The limit on the work of compiling one table, because overlapping entries can multiply the number of states. */
 export const MAX_SHELL_TABLE_COST = 800_000;
 
-/** The fixed cost of trying one symbol in one state. Each position in that state adds 1 to it. */
+/**
+ * The compile cost of computing one state's transition for one symbol. A state is a set of positions in the entries,
+ * and each of those positions adds 1 to the cost.
+ */
 const SYMBOL_COST = 12;
 const CACHED_TABLES = 128;
 /** The work that is done between two pauses of the compiler. It takes about half a millisecond. */
@@ -40,8 +43,8 @@ export function compileShellCommands(entries: readonly string[]): CompiledTable 
 }
 
 /**
- * Does the same as {@link compileShellCommands}, but in steps. The result stays cached at least until the caller
- * yields.
+ * Does the same as {@link compileShellCommands}, but in steps. The result is cached, so calling that function directly
+ * afterwards, without yielding in between, does not compile again.
  */
 export function* compileInSteps(entries: readonly string[]): Steps<CompiledTable | undefined> {
   const sorted = [...new Set(entries)].sort();

@@ -1,7 +1,7 @@
 /**
- * A word of an entry that contains `{}{}`. Such a word is compared after its quotes are removed, so `'a b'` and `a\ b`
- * are equal. The command may use quotes and backslashes in the word, but nothing that the shell expands or splits. This
- * file parses such words, and matches a command against them.
+ * A word that contains `{}{}`, in an entry of `allowedShellCommands`. It is compared after its quotes are removed, so
+ * `'a b'` and `a\ b` are equal. A matching word may have quotes and backslashes, but nothing that the shell expands or
+ * splits. This file parses such words, and matches a command against them.
  */
 import {
   PLACEHOLDER,
@@ -50,7 +50,10 @@ const MINUS = 0x2d;
 const POINT = 0x2e;
 const BACKSLASH = 0x5c;
 const EXPANDING = toBytes('$`');
-/** bash uses these bytes internally to mark quoted characters, and some versions confuse them with a command's own. */
+/**
+ * bash uses these two bytes internally to mark quoted characters. Some versions mistake the same bytes in a command for
+ * such markers, so a placeholder matches them only in single quotes.
+ */
 const MARKS_OF_BASH = [0x01, 0x7f];
 const ESCAPABLE_IN_DOUBLE_QUOTES = [DOUBLE_QUOTE, BACKSLASH, ...EXPANDING];
 
@@ -65,7 +68,8 @@ const QUOTING_BYTES: Readonly<Record<Quoting, readonly number[]>> = {
 const ALL_CLASSES = Object.values(BYTE_CLASS).map((byteClass) => CLASS_SYMBOL_BASE + byteClass);
 const UNQUOTED_CLASSES = [CLASS_SYMBOL_BASE + BYTE_CLASS.plain, CLASS_SYMBOL_BASE + BYTE_CLASS.nonAscii];
 /**
- * For each quoting state, the byte classes that `{}{}` matches, and the bytes that behave differently from their class.
+ * For each quoting state, the symbols that need a transition at a `{}{}`: the byte classes that it matches, and single
+ * bytes that it treats differently from their class, such as `$` in double quotes.
  */
 const SYMBOLS_OF_PLACEHOLDER: Readonly<Record<Quoting, readonly number[]>> = {
   [QUOTING.none]: UNQUOTED_CLASSES,
@@ -218,14 +222,18 @@ function mayBeEmpty(item: number | WidePlaceholder | undefined): boolean {
 }
 
 /**
- * Whether the word may end at this place. An empty value needs quotes (`''`), or the next word would take its position.
+ * Whether a word of the shell command may end after what has been read so far. An empty value must be written as `''`.
+ * Without quotes it would be no argument at all, and the next word would take its position.
  */
 export function canEndWord({ items }: WideWord, place: number): boolean {
   if (place === 0 || quotingAt(place) !== QUOTING.none) return false;
   return listNextItems(items, progressAt(place)).includes(items.length);
 }
 
-/** Returns the symbols that are worth trying at a place in the word, including bytes that differ from their class. */
+/**
+ * Returns the symbols for which a table needs transitions at this point in a word with `{}{}`: quotes, the next fixed
+ * bytes, and whatever an adjacent placeholder matches.
+ */
 export function listSymbolsInWord(word: WideWord, place: number): number[] {
   const { items } = word;
   const quoting = quotingAt(place);

@@ -60,18 +60,18 @@ export interface StatusInput {
   readonly allPodsSupersededBy?: string | undefined;
   readonly batches: readonly ViolationLogBatch[];
   /**
-   * Further entries for `status.lostEvidence`. They report violations that were lost because the status could not be
-   * written, and edits that made the rules stricter.
+   * Entries to add to `status.lostEvidence` that the status itself does not reveal. They report violations that were
+   * lost because the status could not be written, and edits that made the rules stricter.
    */
   readonly unrecorded?: readonly LostEvidence[];
   /**
-   * The nodes that have an agent. If the status cannot store the read position of every violation log, the positions of
-   * these nodes are dropped last.
+   * The nodes that have an agent. The status remembers how far it has read each node's violation log. If it has no room
+   * for all of those positions, it drops those of other nodes first.
    */
   readonly nodeNames?: Iterable<string>;
   /**
-   * The nodes that may still send violations. If this is set, the read positions of all other nodes' violation logs are
-   * dropped from the status when the next violation is merged.
+   * The nodes that may still send violations. If this is set, the status forgets how far it has read the violation logs
+   * of all other nodes, as soon as it merges the next violation.
    */
   readonly recentNodes?: RecentNodes | undefined;
   readonly requests: readonly AcknowledgementRequest[];

@@ -54,8 +54,8 @@ const NO_STATUS: ProposalStatus = { observations: [], conditions: [], mergedFrom
  * Merges the agents' observations into a proposal's status, and counts each entry only once. If an observed path does
  * not fit into the proposal, the condition `Full` is set, and that observation is the first to be dropped.
  * @param now the current time, in RFC 3339 format
- * @param hasAgent whether a node has an agent. Observations end with the agent's process, so the read position of a
- * node without an agent is dropped, unless `batches` still contains entries from that node.
+ * @param hasAgent whether a node has an agent. An agent keeps observations only while it runs. So the status forgets
+ * how far it has read from a node without an agent, unless `batches` still has entries from that node.
  */
 export function proposalStatus(
   { spec, status: before = NO_STATUS }: Pick<WorkloadPolicyProposal, 'spec' | 'status'>,

@@ -27,8 +27,8 @@ export interface Period {
 }
 
 /**
- * Returns the exceptions of both lists that remain once their common beginning and common end are removed. Exceptions
- * that were only reordered therefore count as changed.
+ * Returns the exceptions that differ between two lists, in both their old and their new form. Only the equal entries at
+ * the start and at the end of the lists are skipped, so exceptions that were merely reordered count as changed.
  */
 export function findChangedExceptions(
   before: readonly PolicyException[],
@@ -52,8 +52,8 @@ export function isOverriding({ mode, executables }: PolicyException): boolean {
 }
 
 /**
- * Yields, without repeats, each combination of workload and image for which the changed exceptions can matter. The
- * empty scope, which has neither, is left out.
+ * Yields each combination of workload and image whose rules the changed exceptions can affect, without repeats. It does
+ * not yield the combination that has neither a workload nor an image.
  * @param all the exceptions of both versions of the policy
  */
 export function* listScopes(
@@ -98,8 +98,8 @@ export function listPeriods(exceptions: readonly PolicyException[], nowMs: numbe
 }
 
 /**
- * Returns words to append to "container", such as ` of Deployment web with the image nginx`. The result is empty for an
- * empty scope. Unprintable characters are not escaped.
+ * Returns words to append to "container", such as ` of Deployment web with the image nginx`, or an empty string if
+ * neither a workload nor an image is given. Unprintable characters are not escaped.
  */
 export function describePodScope({ workload, image }: PodScope): string {
   const ofWorkload = workload === undefined ? '' : ` of ${workload.kind} ${workload.name}`;

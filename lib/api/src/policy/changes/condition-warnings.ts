@@ -36,7 +36,8 @@ export function* conditionWarnings(own: Settings, merged: Settings | undefined):
 /** Yields a warning for each way in which an attacker could get around `allowedInScripts`. */
 function* restrictedProgramWarnings(own: Settings, merged: Settings | undefined): Generator<string> {
   const restricted = entriesOf(merged, 'allowedInScripts');
-  // Warn only if the container's own settings cause the weakness. Inherited ones get their warning at `defaultRules`.
+  // Warn only if the container's own settings cause the weakness. If it inherits the settings, the same warning is
+  // already printed for `defaultRules`.
   const isWeakenedBy = (name: 'drift' | 'imageFiles') =>
     restricted.length > 0 && (isEnabled(own, 'allowedInScripts') || own[name] !== undefined);
   if (isWeakenedBy('drift') && !isEnabled(merged, 'drift'))

@@ -7,9 +7,9 @@ import type { WorkloadPolicy, WorkloadPolicySpec } from '../../resources/workloa
 import { hasShellName } from '../../shell/known-programs.ts';
 
 /**
- * Returns the violations of a policy, also the acknowledged ones, whose recorded shell command is denied only after the
- * policy gets the spec `next`. The denial begins at once, or else when a temporary exception ends. A command whose
- * redacted credential hides whether it matches an entry is not returned.
+ * Returns the violations of a policy, including acknowledged ones, whose shell command the present spec does not deny
+ * but the spec `next` would, either at once or when a temporary exception ends. A command is skipped if it contains a
+ * redacted credential, and the decision depends on that hidden value.
  */
 export function findNewlyDeniedCommands(
   policy: WorkloadPolicy,
@@ -17,8 +17,8 @@ export function findNewlyDeniedCommands(
   nowMs: number,
 ): ViolationRecord[] {
   const { spec } = policy;
-  // A violation does not have its pod's labels. So when `allowPodMonitorUntil` is removed, only the action `monitor`
-  // shows that the violation may come from a pod that this field kept in monitor mode.
+  // `allowPodMonitorUntil` keeps pods with a certain label in monitor mode, but a violation does not record its pod's
+  // labels. So if the edit removes that field, assume that any violation with the action `monitor` is from such a pod.
   const endsCanary =
     Date.parse(spec.allowPodMonitorUntil ?? '') > nowMs && next.allowPodMonitorUntil === undefined;
   return recordsOf(policy).filter((record) => {

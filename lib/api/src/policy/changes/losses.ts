@@ -52,16 +52,19 @@ interface Guard {
 
 const SHOWN_ENTRIES = 3;
 /**
- * The most entries that are compared with patterns, so that a large policy cannot keep the admission webhook busy. Any
- * further entry is assumed to be allowed to the application.
+ * The most paths that are checked against `allowedPatterns`, so that a large policy cannot keep the admission webhook
+ * busy. For any further path, it is assumed that the application may start it.
  */
 const MAX_PATTERN_SEARCHES = 16;
 /**
- * The most combinations of container, group of pods and period for which two versions of a policy are compared. It
- * bounds the work of the admission webhook.
+ * The most comparisons between the old and the new version of a policy. One is needed for each container, each workload
+ * or image with an exception, and each period between end times. It bounds the admission webhook's work.
  */
 const MAX_COMPARISONS = 256;
-/** Every this many exceptions that apply to a container count as one more comparison towards the limit above. */
+/**
+ * Comparing a container's rules takes longer if many exceptions apply to it. So for every 50 exceptions, one extra
+ * comparison is counted towards {@link MAX_COMPARISONS}.
+ */
 const EXCEPTIONS_PER_COMPARISON = 50;
 const MAX_NAMESPACES = 8;
 const NOT_COMPARED =
@@ -261,8 +264,8 @@ function findLosses(before: readonly Guard[], after: readonly Guard[]): string[]
   const isLost = (forbids: (settings: Settings | undefined) => boolean): boolean =>
     strength(after, forbids) < strength(before, forbids);
   const stopsDenying = isLost(() => true);
-  // If the container moves to monitor mode, that one loss already covers every rule. Mention a single rule as well only
-  // if its violations are no longer even reported.
+  // If the container moves to monitor mode, the warning about that already says that nothing is denied any more. Then
+  // warn about an individual rule only if its violations are no longer even reported.
   const isOpened = (forbids: (settings: Settings | undefined) => boolean): boolean =>
     isLost(forbids) && (!stopsDenying || strength(after, forbids) === 0);
   const switches = SWITCH_NAMES.filter(

@@ -35,7 +35,10 @@ import { OTHER_CONTAINERS } from './rule-changes.ts';
  */
 const MAX_COMPARISONS = 4_000;
 const DECIDING_SWITCHES = SWITCH_NAMES.filter((name) => SETTINGS[name].effect !== 'reports');
-/** The lists that only make exceptions to a rule on callers or arguments. Without such a rule, they have no effect. */
+/**
+ * The lists that allow an exec in spite of a rule on callers or arguments, such as `shells: Deny`. If the container has
+ * no such rule, these lists have no effect.
+ */
 const EXEMPTING_LISTS: ReadonlySet<string> = new Set([
   'allowedCommands',
   'allowedShellCommands',
@@ -140,7 +143,8 @@ function* listEditedScopes(before: WrittenRules, after: WrittenRules): Generator
   for (const { workload, image } of listScopes(changed, ordered))
     yield scopeOf({ workload: workload && toExceptedWorkload(workload), image });
 
-  // All other exceptions only allow more, so they make the rules stricter only when they are removed or changed.
+  // An exception that sets no restriction can only allow more. So such an exception makes the rules stricter only when
+  // it is removed or changed.
   const kept = new Set(later.map((each) => JSON.stringify(each)));
   for (const each of earlier) if (!canRestrict(each) && !kept.has(JSON.stringify(each))) yield scopeOf(each);
 }
@@ -163,8 +167,8 @@ function canRestrict({ executables }: PolicyException): boolean {
 }
 
 /**
- * Returns the container names whose rules must be compared, with {@link OTHER_CONTAINERS} first. A container is left
- * out if only exceptions name it, and these only allow more.
+ * Returns the container names whose rules must be compared, with {@link OTHER_CONTAINERS} first. A name that appears
+ * only in exceptions is included only if one of those exceptions can make the rules stricter.
  */
 function listContainers(...specs: readonly WrittenRules[]): ReadonlySet<string> {
   const names = new Set([OTHER_CONTAINERS]);
@@ -218,7 +222,8 @@ function listStricterSettings(before: Settings, after: Settings): SettingName[] 
     return isEnabled(before, name) !== strictState && isEnabled(after, name) === strictState;
   });
   const [added, removed] = [findMissing(before, after), findMissing(after, before)];
-  // Writing out `memoryFiles: Deny` is stricter even where it was implied, because it also denies shared mappings.
+  // An explicit `memoryFiles: Deny` also denies executable shared memory, which the `Deny` that follows from
+  // `libraries` allows. So adding the explicit value is always stricter.
   if (added.memoryFiles === 'Deny') stricter.push('memoryFiles');
   if (added.denied !== undefined) stricter.push('denied');
   // Adding a file to `allowedInScripts` is stricter if the file was already allowed, and otherwise allows more.

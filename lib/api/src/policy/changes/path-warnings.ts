@@ -19,8 +19,8 @@ import type { WorkloadPolicySpec } from '../../resources/workload-policy.ts';
 type WarnedSpec = Pick<WorkloadPolicySpec, 'rulesByContainer' | 'defaultRules' | 'exceptions'>;
 
 /**
- * Matches an unexpanded variable of Helm, Jinja, envsubst, Kustomize, ERB or Windows. A variable cannot contain its own
- * delimiters here, which keeps the search linear.
+ * Matches an unexpanded variable of Helm, Jinja, envsubst, Kustomize, ERB or Windows. It does not match nested
+ * variables such as `${a${b}}` as a whole, so that matching takes linear time.
  */
 const VARIABLE =
   /\$\{[^{}]*\}|\$\([^()]*\)|\$[A-Z_][A-Z0-9_]*(?!\w)|\{\{[^{}]*\}\}|\{%[^%]*%\}|<%[^%]*%>|%[A-Z_][A-Z0-9_]{2,}%/;
@@ -140,7 +140,8 @@ function findDropped({ executables: own }: ContainerRules, defaults: ContainerRu
       SWITCHES[name].effect === 'restricts' &&
       base?.[name] === SWITCHES[name].on &&
       own[name] === undefined &&
-      // An implied `memoryFiles: Deny` allows shared mappings, so it does not make up for one that is written out.
+      // If `memoryFiles` only follows from `libraries: Deny`, executable shared memory stays allowed. So a container
+      // that does not set `memoryFiles` itself loses an explicit `memoryFiles: Deny` of `defaultRules`.
       (name === 'memoryFiles' || !isEnabled(own, name)),
   ).map((name) => `${name}: ${SWITCHES[name].on}`);
   const denied = new Set(own.denied);

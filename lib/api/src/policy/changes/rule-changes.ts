@@ -164,8 +164,8 @@ export function allowEntries(
   const added = findMissing(effective.executables, toSettings(entries));
   const refusal = findExceededLimit(joinSettings(effective.executables, added), added);
   if (refusal !== undefined) return { ok: false, refusal };
-  // With `extendsDefault`, a container cannot override an inherited `otherMountNamespaces: unchecked`. To set `deny`,
-  // give the container its own copy of the default rules instead.
+  // The API server fills in `otherMountNamespaces: deny` by default, so that value is ignored when a container's rules
+  // are merged with `defaultRules`. To make `deny` take effect, give the container its own copy of the default rules.
   const base = added.otherMountNamespaces === 'deny' ? effective : entry;
   const extended = withExecutables(base, joinSettings(base.executables, added));
   return withEntry(rules, containerName, extended, describeChanged(added));
@@ -202,9 +202,9 @@ function describeChanged(settings: Settings): string[] {
 }
 
 /**
- * Removes list entries, and on/off settings that have the given value, from a container's rules. A volume file is also
- * removed where it is listed with the kubelet's timestamped directory, because that form allows it too. If the
- * container inherits something that must go, it gets its own copy of `defaultRules` without that.
+ * Removes list entries, and on/off settings that have the given value, from a container's rules. Removing `/config/run`
+ * also removes `/config/..2026_01_02_03_04_05.1/run`, the kubelet's timestamped form, which allows the same file. If
+ * the container inherits an entry that must be removed, it gets its own copy of `defaultRules` without that entry.
  */
 export function denyEntries(
   rules: RulesByContainer,

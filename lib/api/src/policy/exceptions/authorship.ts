@@ -26,8 +26,8 @@ export class Authorships {
 
   /**
    * Returns who created an exception, and when.
-   * @param namespace the namespace of the policy. A cluster policy's copy omits it from its exceptions, but it is
-   * needed to find the original exception.
+   * @param namespace the namespace of the policy. Authors are recorded under a hash of the original exception, which
+   * may include a `namespace` field that the cluster policy's copy has dropped.
    */
   of(exception: PolicyException, namespace?: string): Authorship {
     const keys = [exceptionKey(exception)];

@@ -64,9 +64,11 @@ export function withdrawSettings(
 }
 
 /**
- * Adds an exception's settings to the list. They are merged into an existing exception if that has the same scope and
- * end time, and the same mode and reason where those are given. Exceptions with the same scope but another end time
- * lose these settings, so the end time that was given last applies. Their reason carries over if none is given.
+ * Adds an exception to the list. If the list has one with the same scope and end time (and the same mode and reason,
+ * where given), the new settings are merged into it.
+ *
+ * If the same settings are in an exception with the same scope but another end time, they are removed from there, so
+ * that the new end time applies. The new exception inherits that exception's reason unless it has its own.
  */
 export function addException(
   exceptions: Exceptions,
@@ -141,8 +143,8 @@ export function setTemporaryMonitor(
  * the mode from such exceptions, and keeps their other settings.
  */
 export function setScopeMode(given: Exceptions, scope: ExceptionScope, mode: PolicyMode): PolicyException[] {
-  // First remove any exception that keeps this scope in monitor mode only until it is ready. It must not stand in for a
-  // permanent exception, because a later `protect --ready-after` would remove it.
+  // First remove the exception with which `protect --ready-after` keeps this scope in monitor mode, if there is one. A
+  // later run of that command would remove it, so it must not be mistaken for a permanent exception below.
   const exceptions = endUntilReady(given, (each) => isSameScope(each, scope));
   const isExemption = (each: PolicyException) =>
     each.mode === 'monitor' && each.until === undefined && isSameScope(each, scope);

@@ -1,4 +1,4 @@
-/** Decides for which exceptions users are warned before the end time. The alert and `doctor` both use this file. */
+/** Decides whether users are warned that an exception is about to end. The alert and `doctor` both use this file. */
 import type { ClusterWorkloadPolicy } from '../../resources/cluster-workload-policy.ts';
 import type { PolicyMode } from '../../resources/container-rules.ts';
 import type { PolicyException } from '../../resources/policy-exception.ts';
@@ -13,8 +13,8 @@ export const END_NOTICE_MS = 24 * 3_600_000;
 export type ExceptedPolicySpec = WorkloadPolicySpec | ClusterWorkloadPolicy['spec'];
 
 /**
- * Whether users should be warned before an exception ends. There is no warning for temporary monitor mode or for an
- * exception that lasts a day or less, because the user expects those to end, nor if the end changes no rule.
+ * Whether users should be warned before an exception ends. There is no warning if the end changes no rule. There is
+ * also none for temporary monitor mode or for an exception that lasts a day or less, because users expect those to end.
  * @param since when the exception was created. Pass it for an exception in the spec, which does not record that time.
  */
 export function isEndAnnounced(

@@ -20,8 +20,8 @@ export type WorkloadContainer = Pick<ViolationRecord, 'workloadKind' | 'workload
 };
 
 /**
- * Whether a workload keeps its name (`lasting`). A `run` is a Job or another one-off workload, and a `revision` is a
- * Deployment that an operator generates for each version. Their successors share only the image.
+ * Whether a workload keeps its name (`lasting`), or its successor gets a new name and has only the same image. A `run`
+ * is a Job or another one-off workload. A `revision` is a Deployment that an operator generates for each version.
  */
 export type Naming = 'lasting' | 'run' | 'revision';
 
@@ -54,7 +54,7 @@ export function namingOf({ kind, isControlled = false, runsOnce }: WorkloadOrigi
 
 /**
  * Returns the reason why an exception for a container should name its image, or `none` if it can name the workload.
- * Returns undefined for a Job or a bare pod, because their kind already shows the reason.
+ * Returns undefined for a Job or a bare pod, for which `narrowestScope` chooses the image from the kind alone.
  */
 export function findImageReason(origin: WorkloadOrigin, container: string): WorkloadContainer['imageReason'] {
   const naming = namingOf(origin);
@@ -85,9 +85,9 @@ function toWorkloadScope({
 }
 
 /**
- * Returns the workload or image to which a suggested change must be limited, or undefined if it needs no limit or none
- * is known. A cluster policy needs a limit, and so does a namespace-wide policy that denies shells. Otherwise the
- * change would also reach containers of the same name in other workloads.
+ * Returns the workload or image to which a suggested change must be limited, so that it does not affect containers of
+ * the same name in other workloads. This is needed for a cluster policy, and for a namespace-wide policy that denies
+ * shells. Returns undefined for other policies, and if neither the workload nor the image is known.
  */
 export function scopeFor(
   policy: WorkloadPolicy,

@@ -83,7 +83,7 @@ export function endUntilReady(
   });
 }
 
-/** The fields of a policy or a cluster policy that {@link isRunOfSwitch} compares by name. */
+/** The fields of a policy or a cluster policy that {@link isRunOfSwitch} reads. Any other field must be unchanged. */
 type SwitchedSpec = Pick<WrittenRules, 'mode'> &
   Partial<Pick<WrittenRules, 'exceptions' | 'defaultRules' | 'rulesByContainer'>>;
 
@@ -101,7 +101,7 @@ export function* isRunOfSwitch(before: SwitchedSpec, after: SwitchedSpec): Steps
   const hasDenied = parts.some((each) => each?.mode === 'protect');
   const laterKeys = yield* listExceptionKeys(hasDenied ? later : endUntilReady(later));
   const kept = new Set(laterKeys);
-  // This caches the keys in steps, so that `exceptionKey` below does not block the event loop.
+  // Computing `exceptionKey` for many exceptions at once would block the event loop. So fill its cache here, in steps.
   yield* listExceptionKeys(earlier);
   const expected = endUntilReady(earlier, (each) => !kept.has(exceptionKey(each)));
   return isDeepStrictEqual(yield* listExceptionKeys(expected), laterKeys);

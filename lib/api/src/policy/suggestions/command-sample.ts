@@ -4,18 +4,24 @@ import { isDeepStrictEqual } from 'node:util';
 import { type CommandStructure, findAddedPart, type ShellCommand, structureOf } from './command-structure.ts';
 import { findPatterns } from './value-patterns.ts';
 
-/** The number of commands that differ only in their values which a sample keeps before it skips similar ones. */
+/**
+ * Once a sample has this many commands that differ only in their values, it keeps a further such command only if that
+ * would change the suggested rule.
+ */
 export const SAMPLE_OF_SHAPE = 6;
 
 export interface SampleLimits {
   readonly ofOneShape: number;
-  /** The most commands to keep that do not extend another kept command. */
+  /** The most commands to keep that do not look like an injection into another kept command. */
   readonly regular: number;
-  /** The most commands to keep that extend another kept command, as the injections of a vulnerability scanner do. */
+  /**
+   * The most commands to keep that look like an injection into another kept command, as `ping a; id` does for `ping a`.
+   */
   readonly additions: number;
   /**
-   * The most commands to keep in total. The room beyond `regular` plus `additions` is reserved for an application's own
-   * command that is first seen after the injections into it.
+   * The most commands to keep in total. If injections such as `ping a; id` have filled the sample, the original
+   * `ping a` must still fit, or they would not be recognized. The room beyond `regular` plus `additions` is reserved
+   * for that.
    */
   readonly all: number;
 }

@@ -44,7 +44,7 @@ export interface ShellCommand {
 export interface CommandStructure {
   /** The tokens of the string after `-c` and of any later arguments. Without `-c`, the tokens of all arguments. */
   readonly pieces: readonly Piece[];
-  /** The tokens of `pieces` without whitespace and operands, which leaves programs, options and operators. */
+  /** The tokens of `pieces` without whitespace and operands. What remains are programs, options and operators. */
   readonly named: readonly Piece[];
   /** The index of the argument that holds the shell command, such as 2 in `sh -c ls`. Undefined if there is none. */
   readonly textIndex: number | undefined;
@@ -66,8 +66,8 @@ const TOKEN = new RegExp(
 const QUOTATION = new RegExp(QUOTED, 'gs');
 const EXPANSION = /\$\{?\w*|[`*?[]|^~/g;
 /**
- * Matches the start of a word before its value: `--name=`, the `-n` of `-n5`, or a leading `+`, `@` or `=`, which no
- * placeholder matches at the start of a word.
+ * Matches the fixed start of a word that is followed by a value: `--name=`, the `-n` of `-n5`, or a leading `+`, `@` or
+ * `=`. Those three characters stay in the rule, because a placeholder does not match them at the start of a word.
  */
 const OPTION_WITH_VALUE = /^(?:--?[\w.-]+=|-[a-zA-Z](?![a-zA-Z-]*$)|[+@=])/;
 /** Programs whose first operand chooses what they do, as in `git push`. No placeholder may replace that operand. */
@@ -122,8 +122,8 @@ function readCommand(path: string, command: readonly string[], isCut: boolean): 
 }
 
 /**
- * Parses the command of a nested `sh -c`, if there is one. Each level of nesting needs more quoting than the previous
- * one, so the length of the command bounds the recursion.
+ * Parses the command of a nested `sh -c`, if there is one. The recursion needs no depth limit: each level of nesting
+ * needs more quoting than the previous one, so a command of limited length cannot nest deeply.
  */
 function readInner(pieces: readonly Piece[]): CommandStructure | undefined {
   const shellAt = pieces.findIndex(({ kind, raw }) => kind === 'program' && isShell(removeQuotes(raw)));
@@ -265,15 +265,16 @@ export function findAddedPart(structure: CommandStructure, base: CommandStructur
   }
   if (found < wanted.length && !added.some(({ kind }) => kind === 'comment')) return undefined;
   if (added.length === 0) return structure.inner && base.inner && findAddedPart(structure.inner, base.inner);
-  // If the values of `base` contain every added word, then `base` is the injected one of the two commands.
+  // An injected quote can turn the rest of a command into one value, so the attacked command can have fewer tokens than
+  // the original. If every added word appears inside a value of `base`, then `base` is the attacked command.
   const swallowed = base.pieces.flatMap(wordsIn);
   if (added.every(({ raw }) => swallowed.includes(raw))) return undefined;
   return describeAddition(added);
 }
 
 /**
- * Whether two commands begin with the same token. Assignments to the same variable count as the same, because a
- * substitution that is injected into the value changes the token's `name`.
+ * Whether two commands begin with the same token. Two assignments to the same variable also count as the same, so that
+ * `A=$(id) run` is recognized as an injection into `A=1 run`.
  */
 function beginsAlike({ pieces: [first] }: CommandStructure, { pieces: [ofBase] }: CommandStructure): boolean {
   const [assignment] = /^\w+=/.exec(ofBase?.raw ?? '') ?? [];

@@ -74,11 +74,17 @@ export type Answer =
 export type CommandSuggestion<Seen extends SeenCommand> = Answer & { readonly seen: readonly Seen[] };
 
 export interface Room {
-  /** True if the policy is too full for the extra rules that let a credential begin with `-`, `+`, `@` or `=`. */
+  /**
+   * True if the policy is nearly full. A placeholder does not match a credential that begins with `-`, `+`, `@` or `=`,
+   * so extra rules are normally suggested for those cases. This flag omits them.
+   */
   readonly omitsSignedEntries?: boolean;
 }
 
-/** A program that was seen with this many different numbers of arguments is assumed to get a list of any length. */
+/**
+ * If a command was seen with this many different numbers of arguments, as in `rm a`, `rm a b` and `rm a b c`, it is
+ * assumed that the application can pass any number.
+ */
 const LIST_LENGTHS = 3;
 const ANY_PLACEHOLDER = /(?:-\?)?(?:\{\})+\??/g;
 const RUNS_ANYTHING =
@@ -119,8 +125,9 @@ export function suggestCommands<Seen extends SeenCommand>(
 }
 
 /**
- * Returns the suggestion that {@link suggestCommands} makes for one command. If the command looks like an injection
- * into another one, the suggestion is computed again from only the commands that differ from it in nothing but values.
+ * Returns the suggestion that {@link suggestCommands} makes for one command. That function suggests nothing for a
+ * command that looks like an injection into another one. In that case, this function ignores the other commands and
+ * suggests a rule anyway.
  */
 export function answerFor(command: SeenCommand, others: readonly SeenCommand[], rules?: Settings): Answer {
   const { shape } = structureOf(command);
@@ -245,8 +252,9 @@ function withCosts<Seen extends SeenCommand>(
 }
 
 /**
- * Drops the extra rules that let a credential begin with `-`, `+`, `@` or `=` if space is short. They are kept if a
- * recorded command needs them.
+ * A placeholder does not match a credential that begins with `-`, `+`, `@` or `=`, so suggestions include extra rules
+ * for those cases. This function drops the extra rules if the policy is nearly full, unless a recorded command needs
+ * them.
  */
 function withinRoom<Seen extends SeenCommand>(
   offers: readonly CommandSuggestion<Seen>[],
@@ -341,7 +349,8 @@ function toSignedArgument(entry: string, signed: readonly string[]): Answer {
 }
 
 /**
- * Builds the result for commands that no safe rule matches. If `wide` matches them, it is included as a risky choice.
+ * Builds the result for commands that no safe rule matches. If the riskier rule `wide` matches them, the result offers
+ * it as an alternative that the user must accept explicitly.
  * @param wide a rule that uses `{}{}` even where the program may run the value as a command
  */
 function suggestWider<Seen extends SeenCommand>(
@@ -442,8 +451,8 @@ function toConstantSettings(equal: readonly SeenCommand[]): Settings {
 }
 
 /**
- * Whether the command passes a list of varying length, and is the longest such command that is known. Each length needs
- * its own rule, so the longest command is used to report that unseen lengths cannot be allowed.
+ * Whether a command gets a varying number of arguments, as in `rm a` and `rm a b c`, and is the longest known variant.
+ * Each number of arguments needs its own rule. The caller reports for the longest variant that no rule covers them all.
  */
 function isLongestList(structure: CommandStructure, all: readonly KnownCommand[]): boolean {
   const namesOf = (each: CommandStructure) => each.named.map(({ name }) => name).join(' ');

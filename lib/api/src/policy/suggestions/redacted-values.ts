@@ -45,8 +45,8 @@ export function* describeCredential({ raw, value = '' }: Piece, word: string): G
 
 /**
  * Returns the risk of replacing a command's redacted values with placeholders, or undefined if the position of each
- * value shows that it is only data. Redaction records that a value needs quotes, but not for which character, so every
- * such value is assumed to contain a space.
+ * value shows that it is only data. Redaction records that a value contained a special character, but not which one, so
+ * assume a space. A value with a space could be a whole command.
  */
 export function findHiddenCost(structure: CommandStructure): HiddenCost | undefined {
   for (const { piece, program } of listRedacted(structure)) {

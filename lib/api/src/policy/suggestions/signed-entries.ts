@@ -10,8 +10,8 @@ import { SIGNS } from '../../shell/symbols.ts';
 import { compileShellCommands } from '../../shell/table-compiler.ts';
 
 /**
- * The extra rules for credentials that begin with a sign may fill a container or policy up to this share of its limits.
- * The rest is left for shell commands that have not been seen yet.
+ * A credential that begins with `-`, `+`, `@` or `=` needs extra rules. They may fill a container or policy only up to
+ * this share of its limits, so that room is left for shell commands that have not been seen yet.
  */
 const USABLE_SHARE = 0.75;
 /** The limit for all shell commands of a policy, counting repeats. Kubernetes stores at most 1.5 MiB for an object. */
@@ -23,8 +23,9 @@ export const SIGN_FITS =
 export const ONE_SIGN_FITS = `${SIGN_FITS}, but only one of the credentials may do so at a time`;
 
 /**
- * Returns the extra rules that let the credentials in `entry` begin with a sign, or none if one would be invalid. With
- * more than {@link MAX_SIGNED_VALUES} credentials, each rule lets only one of them begin with a sign.
+ * Returns the variants of `entry` that let its credentials begin with `-`, `+`, `@` or `=`, which a placeholder alone
+ * does not match. Returns none if a variant would be invalid. With more than {@link MAX_SIGNED_VALUES} credentials,
+ * each variant covers only one credential.
  * @param offsets the position in `entry` of each credential's `{}{}`
  */
 export function listSignedEntries(entry: string, offsets: readonly number[]): string[] {

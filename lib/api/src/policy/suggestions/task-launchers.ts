@@ -26,7 +26,10 @@ const TASK_WORDS: readonly (readonly [start: RegExp, count: number])[] = [
   [/^wp cron$/, 3],
   [/^(?:wp |flask db$|rails runner$)/, 2],
 ];
-/** Matches a task name. It needs two characters, because the `x` that replaces a placeholder in examples is no task. */
+/**
+ * Matches the name of a task, such as `db:migrate`. It needs two characters, because existing rules are analysed with
+ * `x` in place of each placeholder, and that `x` must not count as a task.
+ */
 const TASK_NAME = /^[a-zA-Z][\w:./!-]+$/;
 
 /**

@@ -9,8 +9,8 @@ import { type CommandStructure, NUMBER, type Piece, PLAIN_WORD, programsOf } fro
 /** Describes the values of one word of a shell command that needs a placeholder. */
 export interface ValuePattern {
   /**
-   * The fixed start of the word, such as `--out=` or `/data/`. NUL stands for a credential in it. Among its characters,
-   * only `?` needs quoting.
+   * The fixed start of the word, such as `--out=` or `/data/`. A NUL character in it stands for a credential. The only
+   * character in it that can need shell quoting is `?`.
    */
   readonly prefix: string;
   /** If the word varies only in its credentials, the fixed parts around those credentials, without quotes. */
@@ -19,7 +19,10 @@ export interface ValuePattern {
   readonly isGenerated: boolean;
   readonly mayBeEmpty: boolean;
   readonly mayBeNegative: boolean;
-  /** The features of the values that not every placeholder matches. A sample keeps any command that adds a feature. */
+  /**
+   * The unusual properties of the values, which a placeholder may not match. `CommandSample` keeps every command whose
+   * value adds such a property, because it may change the suggested rule.
+   */
   readonly seen: {
     readonly empty: boolean;
     readonly negative: boolean;
@@ -58,7 +61,10 @@ const PREFIXES = [
  */
 const UP_TO_PATH = /^(?:[\w.]+=)?[a-z][a-z\d+:]*:\/\/(?:[\w.:%+@\0-]+@)?[\w.:,-]+[/?]/;
 
-/** Caches whether a token holds a generated name, because a sample checks its commands again for each new command. */
+/**
+ * Caches whether a token holds a generated name, because `CommandSample` checks all kept commands again whenever a new
+ * command arrives.
+ */
 const generatedPieces = new WeakMap<Piece, boolean>();
 
 /**
@@ -81,8 +87,8 @@ export function findPatterns(similar: readonly CommandStructure[]): (ValuePatter
     const kept = findHostWithCredential(values) ?? findSharedPrefix(values);
     const rests = values.map((value) => replaceMarks(value, 'x').slice(kept.length));
     const isNumber = values.every((value) => NUMBER.test(value));
-    // Free text may be empty in a later command. After `name=`, one value with a space or with plain text is enough to
-    // assume free text, because the other values may just mention a date or a link.
+    // A value that is free text, such as a comment, may be empty next time, so its placeholder must match that too.
+    // After `name=`, one value that looks like text is enough, even if the other values look like a date or a link.
     const isFreeText = (piece.name + kept).endsWith('=')
       ? !isNumber && pieces.some((each) => isText(each) || each.value?.includes(' '))
       : kept === '' && !isNumber && pieces.every(isText);
@@ -127,8 +133,8 @@ export function holdsGeneratedName(value: string): boolean {
 }
 
 /**
- * Returns the URL up to its path, if all values share that start and one has a redacted credential. A credential counts
- * as equal to `x`, which replaces the placeholders in the example commands of existing rules.
+ * If all values are URLs that are equal up to their path, and one has a redacted credential, returns that common start.
+ * Existing rules are compared with `x` in place of each placeholder, so `x` counts as equal to a credential.
  */
 function findHostWithCredential(values: readonly string[]): string | undefined {
   if (!values.some(hasMark)) return undefined;

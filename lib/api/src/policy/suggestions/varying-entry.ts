@@ -26,9 +26,14 @@ export type VaryingEntry<Entry> =
       readonly caveats: readonly string[];
       /** The rule with `{}{}` even where a program may run the value. It is shown only as a risky alternative. */
       readonly widerEntry?: WideEntry;
-      /** The extra rules that let a credential in a variable begin with `-`, `+`, `@` or `=`. */
+      /**
+       * Variants of the rule that let a credential in a variable assignment begin with `-`, `+`, `@` or `=`. A
+       * placeholder alone does not match such a value.
+       */
       readonly signedVariables?: readonly string[];
-      /** Such extra rules for all credentials, including those that a program could then mistake for an option. */
+      /**
+       * Like `signedVariables`, but also for credentials in arguments, which a program could then mistake for options.
+       */
       readonly signedWords?: readonly string[];
     }
   | { readonly ok: false; readonly why: string; readonly widerEntry?: WideEntry };
@@ -163,8 +168,8 @@ function keepsShellClosed(entry: string): boolean {
 
 /**
  * Builds an entry of `allowedCommands` with `moreArguments`, for varying commands that are not `sh -c COMMAND`. The
- * entry lists the first arguments that all commands share. It is refused if a further argument could choose what runs,
- * which is checked as for a placeholder in that position.
+ * entry lists the first arguments that all commands share, and allows any further ones. It is refused if a further
+ * argument could choose what runs. To find that out, a placeholder is appended and `reviewEntry` checks the result.
  */
 export function toPrefixEntry(
   commands: readonly (readonly string[])[],

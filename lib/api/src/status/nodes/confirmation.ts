@@ -28,11 +28,15 @@ export interface EnforcementFacts {
   /** The reason why none of the nodes that the pod selects can have an agent. Used only if the pod has no node. */
   readonly selectedExclusion?: string | undefined;
   /**
-   * The containers that the caller asks about. An edit of exceptions that does not affect these containers needs no new
-   * confirmation. Without this list, every edit of a policy needs one.
+   * The containers that the caller asks about. If an edit changes only exceptions for other containers, these
+   * containers stay confirmed. Without this list, they count as not confirmed after every edit, until the node reports
+   * it.
    */
   readonly subjects?: readonly ExceptionSubject[];
-  /** The policies of the namespace that a node may still apply to the pod, according to {@link mayHaveApplied}. */
+  /**
+   * The policies of the namespace that no longer apply to the pod, but that its node may still enforce because it has
+   * not confirmed their last edit. See {@link mayHaveApplied}.
+   */
   readonly former?: readonly WorkloadPolicy[] | undefined;
   /** The reason why no policy's status can be up to date, for example that the controller is not running. */
   readonly outage?: string | undefined;
@@ -171,9 +175,9 @@ export function findFormerProblem(facts: EnforcementFacts): EnforcementProblem |
 }
 
 /**
- * Whether some node may apply the policy to all pods of the namespace, whatever the current spec says. That is possible
- * if the policy's binding cannot be read, or if a policy that is not specific to one workload was edited and some node
- * has not confirmed the edit.
+ * Whether some node may still apply the policy to all pods of the namespace, whatever the current spec says. An edit
+ * may have removed `binding.allPods`, so this holds for an edited policy until all nodes have confirmed the edit,
+ * unless the policy is for one workload. It also holds if the policy's `binding` cannot be parsed.
  */
 export function mayHaveApplied(policy: WorkloadPolicy): boolean {
   const { metadata, spec, status } = policy;
@@ -260,9 +264,9 @@ function problemFromIssue(
 }
 
 /**
- * Returns a problem if the lists of nodes in a status do not prove that this node is ready. A status does not list
- * ready nodes, so a node's absence proves nothing if a list is truncated. A node that is still listed as unable to have
- * an agent is not confirmed either.
+ * Returns a problem if a status does not prove that this node is ready. A status lists only the nodes that are not
+ * ready, so a node's absence proves nothing if a list is truncated. A node that has just got an agent, but that the
+ * status still lists as unable to have one, is not confirmed either.
  */
 function problemFromNodeLists(status: WorkloadPolicyStatus, node: PodNode): EnforcementProblem | undefined {
   const truncation = findTruncationProblem(status);

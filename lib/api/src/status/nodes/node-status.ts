@@ -73,10 +73,9 @@ export const UNREACHABLE: NodeVerdict = {
 };
 
 /**
- * Replaces the message in a node's state with "the node is unreachable". The node may still run pods of the policy,
- * such as a DaemonSet's, so its status code (`Transitioning` or `Missing`) stays as it is.
- * Only a `Missing` node also gets the reason `Unreachable`. A `Transitioning` node with that reason would be ignored,
- * and the policy could become `Ready` without it.
+ * Returns a node's state with the message "the node is unreachable". The node may still run pods of the policy, such as
+ * a DaemonSet's, so it must keep the policy from becoming `Ready`. That is why only a `Missing` node gets the reason
+ * `Unreachable`: the phase of a policy ignores a `Transitioning` node with that reason.
  */
 export function withUnreachableCause({ code }: NodeVerdict): NodeVerdict {
   return code === 'Missing' ? { ...UNREACHABLE, code } : { code, message: UNREACHABLE.message };
@@ -134,17 +133,17 @@ function readyVerdict(wanted: WantedPolicy, policy: PolicyFacts): NodeVerdict {
 }
 
 /**
- * Whether a node's agent is working, and merely has not loaded the current version of the policy yet.
- * This is recognized by the message, which all releases word alike. A `reason` for this common case would appear in
- * every status, and the controller of 0.2.0 discards a status that has one.
+ * Whether a node's agent is working, and merely has not loaded the current version of the policy yet. This is
+ * recognized by the message, which is the same in all releases. The status has no `reason` for this common case,
+ * because after a rollback, the controller of 0.2.0 would discard every status with that field.
  */
 export function isLoading({ code, message = NOT_LOADED }: Pick<NodeIssue, 'code' | 'message'>): boolean {
   return code === 'Transitioning' && (message === NOT_LOADED || message.startsWith('the node has '));
 }
 
 /**
- * Returns the number of unreachable nodes that a policy in the phase `Ready` has ignored, or 0 in any other phase. In
- * that phase, they are the only nodes that have not confirmed the policy.
+ * Returns the number of unreachable nodes of a policy in the phase `Ready`, or 0 in any other phase. A policy becomes
+ * `Ready` without unreachable nodes, so in that phase they are the only nodes that have not confirmed it.
  */
 export function countLost(
   status: Pick<WorkloadPolicyStatus, 'phase' | 'totalNodes' | 'successfulNodes'>,

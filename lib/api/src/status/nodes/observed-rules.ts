@@ -66,8 +66,9 @@ export function isUntouchedByEdit(
 ): boolean {
   const observed = status?.observedRules;
   if (observed === undefined || metadata.generation === undefined) return false;
-  // After two edits, a node may have the version between them, whose rules are unknown here. The difference can also be
-  // 0, because adding a temporary exception does not change the generation.
+  // Allow at most one edit since the status was written. After two edits, a node may have the version in between, whose
+  // rules are unknown here. A difference of 0 is possible, because a temporary exception does not change the
+  // generation.
   const edits = metadata.generation - observed.generation;
   if (edits !== 0 && edits !== 1) return false;
   return summarize(spec).digest === observed.digest && hasSameExceptions(spec, observed.exceptions, subjects);

@@ -9,7 +9,7 @@ import { alertKey, isRecent, severityOf } from './violation-alerts.ts';
 /** How one update of a status changes its list of active violations. */
 interface RecordChanges {
   readonly previous: readonly ViolationRecord[];
-  /** The new records for violations that were reported before, but whose earlier record was removed. */
+  /** The new records for violations that had a record before, which was removed in an earlier update. */
   readonly resumed: readonly ViolationRecord[];
   readonly displaced: readonly ViolationRecord[];
 }
@@ -20,9 +20,9 @@ export function recentlyDisplaced(status: WorkloadPolicyStatus, nowMs: number): 
 }
 
 /**
- * Updates `status.displacedViolations`, which counts the alerts whose last violation was dropped for lack of room. An
- * alert whose violation returns to the status is subtracted, so that violations which keep displacing each other count
- * only once. The field is removed when no active violation is left.
+ * Updates `status.displacedViolations`, which counts the alerts that cannot fire because their violations were dropped
+ * from a full status. If a dropped violation returns, the count goes down again, so violations that keep pushing each
+ * other out count only once. The field is removed when no active violation is left.
  */
 export function withDisplaced(
   status: WorkloadPolicyStatus,

@@ -28,7 +28,10 @@ type GapCause = keyof typeof GAP_DESCRIPTIONS;
 
 export interface EvidenceSubject {
   readonly workload: PodWorkload;
-  /** The other Jobs, or other generated Deployments, that use the same images. Their lost violations count too. */
+  /**
+   * For a Job, or a Deployment that an operator generates for each version, the other such workloads with the same
+   * images. Their lost violations count for this workload too.
+   */
   readonly relatives?: readonly PodWorkload[];
   readonly images: readonly (readonly [container: string, image: string])[];
 }
@@ -36,8 +39,8 @@ export interface EvidenceSubject {
 export interface EvidenceGap {
   readonly cause: GapCause;
   /**
-   * The time up to which violations may be missing, in milliseconds since 1970. For a temporary exception this is its
-   * end, which can be in the future.
+   * The time up to which violations may be missing, in milliseconds since 1970. If a temporary exception hides the
+   * violations, this is the exception's end, which can be in the future.
    */
   readonly lostMs: number;
   /** The violation that lacks its path or its shell command, if that is the cause of the gap. */
@@ -46,8 +49,8 @@ export interface EvidenceGap {
 
 export interface LostScope extends LostEvidence {
   /**
-   * Whether the rules became stricter for the whole image. The entry then does not prove that a Job or another one-off
-   * pod uses the image, so it may concern a workload of any kind.
+   * Whether the entry may concern a workload of any kind. An entry with an image and a container normally comes from a
+   * Job or another one-off pod. But stricter rules for an image create such an entry too, whatever uses the image.
    */
   readonly isOfAnyKind: boolean;
 }
@@ -100,8 +103,8 @@ export class EvidenceGaps {
   }
 
   /**
-   * Returns the entries of `listLosses` that name a workload, or a container of an image. Such an entry may be the only
-   * trace of a workload that has neither a pod nor a violation any more.
+   * Returns the entries of `listLosses` that name a workload, or an image and a container. If a workload has no pod and
+   * no violation any more, such an entry may be the only sign that it exists.
    */
   listLostScopes(): LostScope[] {
     const losses = this.listLosses();

@@ -1,6 +1,6 @@
-// Writes `status.lostEvidence`, which says for each workload when the status last lost a violation that the rules still
-// do not allow. Protect mode would deny that exec, but no record shows it any more. An entry never expires: the time
-// for which the workload has been monitored is counted from the entry's time.
+// Writes `status.lostEvidence`. When a full status drops a violation, protect mode would still deny that exec, but no
+// record shows it any more. The field therefore stores, for each workload, when that last happened. An entry never
+// expires, because the workload counts as monitored only from that time on.
 import { unescapeArgument } from '../../paths/executable-path.ts';
 import { AFTER_ALL_ENDS } from '../../policy/effective-rules.ts';
 import { toFileFacts } from '../../resources/file-state.ts';
@@ -39,8 +39,9 @@ interface Removal {
 }
 
 /**
- * Returns the status with `lostEvidence` updated for the violations that this update loses. A full status always gets
- * the field, even if it is empty. Otherwise {@link hasUntrackedLosses} would take it for that of an old controller.
+ * Returns the status with `lostEvidence` updated for the violations that this update drops. A status whose lists are
+ * full always gets the field, even if it is empty. {@link hasUntrackedLosses} would otherwise conclude that an old
+ * controller wrote the status, and dropped violations without recording it.
  */
 export function withLostEvidence(status: WorkloadPolicyStatus, removal: Removal): WorkloadPolicyStatus {
   const { before, unrecorded, now } = removal;
@@ -95,9 +96,9 @@ export function toScopeKey({ workload, image, container }: LostEvidence): string
 }
 
 /**
- * Merges new entries into `lostEvidence`, and keeps the latest entry for each workload, image or container. That entry
- * keeps `shellsUnaffected` only if all merged entries had it. Entries that do not fit are replaced by an entry for the
- * whole namespace.
+ * Merges new entries into `lostEvidence`, and keeps the latest entry for each workload, image or container. If any of
+ * the merged entries may have lost a shell command, the kept entry loses its `shellsUnaffected`. Entries beyond the
+ * size limit are replaced by an entry for the whole namespace.
  */
 export function addLosses(
   known: readonly LostEvidence[],
@@ -119,9 +120,10 @@ export function addLosses(
 }
 
 /**
- * Reduces entries of `lostEvidence` to at most two for the whole namespace: the latest one that may have lost shell
- * commands, and a later one with `shellsUnaffected`. They stay separate because the time of the first decides which
- * workloads are too new to have lost a shell command. Controllers up to 0.8.0 merge them into one without the field.
+ * Reduces entries of `lostEvidence` to at most two for the whole namespace: the latest loss that may include shell
+ * commands, and any later loss that does not (`shellsUnaffected`). The earlier time is kept separately, because a
+ * workload that was created after it cannot have lost a shell command. Controllers up to 0.8.0 merge the two entries,
+ * and drop `shellsUnaffected`.
  * @param losses the entries, the latest first
  */
 function toNamespaceEntries(losses: readonly LostEvidence[]): LostEvidence[] {
@@ -155,7 +157,8 @@ function findLostRecords(status: WorkloadPolicyStatus, { removed, spec }: Remova
 }
 
 /**
- * Returns a key that is equal for violations in a workload's replicas which the same change of the rules would allow.
+ * Returns a key that is equal for the violations that describe the same exec in different pods of one workload. One
+ * change of the rules would allow all of them.
  */
 function execKey(record: ViolationRecord): string {
   return JSON.stringify([
@@ -172,9 +175,9 @@ function execKey(record: ViolationRecord): string {
 }
 
 /**
- * Whether a kept violation shows everything that an equivalent removed one showed. If the records lack their path or
- * some arguments, the kept one must also be at least as recent. Such a record only holds a workload back until its next
- * pod starts, so its time matters.
+ * Whether a violation that stays in the status makes up for a removed violation of the same exec. Normally it does. But
+ * a record without its path or arguments keeps a workload from being ready until a pod starts after the record's time.
+ * For such records, the kept one must be at least as recent.
  */
 function standsFor(kept: ViolationRecord, removed: ViolationRecord): boolean {
   const hasAllArguments = removed.arguments?.every((each) => unescapeArgument(each) !== undefined) === true;

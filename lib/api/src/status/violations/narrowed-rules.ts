@@ -11,8 +11,8 @@ import { earlier } from '../../schema/timestamp.ts';
 import { asLossOfShellCommands, isOfNamespace, mayHideShellCommands, toScopeKey } from './lost-evidence.ts';
 
 /**
- * Returns the entries of `lostEvidence` for one edit of a policy that applies to all pods. A temporary exception gets
- * its entry only when it is removed, because until then the spec itself shows that it hides violations.
+ * Returns the entries of `lostEvidence` for one edit of a policy that applies to all pods. A temporary exception hides
+ * violations too, but gets an entry only when the edit removes it. Until then, readers see the exception in the spec.
  * @param before the spec before the edit, or undefined if that is unknown or invalid
  * @param now the current time, in RFC 3339 format
  */
@@ -31,9 +31,11 @@ export function* findLossesOfEdit(
 }
 
 /**
- * Removes `shellsUnaffected` from an entry if an expired exception for the same containers has hidden shell commands.
- * This protects against a rollback. Controllers up to 0.8.0 keep only the latest entry for the same containers. When
- * they remove the exception, they would drop its older entry, and keep one that says that no shell command was lost.
+ * `shellsUnaffected` on an entry of `lostEvidence` says that no shell command was missed. This function removes it if
+ * an expired exception for the same containers has hidden shell commands.
+ *
+ * That matters after a rollback, because controllers up to 0.8.0 keep only the latest entry for the same containers.
+ * They would drop the exception's older entry, and keep the one that says that no shell command was missed.
  */
 function* withEndedGrants(
   losses: readonly LostEvidence[],

@@ -9,8 +9,8 @@ import type { ViolationRecord } from '../../resources/violation.ts';
  */
 const MAX_SESSION_OCCURRENCES = 3;
 /**
- * The number of repeats from which an exec is taken for a probe, because a person gives up before the tenth attempt. A
- * failing liveness probe with the default settings reaches this number after the third restart of its container.
+ * After this many repeats, an exec from outside the container is attributed to a probe, because a person would have
+ * given up. A failing liveness probe with the default settings reaches this number after three restarts.
  */
 const PERSISTENT_REPEATS = 9;
 

@@ -23,8 +23,8 @@ export const ALERT_WINDOW_MS = 3_600_000;
 /** The longest time for which an acknowledgement keeps the repeats of a violation from raising an alert. */
 const ACKNOWLEDGEMENT_COVERS_MS = 7 * 24 * 3_600_000;
 /**
- * The number of occurrences from which an acknowledgement also silences later repeats of a violation. After fewer
- * occurrences, the next one raises an alert again.
+ * An acknowledgement also silences later repeats of a violation only if the violation had occurred at least this many
+ * times. Otherwise the next occurrence raises an alert again.
  */
 const MIN_REPEATS = 3;
 /** When several policies record the same exec, the times of their records differ by at most this much. */
@@ -212,8 +212,8 @@ export class NamespaceAlerts {
   }
 
   /**
-   * Whether a violation in monitor mode needs no alert, because another policy's record covers the same exec. That is
-   * the case if the other policy denied the exec. For a trial, any record of an enforced policy is enough.
+   * Whether a violation in monitor mode needs no alert, because another policy has recorded the same exec. Normally the
+   * other policy must have denied the exec. For a trial's violation, it is enough that any other policy reported it.
    */
   #isReportedElsewhere(record: ViolationRecord, policy: PolicyViolations): boolean {
     if (outcomeOf(record) === 'denied' || record.origin === 'snapshot') return false;
@@ -223,11 +223,12 @@ export class NamespaceAlerts {
       otherMs >= lastMs - SAME_EXEC_MS || otherMs >= this.#nowMs - STATUS_LAG_MS;
     if (policy.isTrial) return others.some(({ deniedMs, ranMs }) => isAsLate(Math.max(deniedMs, ranMs)));
 
-    // The other policy must have been denying the program already when it ran. A denial that began later does not undo
-    // the exec, whose process may still be running.
+    // Skip the alert only if the other policy was already denying the program at the time of this exec. If the denials
+    // began later, this exec did run, and its process may still be running.
     const ranAtMs = this.#nowMs - firstMs < ALERT_WINDOW_MS ? firstMs : lastMs;
     return others.some(({ firstDeniedMs, deniedMs, ranMs }) => {
-      // A policy that also let the exec run does not count as denying it. This rules out the record's own policy.
+      // A policy that has recorded both denials and runs of the program has not denied this exec. This test also
+      // excludes the policy of `record` itself.
       const hasLetItRun = ranMs >= lastMs - SAME_EXEC_MS;
       return !hasLetItRun && firstDeniedMs <= ranAtMs + SAME_EXEC_MS && isAsLate(deniedMs);
     });
@@ -284,8 +285,8 @@ function findSilences(acknowledged: readonly AcknowledgedViolation[]): Map<strin
 }
 
 /**
- * The part of an exec that a violation record does not show, such as the command of a shell. A repeat of such a record
- * may have run something else, so an acknowledgement never silences it.
+ * The part of an exec that a violation record does not show, such as the command of a shell. A repeat of such a
+ * violation may have run something else, so it raises an alert even after an acknowledgement.
  */
 export type UnseenPart = 'program' | 'arguments' | 'shellText' | 'code' | 'command';
 
@@ -354,8 +355,9 @@ export function alertKey(record: ViolationRecord): string {
 }
 
 /**
- * Returns the pattern for a file that the container wrote under a generated name, so that all such names share one
- * alert. The pattern is wrapped in an object, because a tenant could otherwise give a file the pattern as its name.
+ * If the container wrote the file under a generated name, returns a pattern for such names, so that they share one
+ * alert. The pattern is wrapped in an object, so that it cannot equal the path of a file that a tenant named like the
+ * pattern.
  */
 function findGeneratedName(record: ViolationRecord): { readonly pattern: string } | undefined {
   const path = mayBeDropped(record) ? listablePath(record) : undefined;
@@ -369,9 +371,9 @@ function findGeneratedName(record: ViolationRecord): { readonly pattern: string 
 }
 
 /**
- * Returns a key that is equal for the violations that one acknowledgement silences. A dropped program or an
- * application's shell must raise a new alert in a new pod, so their key includes the pod. A StatefulSet or a bare pod
- * can reuse the pod's name, so there the key includes the container ID too.
+ * Returns a key that is equal for the violations that one acknowledgement silences. If the container wrote the program
+ * or the application started a shell, a new pod must raise a new alert, so the key includes the pod's name. A
+ * StatefulSet or a bare pod can reuse that name, so there the key includes the container ID too.
  */
 function repeatKey(record: ViolationRecord): string {
   const isOfPod = ['droppedProgram', 'applicationShell'].includes(causeOf(record));

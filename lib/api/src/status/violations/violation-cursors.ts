@@ -28,15 +28,18 @@ const MAX_WRITTEN_OUT = 200;
  * are being replaced.
  */
 const MAX_PACKED = 5_500;
-/** The most log positions for one node hash. It allows for two colliding nodes, each with an old and a new log. */
+/**
+ * The most log positions that are stored under one hash of a node name. It is enough for two nodes whose hashes
+ * collide, each with the logs of an old and a new agent.
+ */
 const MAX_PER_NODE_HASH = 4;
 const HASH_BYTES = 3;
 
 type Source = Omit<MergePosition, 'sequence'>;
 
 /**
- * The decoded log positions of `mergedFromPacked`, the latest first for each node. The key is the hash of the node's
- * name, which an agent cannot choose.
+ * The decoded `mergedFromPacked`, which says how far each agent's violation log has been read. The key is the hash of
+ * the node's name, which an agent cannot choose. The value lists that node's logs, the latest first.
  */
 type PackedCursors = Map<number, readonly { readonly source: number; readonly sequence: number }[]>;
 
@@ -125,7 +128,8 @@ export function advanceCursors(
   );
   if (entries.length > MAX_PACKED) {
     const rankOf = ({ node, age }: PackedEntry): number => {
-      // When two nodes share a hash, even an older entry can be the current position of one of them, so it is kept.
+      // If two nodes have the same hash, an older entry under that hash may be the current position of one of them. So
+      // such entries are dropped last.
       if (shared.has(node)) return 0;
       return present.has(node) ? age : age + MAX_PER_NODE_HASH;
     };
@@ -135,8 +139,8 @@ export function advanceCursors(
 }
 
 /**
- * Hashes the names of nodes. `present` has the hashes of `presentNames`. `shared` has those of them that collide with
- * another node, which may also be a node that appears only in `written`.
+ * Hashes node names, and finds collisions. `present` has the hashes of `presentNames`. `shared` has each of those
+ * hashes that a second node has too, either in `presentNames` or in `written`.
  */
 function hashNodes(
   presentNames: ReadonlySet<string>,

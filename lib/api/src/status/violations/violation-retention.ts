@@ -16,8 +16,8 @@ import {
 } from './violation-alerts.ts';
 
 /**
- * How many times more room an urgent violation gets than a minor one. A violation is minor if it is only a warning, is
- * too old for an alert, or repeats the violation of another replica.
+ * In a full list, a workload keeps this many urgent violations for each minor one that another workload keeps. A
+ * violation is minor if it is only a warning, is too old for an alert, or repeats the violation of another replica.
  */
 const MINOR_WEIGHT = 4;
 
@@ -43,7 +43,10 @@ type Level = 'namespace' | 'workload' | 'kind' | 'program' | 'shape' | 'exec';
 
 interface Ranked<T> {
   readonly item: T;
-  /** The key of the item's group on each level. Items of different workloads share only the group `namespace`. */
+  /**
+   * The key of the item's group on each level, from the namespace down to the single exec. Below the level `namespace`,
+   * each key includes the workload.
+   */
   readonly groups: Readonly<Record<Level, string>>;
   readonly isRecent: boolean;
   readonly isCritical: boolean;
@@ -51,7 +54,9 @@ interface Ranked<T> {
   readonly precedenceMs: number;
   /** The number of more important items that describe the same exec in other pods of the workload. */
   replica: number;
-  /** The item's index within its group, on the level that is being sorted. */
+  /**
+   * The item's position within its group on the level that is being sorted, such as 0 for the first item of a workload.
+   */
   turn: number;
 }
 
@@ -61,8 +66,8 @@ export function selectKept<T>(items: readonly T[], list: BoundedList<T>): { kept
   numberTurns(ranked, 'exec');
   for (const each of ranked) each.replica = each.turn;
 
-  // Each of the following sorts interleaves the groups of one level. Sorting is stable, so items that tie keep the
-  // order which the lower levels gave them.
+  // Each of the following sorts interleaves the groups of one level: first one item of each group, then a second one,
+  // and so on. Sorting is stable, so items that tie keep the order from the earlier sorts.
   ranked.sort((one, other) => one.replica - other.replica);
   for (const level of ['shape', 'program', 'kind'] as const) {
     numberTurns(ranked, level);

@@ -18,21 +18,22 @@ import { type Candidate, selectKept } from './violation-retention.ts';
 import { rulesForRecord } from '../../policy/effective-rules.ts';
 
 /**
- * The highest value of a violation count. New ids start from that count, so it stays well below the largest safe
- * integer.
+ * The highest value of a violation count. The ids of new violations are taken from `violationCount`, so this limit is
+ * well below the largest safe integer.
  */
 const MAX_COUNT = 2 ** 52;
 
 /**
- * The size limit of a status with `mergedFromPacked`. It leaves a margin below 100 KB for numbers that are set later.
+ * The size limit of a status with `mergedFromPacked`, which large clusters need. The goal is 100 KB, and the margin is
+ * for counts that are filled in after the size is measured.
  */
 const MAX_PACKED_STATUS_BYTES = 99_000;
 /** The size of a record with the longest path, caller and arguments. */
 const LARGE_RECORD_BYTES = 12_000;
 export const MAX_LOST_EVIDENCE_BYTES = 48 * 1024;
 /**
- * The bytes that are reserved for active violations in a status with `mergedFromPacked`. The remaining room is shared
- * equally between the violations and `lostEvidence`.
+ * In a size-limited status (one with `mergedFromPacked`), this many bytes are reserved for the active violations. The
+ * remaining room is shared equally between the violations and `lostEvidence`.
  */
 const RECORDS_FIRST_BYTES = 36_000;
 
@@ -128,8 +129,8 @@ export function mergeViolationLogs(
 }
 
 /**
- * Returns the new record for a log entry. If earlier occurrences were counted in a record that has since been removed,
- * the entry's first time belongs to that record, so the new record starts at the entry's last time.
+ * Returns the new record for a log entry. If `previousCount` is above 0, the earlier occurrences were counted in a
+ * record that has since been removed. The new record must not cover them, so it starts at the latest occurrence.
  */
 function firstRecord({ violation, previousCount }: ViolationLogEntry, occurrences: number) {
   if (previousCount === 0) return { ...violation, occurrences };

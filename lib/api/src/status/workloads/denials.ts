@@ -50,8 +50,8 @@ export interface KnownExecs<Other extends KnownExec> {
   /** The execs that are known from the workload's spec, from learning, and from the violations of other policies. */
   readonly otherExecs: readonly Other[];
   /**
-   * The containers in which an exec from outside need not be `kubectl exec`, because they have an exec probe or an exec
-   * hook, or share processes with another container.
+   * The containers that something other than `kubectl exec` can enter from outside: those with an exec probe or an exec
+   * hook, and those that share their processes with another container.
    */
   readonly enteredContainers: ReadonlySet<string>;
 }
@@ -82,8 +82,8 @@ export function findDenials<Other extends KnownExec>(
 }
 
 /**
- * Combines the policy's violations with the execs from other sources, and drops duplicates. A file that the pod's spec
- * starts is listed only with that source, because the remedy is the same whatever else has seen the file.
+ * Combines the policy's violations with the execs that are known from other sources, and drops duplicates. If the pod's
+ * spec starts a file, only that entry is kept, because the fix is the same whichever other source has seen the file.
  */
 function joinSources<Other extends KnownExec>(
   reported: readonly ReportedExec[],
@@ -106,9 +106,9 @@ function isNewlyDenied({ before, after }: RuleChange, exec: KnownExec['exec']): 
 }
 
 /**
- * Whether an exec that is known from the spec, from learning or from another policy keeps a workload from being ready.
- * These sources also record shells that the new rules allow. So a shell with unknown arguments counts only if the rules
- * list no command that could allow it. Otherwise the policy's own violations show whether it would be denied.
+ * Whether an exec that is known from the pod's spec, from learning or from another policy keeps a workload from being
+ * ready. These sources also record shells that the new rules allow. So a shell with unknown arguments is ignored if the
+ * rules list any command that could allow it. If it is not allowed, the policy's own violations will show that.
  */
 function isObstacle(change: RuleChange, known: KnownExec): boolean {
   const { exec } = known;
@@ -116,8 +116,8 @@ function isObstacle(change: RuleChange, known: KnownExec): boolean {
   if (causeOf(change, known) !== 'shell') return true;
   const { executables } = rulesForRecord(change.after, exec, AFTER_ALL_ENDS);
   if (exec.arguments !== undefined) return !isHiddenByRedaction(executables, exec);
-  // A multi-call program such as busybox may have run as an applet that is not a shell. If it ran under the new rules,
-  // the policy's own violations show whether it would be denied.
+  // A multi-call program such as busybox may have run as a harmless tool and not as a shell. If it last ran while the
+  // policy was already monitoring, ignore it, because a shell would have caused a violation of that policy.
   if (isMultiCall(exec.executablePath) && Date.parse(exec.lastSeen ?? '') > change.rulesSinceMs) return false;
   const hasCommands = executables?.allowedCommands?.some(({ startedBy }) => startedBy === 'Anyone') === true;
   return !hasCommands && listedCommands(executables).length === 0;
@@ -177,8 +177,8 @@ export function describeDenials(
 }
 
 /**
- * Whether `other` repeats the shell command of `one`, or was not denied as a shell at all. This keeps a container's
- * other shell commands from being counted as repeats of a suspected attack.
+ * Whether `other` counts as a repeat of the suspected attack `one`. A denied shell counts only if it has the same
+ * arguments, so that the container's other shell commands do not inflate the count.
  */
 function hasSameArguments({ exec: one }: KnownExec, { exec: other }: KnownExec): boolean {
   return other.reason !== 'Caller' || isDeepStrictEqual(one.arguments, other.arguments);

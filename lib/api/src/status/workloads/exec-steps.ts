@@ -233,8 +233,9 @@ function answerOf(
 }
 
 /**
- * Whether `explain` shows a step for a setting that the matcher checked. A setting that the rules do not contain is
- * shown only if it was checked for a special kind of file or call.
+ * Whether `explain` shows a step for a setting that the matcher checked. It always does if the rules contain the
+ * setting. An absent on/off setting is shown too, because the matcher checks it only if it matters for this exec. The
+ * exception is `imageFiles`, which is checked for every ordinary program.
  */
 function isWorthAStep({ setting, isOfCaller }: MatcherStep, rules: ExecutableRules): boolean {
   if (rules[setting] !== undefined || setting === 'allowedCommands' || isOfCaller === true) return true;

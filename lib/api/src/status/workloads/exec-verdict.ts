@@ -275,8 +275,9 @@ function findLinkAssumption(
 }
 
 /**
- * Returns the assumption about the file's state, if another state would change the answer. A recorded state is also
- * only an assumption, because the file may have changed since, and a new pod has new volumes.
+ * Returns what the answer assumes about the file's state, such as "it is an unchanged file of the image", if another
+ * state would change the answer. A state from a violation is only an assumption too, because the file may have changed
+ * since, and a new pod has new volumes.
  */
 function findFileAssumption(
   { file, stateRecord }: KnownFile,
@@ -303,8 +304,8 @@ function findFileAssumption(
 }
 
 /**
- * Returns a warning if init containers have run since a file on an `emptyDir` was denied. If they touched the file, it
- * now counts as a file that they left, and may be allowed.
+ * Returns a warning if init containers have run since a file on an `emptyDir` was denied. If they touched the file, the
+ * kernel now takes it for a file that an init container wrote, and `initFiles: Allow` may let it run.
  */
 function describeLaterInitRun(
   { file, stateRecord }: KnownFile,

@@ -91,8 +91,8 @@ export function findKnownFile(exec: JudgedExec, path: string): KnownFile {
     (each) =>
       (isLibrary ? each.loadedAs === 'Library' : !OTHER_USES.has(each.loadedAs)) && isOfCall(each, exec),
   );
-  // The `explain` command in an alert gives only the caller, so the rest comes from that caller's active violation.
-  // Acknowledged violations are skipped, because they say nothing about the next call.
+  // An alert suggests an `explain` command that names only the caller. In that case, take the arguments from that
+  // caller's active violation. Acknowledged violations are skipped, because they say nothing about the next call.
   const active = new Set(exec.policies.flatMap(({ status }) => status?.violations ?? []));
   const selected =
     caller !== undefined && command === undefined ? fitting.find((each) => active.has(each)) : undefined;

@@ -45,8 +45,8 @@ export interface SucceededRun {
 export interface WorkloadHistory {
   readonly workload: PodWorkload;
   /**
-   * The creation time of the workload's object. If that object is missing, this has the times of what the workload left
-   * behind: its pods, owned objects, violations and proposal.
+   * The creation time of the workload's object. If that object is missing, these are the creation times of what remains
+   * of the workload: its pods, owned objects, violations and proposal.
    */
   readonly knownAtMs: readonly number[];
   readonly pods: readonly ObservedPod[];
@@ -61,15 +61,22 @@ export interface WorkloadFamily extends WorkloadHistory, Pick<EvidenceSubject, '
 
 export interface Observation {
   /**
-   * The time since which the workload has been monitored. It is the latest of the workload's creation, the start of the
-   * rules, and `gap`. It is in the future while a temporary exception hides violations.
+   * The time since which the workload has been monitored. It is the latest of three times: the workload's creation, the
+   * start of the current rules, and the last time that violations may have been missed (`gap`). It is in the future
+   * while a temporary exception hides violations.
    */
   readonly sinceMs: number;
   /** The latest reason why violations of the workload may be missing, such as a full status or stricter rules. */
   readonly gap: EvidenceGap | undefined;
-  /** The workload's pods and successful runs. If none of its pods is running, those of its `relatives` are included. */
+  /**
+   * The workload's pods and successful runs. If none of its pods is running, this includes those of other Jobs or
+   * generated Deployments with the same images.
+   */
   readonly pods: readonly ObservedPod[];
-  /** The entries of `pods` that were created after the rules began to apply, and after `gap`. */
+  /**
+   * The entries of `pods` that were created after the current rules began to apply, and after the last time that
+   * violations may have been missed (`gap`).
+   */
   readonly newPods: readonly ObservedPod[];
   /** The creation time of the newest of `newPods` that has finished starting on a node which checked it. */
   readonly lastStartMs: number | undefined;
@@ -92,7 +99,8 @@ export function observeWorkload(
   // pods of the related workloads with the same images count for it.
   const members = family.pods.some(isRunning) ? [family] : [family, ...relatives];
   const pods = members.flatMap(listPodsAndRuns);
-  // A pod's creation time is rounded down to whole seconds, so a pod from the same second may be older and is left out.
+  // A pod's creation time is rounded down to whole seconds. A pod from the same second as `completeSinceMs` may have
+  // been created before that time, so it does not count as new.
   const newPods = pods.filter(({ createdMs }) => createdMs > completeSinceMs);
   const starts = newPods.filter((pod) => isSeenStart(pod, workload, nowMs)).map(({ createdMs }) => createdMs);
   const lastStartMs = starts.length === 0 ? undefined : Math.max(...starts);
@@ -106,8 +114,9 @@ export function isRunning({ phase }: ObservedPod): boolean {
 }
 
 /**
- * Whether a pod has finished starting. A pod of a CronJob must have succeeded: the CronJob may already have been
- * monitored for long enough when its first run begins, so only the end of a run shows that all its tasks were seen.
+ * Whether a pod has finished starting. A pod of a CronJob counts only once it has succeeded. A CronJob can have been
+ * monitored for long enough before its first run even begins, so only the end of a run shows that all its execs were
+ * seen.
  */
 export function hasStarted({ startedMs, phase }: ObservedPod, { kind }: PodWorkload): boolean {
   return kind === 'CronJob' ? phase === 'Succeeded' : startedMs !== undefined;
@@ -137,8 +146,8 @@ function findCreation(
   members: readonly WorkloadHistory[],
   pods: readonly ObservedPod[],
 ): number {
-  // A Job is always new, so it might never be monitored for long enough. Once it has succeeded, all its tasks were
-  // seen.
+  // Each Job is a new object, so it might never be old enough to count as monitored for long enough. Ignore its age
+  // once a pod has succeeded, because all of its execs were seen by then.
   if (family.naming === 'run' && pods.some(({ phase }) => phase === 'Succeeded')) return 0;
   const counted = family.naming === 'revision' ? [family, ...family.relatives] : members;
   const times = counted.flatMap(({ knownAtMs }) => knownAtMs);

@@ -128,8 +128,8 @@ export function otherImageName(pod: PodWithContainers, container: string): strin
 }
 
 /**
- * Returns the latest Event that each agent recorded for each container, the oldest first. Earlier Events that report an
- * unchecked start are kept too, and come before all others.
+ * Returns the latest Event that each agent recorded for each container, the oldest first. An older Event is kept too if
+ * it says that the container started before its policy was enforced. Those Events come first in the result.
  */
 export function toContainerEvents(events: readonly AgentEvent[]): readonly ContainerEvent[] {
   const timeOf = ({ lastTimestamp = '' }: AgentEvent): number => Date.parse(lastTimestamp) || 0;

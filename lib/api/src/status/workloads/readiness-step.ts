@@ -5,8 +5,8 @@ import type { Readiness } from './readiness.ts';
 import type { Naming } from '../../policy/exceptions/narrow-scope.ts';
 
 /**
- * The shortest time to wait for a pod to start before the user is asked to decide. It equals the default progress
- * deadline of a Deployment. If the required monitoring time is longer, that time is used.
+ * How long to wait for a workload's pod to start, before the user is asked whether to protect the workload anyway. It
+ * equals the default progress deadline of a Deployment. If the required monitoring time is longer, that time is used.
  */
 const LEAST_START_MS = 600_000;
 
@@ -70,8 +70,9 @@ export interface StepFacts {
 
 /**
  * Returns the next step that brings a workload closer to protect mode. More steps can follow, such as waiting after a
- * restart. Once the nodes answer and no more violations are lost, the last step is always `round` or `protect`. The
- * step `protect` does not promise that the workload will keep working.
+ * restart. Once the nodes answer and no more violations are lost, the last step is always to run
+ * `protect --ready-after` again (`round`), or to decide whether to protect the workload although it is not ready
+ * (`protect`).
  */
 export function chooseStep(readiness: Readiness, facts: StepFacts): ReadinessStep {
   const { denied, problem, observation } = readiness;
@@ -136,8 +137,8 @@ function chooseStart(readiness: Readiness, facts: StepFacts): ReadinessStep {
     nowMs < fromMs + Math.max(leastObservedMs, LEAST_START_MS)
       ? { kind: 'start' }
       : { kind: 'protect', cause };
-  // A run of the CronJob has succeeded since monitoring began, but it is not known to have begun after that. If the
-  // runs overlap and their pods are deleted, that stays so, and waiting for a later run must end at some point.
+  // A run of the CronJob has succeeded since monitoring began, but it may have started before that. If runs overlap and
+  // their pods are deleted, the start of a later run may never be known either. So wait only for a limited time.
   const hasSucceeded = pods.some(
     ({ phase, startedMs = 0, createdMs }) =>
       phase === 'Succeeded' && createdMs <= sinceMs && startedMs > sinceMs,
@@ -147,7 +148,8 @@ function chooseStart(readiness: Readiness, facts: StepFacts): ReadinessStep {
   const starting = newPods.find(({ phase, problem }) => phase !== 'Failed' && problem === undefined);
   if (starting !== undefined && lastStartMs === undefined) return awaitFrom(starting.createdMs);
   if (kind === 'CronJob') return awaitFrom(sinceMs);
-  // This workload's finished pods are not deleted, so it is enough to wait for its next pod.
+  // The finished pods of this one-off workload are not deleted, so its next pod will show a monitored start. Wait for
+  // it.
   const keepsRuns = naming === 'run' && pods.some(({ phase }) => phase === 'Succeeded');
   if (keepsRuns && observation.gap !== undefined) return awaitFrom(sinceMs);
   // A one-off pod is not replaced when it is deleted, so a restart is suggested only for other workloads.

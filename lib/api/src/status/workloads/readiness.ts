@@ -104,8 +104,8 @@ export function checkReadiness<Other extends KnownExec>(
 }
 
 /**
- * Describes the execs that would be denied, if there are any. If violations may be missing and no pod has started
- * since, the reason adds that, because the workload may need more than the listed execs.
+ * Describes the execs that would be denied, if there are any. If violations may have been lost and no pod has started
+ * since then, the message mentions that too, because the workload may need more than the listed execs.
  */
 function findNeed(
   change: ProtectionChange,
@@ -122,8 +122,8 @@ function findProblem(
   { pods, newPods, lastStartMs }: Observation,
 ): PodProblem | undefined {
   if (lastStartMs === undefined) return newPods.find(({ problem }) => problem !== undefined)?.problem;
-  // One monitored start is not enough while another pod's node does not answer. That node can hold violations that no
-  // other replica has.
+  // One pod has started under monitoring. That is not enough while the node of another pod does not answer, because
+  // that node can hold violations that no other replica has.
   return pods.find((pod) => isRunning(pod) && pod.problem?.kind === 'notConfirmed')?.problem ?? statusProblem;
 }
 
@@ -132,8 +132,9 @@ function describeMissingStart(
   { workload }: WorkloadFamily,
   { gap, pods, newPods }: Observation,
 ): Obstacle {
-  // When `protect` adds the rules, that also creates an entry of `lostEvidence` for the namespace. If all pods are
-  // older than the rules, the user is shown that simpler reason instead.
+  // Adding the rules with `protect` also creates an entry of `lostEvidence` for the namespace. If all pods are older
+  // than the rules, do not report lost violations. The simpler reason is that the pods started before the rules
+  // applied.
   const isGapOfRules = gap?.cause === 'namespace' && pods.every(({ createdMs }) => createdMs <= rulesSinceMs);
   if (gap !== undefined && !isGapOfRules)
     return {

@@ -37,7 +37,8 @@ export interface ViolatedPolicy {
 export interface WorkloadReport {
   readonly name: string;
   /**
-   * The policies that apply to the workload or that it violated. Kubernetes deletes the Report with the last of them.
+   * The policies that apply to the workload or that it violated. They own the Report, so Kubernetes deletes the Report
+   * when the last of them is deleted.
    */
   readonly ownerReferences: readonly OwnerReference[];
   /** The UID of the workload's oldest pod, if it has a pod. */
@@ -177,7 +178,8 @@ function toViolationResults(identity: readonly string[], findings: readonly Find
 
 /**
  * Returns the results of a Report that describe the workload's state rather than its violations. The state `unknown`
- * gets no result of its own: the kernel still enforces, and every policy edit or agent restart would rewrite Reports.
+ * ("not confirmed") gets no result. The kernel still enforces in that state, and every policy edit or agent restart
+ * causes it briefly, which would rewrite all affected Reports.
  * @param unviolated the workload's policies that have no active violation by this workload
  */
 function toStateResults(

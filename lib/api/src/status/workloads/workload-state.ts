@@ -117,8 +117,9 @@ export function judgePod(
     };
   }
   /**
-   * Returns a state other than `protected`, unless the node may still enforce a policy that no longer applies. Such a
-   * policy can only deny more, so a protected pod needs no such check.
+   * Returns the given state for a pod that is not fully protected. If the pod's node may still enforce a policy that no
+   * longer applies, it returns that problem instead. A protected pod needs no such check, because such a policy can
+   * only deny more.
    */
   function toUnprotectedVerdict(state: PodState, note = ''): PodVerdict {
     const former = findFormerProblem(enforcement);
