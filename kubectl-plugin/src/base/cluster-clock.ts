@@ -1,6 +1,6 @@
-// This file estimates the time of the API server from the `Date` header of its responses. The plugin computes the end
-// of an exception with that time, because the nodes and the controller end the exception by their own clocks. Their
-// clocks agree with the API server's far more often than a laptop's does.
+// This file estimates the time of the API server from the `Date` header of its responses. The plugin needs that time to
+// compute when an exception ends. The nodes and the controller end the exception by their own clocks, which agree with
+// the API server's clock far more often than the clock of the user's laptop does.
 
 /** The `Date` header has a resolution of one second. */
 const SECOND_MS = 1_000;

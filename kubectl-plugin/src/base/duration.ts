@@ -34,7 +34,10 @@ const SPOKEN_UNITS = [
   { name: 'minute', ms: UNIT_MS.m, from: 2 * UNIT_MS.m },
 ];
 
-/** Formats a time relative to now, as in `in 40 minutes` or `3 days ago`. It uses the largest unit that fits twice. */
+/**
+ * Formats a time relative to now, as in `in 40 minutes` or `3 days ago`. A unit is used only from two of it upwards, so
+ * an hour and a half is `90 minutes`.
+ */
 export function formatRelative(time: string, nowMs: number): string {
   const ms = Date.parse(time) - nowMs;
   const unit = SPOKEN_UNITS.find(({ from }) => Math.abs(ms) >= from) ?? { name: 'second', ms: UNIT_MS.s };
@@ -48,7 +51,7 @@ export function describeEnd(until: string, nowMs: number): string {
   return `${until} (${formatRelative(until, nowMs)})`;
 }
 
-/** Formats an age for a table, as in `3h20m` or `12d`. The second unit appears only while the first is below 10. */
+/** Formats an age for a table, as in `3h20m` or `12d`. A second unit is added only if the first number is below 10. */
 export function formatAge(milliseconds: number): string {
   const ms = Math.max(0, milliseconds);
   for (const [index, unit] of SHOWN_UNITS.entries()) {

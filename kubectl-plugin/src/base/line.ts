@@ -7,7 +7,8 @@ export type Line = string | Verbatim | Sentence;
 
 /**
  * One line that must reach the user unchanged: a command to paste, a line of a file or of a diff, or a user's own text.
- * It is never wrapped. It is an object so that the linter reports an attempt to put it into a sentence.
+ * The line is never wrapped. This type is an object and not a string, so that the linter reports any attempt to insert
+ * it into a sentence, which could be wrapped.
  */
 export interface Verbatim {
   readonly verbatim: string;

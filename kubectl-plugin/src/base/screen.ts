@@ -106,9 +106,9 @@ export class Screen {
     const at = [...shape.matchAll(/(?<= )\S/g)].find(({ index }) => COMMAND.test(shape.slice(index)))?.index;
     if (at === undefined) return wrap(start, text, shape, width);
     const colon = at - 2;
-    // The message contains something that looks like a command. It gets its own line only after a colon, and only if no
-    // path precedes it, because it could otherwise be part of a tenant's file name. A message that needs a command
-    // after a path must pass it in the `command` field of `Sentence`.
+    // Part of the message looks like a suggested command, but could be part of a file name that a tenant chose. So it
+    // gets its own line only if it follows a colon and no path comes before it. A message that needs a real command
+    // after a path must pass that command in the `command` field of `Sentence`.
     if (shape[colon] !== ':' || hasPath(text.slice(0, colon)))
       return wrap(start, text, shape.slice(0, at).padEnd(text.length, QUOTED), width);
 

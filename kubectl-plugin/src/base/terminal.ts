@@ -98,7 +98,7 @@ export function isWarning(note: Note): note is Warning {
   return typeof note === 'object' && 'warning' in note;
 }
 
-/** Writes a note or a warning to stderr. The caller must have escaped the text. */
+/** Writes a note or a warning to stderr. The caller must have escaped any unprintable characters. */
 export function writeNote(terminal: Pick<Terminal, 'note' | 'warn'>, note: Note): void {
   if (!isWarning(note)) terminal.note(note);
   else if (terminal.warn !== undefined) terminal.warn(note);

@@ -57,8 +57,8 @@ function askedHelp(args: readonly string[], root: CommandSpec): readonly string[
 }
 
 /**
- * Translates `--FLAG=true` or `--FLAG=false`. `--wait=false` becomes `--no-wait` if that flag exists, and is dropped
- * otherwise.
+ * Translates `--FLAG=true` or `--FLAG=false` for commander. For example, `--wait=true` becomes `--wait`, and
+ * `--wait=false` becomes `--no-wait`. A false flag that has no `--no-` form is dropped.
  */
 function switchOf(name: string, isOn: boolean, switches: ReadonlySet<string>): string[] {
   if (isOn) return [name];

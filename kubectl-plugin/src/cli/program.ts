@@ -98,7 +98,8 @@ function withUserTexts(
   operands: readonly string[],
 ): CommandContext {
   if (screen === undefined) return context;
-  // Messages print the value of a setting such as `allowedShellCommands+=TEXT` without its name, so drop the name.
+  // An operand can be a setting such as `allowedShellCommands+=TEXT`. Messages print only TEXT, so strip the name of
+  // the setting before passing the text to the screen, which then never breaks it.
   screen.keepWhole({ arguments: operands.map((operand) => operand.replace(/^\w+[+-]?=/, '')) });
   return {
     ...context,

@@ -88,9 +88,10 @@ export function withLastApplied(object: Stored, paths: readonly FieldPath[]): Ku
 }
 
 /**
- * Returns the policy with `managedFields` rewritten, so that the tool that applies it server-side owns the spec fields
- * that the plugin wrote, also in earlier commands. Returns undefined if there is no such tool or field.
- * This needs a write of its own, because the API server assigns every changed field to the client that changed it.
+ * Returns the policy with its `managedFields` rewritten. The spec fields that the plugin has written, in this or an
+ * earlier command, then belong to the tool that applies the policy server-side, such as Argo CD. Returns undefined if
+ * there is no such tool or field. The result must be sent in a write of its own, because the API server assigns every
+ * changed field to the client that changed it.
  * @param before the policy before the command changed it
  */
 export function withFieldsOfApplier(object: Stored, before: Stored): KubeObject | undefined {
@@ -99,14 +100,14 @@ export function withFieldsOfApplier(object: Stored, before: Stored): KubeObject 
 }
 
 /**
- * Returns the spec fields and containers that other clients have written and that the tool's file does not mention. A
- * tool that did not create a policy may apply only a part of it. The tool must not become the owner of the other parts,
- * because its next apply would remove them.
+ * Returns the spec fields and containers that are missing from the file which a tool such as Argo CD applies, and that
+ * other clients have written. This happens if the tool did not create the policy and applies only a part of it. The
+ * tool must not become the owner of the returned parts, because its next apply would remove them.
  */
 function findUnappliedParts(object: Stored): FieldPath[] {
   const written = recordOf(listWriters(object).map(specFieldsOf).reduce(joinFields, undefined));
-  // In `managedFields`, the key `.` marks the client that created the spec. If no other client has that key, the tool
-  // created the policy and its file covers all of it.
+  // In `managedFields`, the key `.` marks the client that created the spec. If none of the clients that wrote by update
+  // or patch has that key, the applying tool created the policy, and its file covers all of it.
   if (written['.'] === undefined) return [];
   const applied = recordOf(specFieldsOf(findApplier(object) ?? {}));
   const containers = Object.keys(recordOf(written[CONTAINERS])).map((key) => [CONTAINERS, key]);
@@ -162,10 +163,10 @@ export function withPassedFields(
 }
 
 /**
- * Returns the `managedFields` entry of the client that applies the policy's rules server-side, if there is one.
- * A client that applies only single fields, such as the mode, does not count, because its next apply would remove all
- * rules that were handed to it. A tool such as Argo CD is preferred to `kubectl`, so that one manual apply does not
- * take the policy away from the tool. Among equal candidates, the latest apply wins.
+ * Returns the `managedFields` entry of the client that applies the policy's rules server-side, if there is one. Callers
+ * make that client the owner of further rules. So a client that applies only single fields, such as the mode, does not
+ * count, because its next apply would remove those rules. A tool such as Argo CD is preferred to `kubectl`, so that one
+ * manual apply does not displace the tool. Among equal candidates, the latest apply wins.
  */
 export function findApplier(object: Stored): FieldsEntry | undefined {
   const appliers = (object.metadata.managedFields ?? []).filter((entry) => {

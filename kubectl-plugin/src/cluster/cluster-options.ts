@@ -16,8 +16,9 @@ export function toClusterOptions(flags: KubeFlags): ClusterOptions {
   if ((kubeconfig ?? context ?? cluster ?? server ?? proxyUrl) === undefined)
     return { kubectl: [], config: [], helm: [] };
 
-  // The user's token must not be printed, so `TOKEN` stands in for it. Without any `--token`, the suggested command
-  // would send the context's credentials to a cluster for which they are not meant.
+  // If the user gave `--token` with `--server` or `--cluster`, suggested commands get `--token` too, with the word
+  // `TOKEN` in place of the secret. Without that option, they would send the context's credentials to a cluster for
+  // which those are not meant.
   const token = flags.token !== undefined && (server ?? cluster) !== undefined ? 'TOKEN' : undefined;
   // Helm has no equivalent of `--cluster` and `--proxy-url`. The suggested command therefore gets the stand-in
   // `CONTEXT`, so that it fails until the user fills in a context, instead of changing the wrong cluster.

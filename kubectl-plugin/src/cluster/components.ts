@@ -77,7 +77,8 @@ export function toComponents(labelled: readonly Pod[], configurations: readonly 
   // A controller that runs outside the cluster has neither a pod nor a Service, and must not count as an outage.
   const isExpected = controller.length > 0 || homes.length > 0;
   let outage: string | undefined;
-  // After an uninstallation, kubelet can report the deleted pods as ready for minutes, so deletion is checked first.
+  // After an uninstallation, kubelet can report the deleted pods as ready for minutes. So check whether all pods are
+  // being deleted before looking at their readiness.
   if ([...agent, ...controller].every(isTerminating))
     outage = 'the cluster has no agent and no controller of Runtime Enforcer';
   else if (isExpected && !controller.some(isReady))

@@ -54,8 +54,8 @@ export interface ConnectionOptions {
 
 /** Creates the API client without sending a request. Throws the errors of {@link resolveTarget}. */
 export function connect(options: ConnectionOptions): Connection {
-  // The HTTP parser of undici is WebAssembly, which V8 optimizes in the background. Node would wait for that work
-  // before it exits, so these flags turn it off.
+  // The HTTP client undici has a parser in WebAssembly, which V8 optimizes in the background. Node would wait for that
+  // work before it exits, so these flags turn the optimization off.
   setFlagsFromString('--no-wasm-tier-up --no-wasm-dynamic-tiering');
   const { flags } = options;
   const kubeconfig = readKubeconfig(flags.kubeconfig, process.env);

@@ -36,9 +36,9 @@ interface Credential {
 /** A client-go credential plugin: the `exec` entry of a kubeconfig user. */
 export interface CredentialProgram extends Authenticator {
   /**
-   * Fetches a credential before a request starts, so that the login does not count towards the request's timeout. Call
-   * `expire` if the server rejects the credential. The program then runs again, only once for all requests that used
-   * that credential.
+   * Runs the credential program if no valid credential is cached. Call it before a request, so that the login does not
+   * count towards the request's timeout. If the server rejects the credential, call `expire` on the result. The program
+   * then runs once more, even if several requests were rejected.
    */
   ready(): Promise<{ expire(): void }>;
 }
@@ -53,8 +53,8 @@ export interface CredentialProgramOptions {
 }
 
 /**
- * Returns a copy of the kubeconfig user for which the client library calls {@link createCredentialProgram}'s
- * authenticator, instead of running the `exec` program itself.
+ * Returns a copy of a kubeconfig user without its `exec` entry. For this copy, the client library does not run the
+ * credential program itself, but calls the authenticator from {@link createCredentialProgram}.
  */
 export function createCredentialProgramUser(user: User): User {
   return { ...user, exec: null, authProvider: { name: PROVIDER } };
@@ -145,7 +145,8 @@ async function runCredentialProgram(options: CredentialProgramOptions): Promise<
     return await promise;
   } finally {
     clearTimeout(timer);
-    // A child process of the program may keep its stdout open, which would keep the plugin from exiting.
+    // A process that the credential program has started may keep the program's stdout open. That would keep the plugin
+    // from exiting, so close the pipe here.
     child.kill();
     child.stdout.destroy();
     child.unref();

@@ -323,9 +323,9 @@ export function clusterPolicyOf(object: KubeObject): ClusterWorkloadPolicy {
 }
 
 /**
- * Removes `observedGeneration` from a status that was written for other temporary exceptions than the policy has now,
- * so that the status counts as out of date. Temporary exceptions are stored in an annotation, so changing them does not
- * raise the generation.
+ * Marks a policy's status as out of date, by removing `observedGeneration`, if the temporary exceptions have changed
+ * since the controller wrote that status. The generation alone would not show this, because temporary exceptions are
+ * stored in an annotation, and changing an annotation does not raise the generation.
  */
 function withCurrentObservation<T extends WorkloadPolicy | ClusterWorkloadPolicy>(policy: T): T {
   const { spec, status } = policy;
@@ -403,8 +403,8 @@ function readable<T extends { readonly status?: unknown }>(
 }
 
 /**
- * Returns an error message if the policy has temporary exceptions that this plugin cannot parse, while the controller
- * reports temporary exceptions in the status. They are then in force, so the plugin must not ignore them.
+ * Returns an error message if the plugin cannot parse one of a policy's temporary exceptions, although the status shows
+ * that the controller has read temporary exceptions. They are then in force, so the plugin must not ignore them.
  */
 function findLaterExceptions({ kind = 'object', metadata, status }: KubeObject): string | undefined {
   if (recordOf(status)['observedTemporaryExceptions'] === undefined) return undefined;

@@ -23,8 +23,8 @@ const POD_NAME_PREFIX_MAX = 58;
  */
 interface ProposalWorkload {
   /**
-   * The spec of the workload's pod template. If the agents saw probes that the template lacks, an admission webhook has
-   * changed the pods, and this is the spec of the newest pod that has those probes.
+   * The spec of the workload's pod template. The agents may have seen probes that the template lacks, because an
+   * admission webhook added them to the pods. In that case, this is the spec of the newest pod that has those probes.
    */
   readonly podSpec: PodSpec | undefined;
   /** The name of the tool, such as Argo CD, that applies the workload from a repository. */

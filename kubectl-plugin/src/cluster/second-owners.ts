@@ -51,7 +51,10 @@ export function findHeldFields(policy: Stored): HeldFields | undefined {
   };
 }
 
-/** Returns a warning about fields that a sync cannot remove. The text has no final full stop and is not escaped. */
+/**
+ * Returns a warning about fields that a sync cannot remove. The text has no final full stop. The caller must escape
+ * unprintable characters before printing.
+ */
 export function describeHeldFields({ removed, shared }: HeldFields): string {
   const parts = [
     'the tool that applies this policy cannot remove fields that another field manager wrote first, such as a promotion',
@@ -64,8 +67,8 @@ export function describeHeldFields({ removed, shared }: HeldFields): string {
 }
 
 /**
- * Returns the policy with all spec fields recorded as applied by its tool, so that the next sync removes the fields
- * that the file lacks.
+ * Returns the policy with all spec fields recorded as applied by the tool that applies its file, such as Argo CD. The
+ * tool's next sync then removes every field that the file lacks.
  */
 export function withHandedOverFields(policy: Stored): KubeObject | undefined {
   if (findApplier(policy) !== undefined) return withPassedFields(policy, listOtherOwners(policy));
@@ -88,8 +91,8 @@ function findUnrecorded(policy: Stored): OwnedField[] {
 }
 
 /**
- * Lists the spec fields that the given `managedFields` sets own. Fields with their default value are left out, because
- * a file does not need to mention them.
+ * Lists the spec fields that are named in `sets`, which are field sets from the policy's `managedFields`. Fields with
+ * their default value are left out, because a file does not need to mention them.
  */
 function listOwnedFields(policy: Stored, sets: readonly unknown[]): OwnedField[] {
   if (sets.length === 0) return [];

@@ -269,8 +269,8 @@ function printReports(terminal: Terminal, reports: readonly Report[]): void {
 }
 
 /**
- * Prints an annotation for each report that has scripts or commands whose programs the plugin could not determine. The
- * user adds the annotation to the policy to acknowledge those warnings.
+ * Prints a policy annotation that lists the scripts and commands for which the plugin could not determine what they
+ * start. By adding that annotation to the policy, the user acknowledges the warnings about them.
  */
 function printAcknowledgements(terminal: Terminal, reports: readonly Report[]): void {
   for (const { subject, findings } of reports) {

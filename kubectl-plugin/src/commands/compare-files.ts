@@ -1,5 +1,5 @@
-// This file implements `policy diff -f PATH` for whole files, which compares each policy's spec with the cluster's as
-// text.
+// This file implements `policy diff -f PATH` for whole files. It compares the spec of each policy in the files with the
+// spec that is stored in the cluster, line by line.
 import { compareText } from '@runtime-enforcer/api/base/text-order';
 import { API_VERSION, WORKLOAD_POLICY_KIND } from '@runtime-enforcer/api/resources/api-names';
 import {

@@ -80,8 +80,8 @@ const examineInstallation: Examine = async ({ connect }, options) => {
   );
   const isQuiet = waiting.length === 0 || findings.some(({ severity }) => severity === 'error');
   const rollout = `A rollout is in progress, so the nodes have not yet confirmed the policies of ${counted(waiting.length, 'pod')}.`;
-  // The lines on how nodes start are the same in every run. So they are printed only with `-o wide`, or if some
-  // containers run unchecked.
+  // `startupLines` says whether pods can start before the agent on a new or rebooted node. That text is the same in
+  // every run, so it is printed only with `-o wide`, or if some containers run unchecked.
   const isWanted = options.text('output') === 'wide' || checkUncheckedContainers(facts).length > 0;
   const startup = isWanted ? startupLines(facts) : [];
   return { findings, lines: isQuiet ? startup : [...startup, rollout] };

@@ -158,7 +158,8 @@ function createRuleCommand(
       const update = { verb, request, addsContainer, isEverywhere, ...readPeriod(options, now()) };
       const planFor = async (name: string) => await planRuleUpdate(connection, { ...update, name }, terminal);
       if (!options.flag('from-violations') || options.texts('id').length > 0) return await planFor(operand);
-      // The name of a cluster policy also covers the violations of its trial, which a second policy stores.
+      // If the operand names a cluster policy with a trial, the namespace has two copies, each with its own violations:
+      // one for the enforced rules and one for the trial. Make a plan for each copy that has violations.
       const [enforced, trial] = await findPolicies(connection, operand);
       const isViolated = (policy: KubeObject) => policyStatusOf(policy).violations.length > 0;
       if (trial === undefined || !isViolated(trial)) return await planFor(operand);

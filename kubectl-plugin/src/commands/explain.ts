@@ -245,8 +245,8 @@ async function findNextSteps(
   };
   const [placed = exec] = await withImageReasons(client, namespace, [exec]);
 
-  // An exception in a cluster policy also applies to its trial. So if both reject the exec, the trial needs no advice
-  // of its own.
+  // An exception in a cluster policy also applies to its trial. So if both reject the exec, the advice for the cluster
+  // policy fixes both, and the trial is left out.
   const coversTrial = objecting.some((each) => managerOf(each) !== undefined && !isTrial(each));
   const policies = coversTrial ? objecting.filter((each) => !isTrial(each)) : objecting;
   const nextSteps = policies.flatMap((policy) => adviseNow(policy, neighbours, [placed]));
@@ -258,9 +258,9 @@ async function findNextSteps(
   const evidence = new NamespaceEvidence(neighbours).find(basis.records);
   const records = await withImageReasons(client, namespace, evidence?.records ?? []);
   const storedSteps = policies.flatMap((policy) => adviseNow(policy, neighbours, records));
-  // `adviseOnReleases` gives advice for workloads whose shells have been denied since a new release. That advice
-  // replaces the suggestion to record the arguments of violations, so it is fetched only if there is such a suggestion.
-  // There is none if the user has given the command line of the exec.
+  // If a workload's shells have been denied since it rolled out a new version, `adviseOnReleases` returns steps that
+  // replace the usual suggestion to record arguments. So call it only if `nextSteps` has that suggestion, which is not
+  // the case when the user has given the exec's command line.
   const isUnknown = nextSteps.some(({ options }) => options.some(({ kind }) => kind === 'record'));
   return {
     storedSteps,

@@ -84,8 +84,8 @@ export const exportPolicies: RunCommand = async ({ terminal, connect }, operands
     all.push(policy);
     if (index >= 0) names[index] = policy.metadata.name;
   }
-  // Options such as `--mode` apply only to proposals. If a name matches no proposal, an existing policy of that name
-  // would be exported with those options silently ignored.
+  // Options such as `--mode` apply only to proposals. So fail if they are given and a name matches no proposal.
+  // Otherwise an existing policy of that name would be exported with those options silently ignored.
   const unproposed = operands.map(policyName).find((name) => !proposals.some((each) => isNamed(each, name)));
   if (hasChoices && unproposed !== undefined)
     throw new PluginError(

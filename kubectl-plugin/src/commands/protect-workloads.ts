@@ -128,8 +128,9 @@ function isDenying({ own }: WorkloadDetails): boolean {
 }
 
 /**
- * Returns warnings for workloads whose startup was not observed under the rules that will be enforced, so that their
- * next start may be denied. It checks the workloads that switch to protect mode or get stricter rules in it.
+ * Warns of the workloads whose next start may be denied, because no start was monitored under the rules that will be
+ * enforced. Only two kinds of workloads are checked: those that switch to protect mode, and protected ones that get
+ * stricter rules.
  */
 async function previewStarts({ client }: Connection, { planned }: WorkloadPlan): Promise<readonly Note[]> {
   const checked: CheckedWorkload[] = [];
@@ -263,9 +264,10 @@ function findRow(all: readonly Candidate[], { kind, name }: WorkloadReference): 
 }
 
 /**
- * Finds the workload for an operand of `unprotect --for` that matches no listed workload, such as the name of a pod.
- * Returns the workload of the first pod that the operand names, or undefined if there is no such pod.
- * @throws PluginError if the operand names only a part of a workload, because an exception for it would cover no pod
+ * Finds the workload for an operand of `unprotect --for` that is not in the list `all`, by looking at the pods that the
+ * operand names. Returns undefined if it names no pod.
+ * @throws PluginError if the operand is only a part of a workload, such as one pod of a Deployment, because an
+ * exception can only name the whole workload
  */
 async function findOpened(
   { client, namespace }: Connection,

@@ -155,7 +155,8 @@ function pathColumns(
 ): Column<ReviewedPath>[] {
   const age = (time: string | undefined) =>
     time === undefined ? '' : formatAge(now.getTime() - Date.parse(time));
-  // A minor concern that every path has would not help to distinguish the paths, so the table leaves it out.
+  // The table lists concerns about each path. It omits a concern that all paths share, because that would not help to
+  // distinguish them. Concerns that are warnings, and `unused`, are always shown.
   const isWorthShowing = (concern: Concern): boolean =>
     WARNINGS.has(concern) ||
     concern === 'unused' ||
@@ -196,9 +197,9 @@ function describeDetails({ paths, patterns, conditions }: Review): readonly stri
 }
 
 /**
- * Yields the notes and warnings that are always printed below the table of the review.
- * A workload may need other programs on an empty persistent volume than on a filled one, so learning can miss some.
- * That warning is left out with `--add-draft`, which adds the programs that the image is likely to start.
+ * Yields the notes and warnings that are printed below the table of the review. One of them says that learning may have
+ * missed the programs that a workload runs only on an empty persistent volume. It is left out with `--add-draft`,
+ * because that option adds the programs that the image is likely to start.
  */
 function* findingNotes(
   { proposal, podSpec, full, containers, patterns, risks }: Review,

@@ -176,7 +176,10 @@ function describeResult({ execs, mode }: PolicySimulation): string {
   return `${describeTotal(failing)} would be ${verb}, ${describeTotal(others)} would pass.`;
 }
 
-/** Returns the workload and the image whose exceptions apply to an exec, or an empty string if there are none. */
+/**
+ * Returns the workload and the image of a simulated exec as text, such as `Deployment/web, nginx`. The text is empty if
+ * the exec has neither.
+ */
 function describeExcepted({ workloadKind, workloadName, image }: SimulatedExec): string {
   const workload = workloadName && `${workloadKind ?? ''}/${workloadName}`;
   return [workload, image].filter(Boolean).join(', ');

@@ -64,9 +64,9 @@ export const status: RunCommand = async (context, _operands, options) => {
 };
 
 /**
- * Returns the pods with an explanation added for containers that may run unchecked, because they started while their
- * node's agent was down. All pods on a node without a ready agent are "not confirmed", although the kernel still checks
- * most of them, so the state alone does not reveal these containers.
+ * Returns the pods, with an explanation added to each one in which a container may run unchecked. That happens if the
+ * container started while its node's agent was down. The pod's state does not show this, because all pods on a node
+ * without a ready agent are "not confirmed", even those that the kernel still checks.
  */
 async function markUncheckedContainers(
   client: ApiClient,
@@ -76,8 +76,8 @@ async function markUncheckedContainers(
   if (judged.every(({ state }) => state !== 'unknown')) return judged;
   const agents = (await findComponents(client).catch(ignoreForbidden))?.agent ?? [];
   const facts = { agents: { ok: true, value: agents }, boundPods: { ok: true, value: pods } } as const;
-  // An agent that is not ready may still be running, which its metrics show. Fetching them can take seconds for each
-  // agent, so only the agents on nodes with a suspected container are asked.
+  // An agent that is not ready may still be running, and its metrics would show that. Fetching the metrics can take
+  // seconds for each agent, so ask only on the nodes where a container seems to have started without an agent.
   const silent = new Set(
     findStartedWithoutAgent({ ...facts, agentMetrics: new Map() }).map(({ agent }) => nodeOf(agent)),
   );

@@ -224,7 +224,8 @@ async function watchViolations(
     );
     if (changed.length === 0) return;
     for (const row of changed) seen.delete(rowKey(row));
-    // An exec that was printed for another policy is printed again only if this policy denied it and that one did not.
+    // One exec can violate several policies. If it was already printed for one policy, print it again only if that
+    // policy merely reported it, and the policy that has just changed denied it.
     const rows = mergeAcrossPolicies([...seen.values(), ...changed]).filter((row) => !seen.has(rowKey(row)));
     for (const row of changed) seen.set(rowKey(row), row);
     if (rows.length === 0) return;

@@ -58,8 +58,9 @@ export const workloads: RunCommand = async ({ terminal, connect, now }, _operand
   const states = STATES.filter((state) => wanted.length === 0 || wanted.includes(state));
   const showsAllMonitored =
     states.includes('monitored') && (policy ?? options.text('selector')) === undefined;
-  // This decides which workloads are checked for shell commands that no rule can allow. The default table has no column
-  // for notes, so it prints a warning instead, but not for a workload whose readiness is shown.
+  // Returns whether the output would show the note that no rule can allow a workload's shell commands. The slow check
+  // for that note is skipped otherwise. The default table prints the note as a warning, but not for a workload whose
+  // readiness it shows.
   const showsNote = ({ readiness }: ListedWorkload): boolean =>
     format?.kind !== 'table' || format.wide || readiness === undefined;
   const found = namespaces
@@ -90,7 +91,8 @@ export const workloads: RunCommand = async ({ terminal, connect, now }, _operand
   const headers = !options.flag('no-headers');
   if (format === undefined) terminal.write(formatCsv(rows, CSV_COLUMNS, { headers }));
   else {
-    // Without a policy of the namespace or the cluster, the column OWN ALLOW-LIST would repeat the state.
+    // If workloads have only their own policies, the column OWN ALLOW-LIST would repeat the column STATE. So it is
+    // shown only if a policy of the namespace or of the cluster applies to some workload.
     const hasSharedPolicy = rows.some(({ policies }) => policies.some(({ role }) => role !== 'named'));
     const columns = WORKLOAD_COLUMNS.slice(namespace === undefined ? 0 : 1).filter(
       ({ title }) => hasSharedPolicy || title !== 'OWN ALLOW-LIST',

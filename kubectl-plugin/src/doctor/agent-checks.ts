@@ -61,7 +61,8 @@ export function checkAgents(facts: ClusterFacts): readonly Finding[] {
       describeUnreadyAgent(agent, facts);
     findings.push({ ...base, subject: `agent ${objectKey(agent)} on node ${nodeOf(agent)}`, ...cause });
   }
-  // If admission refuses the agent's pods, that finding already explains the nodes without an agent.
+  // If admission refuses to create the agent's pods, the finding about that already explains the nodes without an
+  // agent.
   if (refusals.length > 0) return findings;
   const covered = new Set([...agents.value.map(nodeOf), ...unreachable]);
   for (const node of itemsOf(nodes)) {

@@ -1,6 +1,6 @@
-// This file builds the repair commands of `doctor` that apply the Helm chart again. `helm upgrade` accepts any chart
-// for a release, and deletes the objects that the new chart lacks. So the command is suggested only if the release was
-// installed from this chart itself, not from a parent chart, and no other tool controls the release.
+// This file builds the repair commands of `doctor` that apply the Helm chart again. If our chart was installed as part
+// of a parent chart, a `helm upgrade` with our chart alone would delete the parent's other objects. So that command is
+// suggested only if the release was installed from our chart itself, and no other tool controls the release.
 import { ROOT_CHART_ANNOTATION } from '@runtime-enforcer/api/resources/api-names';
 import { type Stored, textsOf } from '../base/kube-types.ts';
 import { PRODUCT_SELECTOR } from '../cluster/components.ts';

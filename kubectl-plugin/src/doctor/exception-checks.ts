@@ -110,7 +110,8 @@ function describeOpening(
 function checkEnd(policy: Policy, exception: ListedException, grants: Authorships, nowMs: number): Finding[] {
   const { until, reason, namespace } = exception;
   if (until === undefined || !hasEnded(exception, nowMs + END_NOTICE_MS)) return [];
-  // `listExceptions` added the namespace. It is removed again to match the exception in a WorkloadPolicy's spec.
+  // `listExceptions` has added a `namespace` to the exception. A WorkloadPolicy stores its exceptions without that
+  // field, so remove it before `isEndAnnounced` compares the exception with the policy's spec.
   const { namespace: _listed, ...unplaced } = exception;
   const since = exception.since ?? grants.timeOf(exception.key);
   if (!isEndAnnounced(isNamespaced(policy) ? unplaced : exception, policy.spec, since)) return [];

@@ -28,8 +28,9 @@ export function separateExcludedNodes(facts: ClusterFacts): ClusterFacts {
 }
 
 function readPlacement(facts: ClusterFacts): AgentPlacement | undefined {
-  // Only the webhook configurations name the controller's namespace. Without them, a tenant's pod could pass for the
-  // controller, and its arguments could exclude nodes from the checks.
+  // The list of excluded nodes comes from the controller's arguments, and only the webhook configurations show which
+  // namespace the real controller is in. Without them, a tenant's pod could pass for the controller, and its arguments
+  // could exclude nodes from the checks.
   if (itemsOf(facts.webhooks).length === 0) return undefined;
   const flag = controllerFlag(facts, 'agent-placement');
   try {

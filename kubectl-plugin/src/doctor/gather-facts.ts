@@ -252,7 +252,10 @@ export async function metricsOf(
   return new Map(await mapInParallel(running, PARALLEL_NODES, read));
 }
 
-/** Reads a response as text, up to a size limit, because a pod produces it. `signal` limits the duration. */
+/**
+ * Reads a response that a pod produces, such as its metrics or its log, as text. Throws if the response exceeds a size
+ * limit. `signal` limits the duration.
+ */
 export async function readText(client: ApiClient, path: string, signal: AbortSignal): Promise<string> {
   const content = await readStream(await client.stream({ path, signal }), MAX_METRICS_BYTES);
   if (content === undefined) throw new Error(`the response exceeds ${MAX_METRICS_BYTES} bytes`);

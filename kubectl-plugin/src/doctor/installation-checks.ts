@@ -29,7 +29,8 @@ const WITHOUT_CONTROLLER =
 export function checkCustomResources(facts: ClusterFacts): readonly Finding[] {
   const { customResources } = facts;
   if (!customResources.ok) return [];
-  // An earlier release whose CRD lacks `binding.allPods` has no cluster policies either, so their CRD is not required.
+  // The CRD of cluster policies is required only if the installed CRDs know `binding.allPods`. An earlier release that
+  // lacks this field has no cluster policies either.
   const hasAllPods = customResources.value.some(({ spec }) => {
     const ofSpec = spec?.versions[0]?.schema?.openAPIV3Schema?.properties?.['spec'];
     return ofSpec?.properties?.['binding']?.properties?.['allPods'] !== undefined;

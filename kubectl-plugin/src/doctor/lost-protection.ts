@@ -1,8 +1,8 @@
 // Finds a policy in protect mode whose workload no longer has the policy label. That happens, for example, when a
 // Deployment is created again from a file without the label, or when `kubectl rollout undo` restores an older template.
 //
-// A workload also lacks the label between `promote` and `bind`. Scripts run `doctor` there and expect the exit code 0, so
-// a workload that is older than its policy is reported only if something shows that the policy has been in use.
+// A workload also lacks the label after `promote` and before `bind`. Scripts run `doctor` at that point, and expect the
+// exit code 0. So a workload that is older than its policy is reported only if the policy is known to have been in use.
 
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { isImplicit } from '@runtime-enforcer/api/policy/applied-policies';

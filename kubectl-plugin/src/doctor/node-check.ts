@@ -161,7 +161,7 @@ function notChecked(why: string): NodeFinding {
   return { check: 'node-check', severity: 'error', message: `The node could not be checked. ${why}` };
 }
 
-/** How long the check pod may take, including the time to pull its image. */
+/** How long the pod that checks a node may take, including the time to pull its image. */
 const CHECK_DEADLINE_SECONDS = 180;
 
 /**

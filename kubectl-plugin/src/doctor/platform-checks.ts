@@ -64,8 +64,8 @@ export function checkRefusedAgents(facts: ClusterFacts): readonly Finding[] {
       .filter((each) => each.involvedObject.uid === uid)
       .toSorted((one, other) => compareText(one.lastTimestamp ?? '', other.lastTimestamp ?? ''))
       .at(-1);
-    // An Event stays for an hour after its cause is removed, so it is ignored if all nodes have an up-to-date agent
-    // pod.
+    // The Event about a refused agent pod stays for an hour after its cause is removed. So ignore the Event if all
+    // nodes have an up-to-date agent pod.
     const isComplete =
       hasAgents &&
       (numberOf(status?.updatedNumberScheduled) ?? 0) >= (numberOf(status?.desiredNumberScheduled) ?? 0);

@@ -9,8 +9,8 @@ export const CHANGE_GRACE_MS = 2 * 60_000;
 /** The time that a node may take to join, pull the image and start its agent. */
 const START_GRACE_MS = 5 * 60_000;
 /**
- * The kubelet sets a pod's start time and its first conditions within this time of each other. If the Ready condition
- * changed later than that, the pod has been ready before.
+ * The longest time that passes between a pod's start time and its first conditions, both of which the kubelet sets. If
+ * an unready pod's condition Ready changed later than that, the pod must have been ready in between.
  */
 const SAME_MOMENT_MS = 2_000;
 

@@ -118,9 +118,9 @@ export function lacksInitFiles(version: string): boolean {
 }
 
 /**
- * Reports temporary exceptions with `initFiles` if the older release does not know that field. They are stored in an
- * annotation, from which no CRD prunes unknown fields, so that release would reject all temporary exceptions of the
- * policy.
+ * Reports temporary exceptions that set `initFiles`, if the older release does not know that field. Its CRDs would drop
+ * the field from a spec, but temporary exceptions are stored in an annotation, where the field stays. That release
+ * would then reject all temporary exceptions of the policy.
  */
 function findTemporaryInitFiles(policy: KubeObject, version: string): Finding | undefined {
   if (lacksTemporaryExceptions(version) || !lacksInitFiles(version)) return undefined;

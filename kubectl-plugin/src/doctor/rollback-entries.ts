@@ -92,7 +92,7 @@ function loadedPolicies(object: KubeObject): WorkloadPolicy[] {
   if (object.kind !== CLUSTER_POLICIES.kind) return [];
   const parsed = parseClusterWorkloadPolicy(withoutStatus);
   if (!parsed.ok) return [];
-  // A trial only adds entries, so the policy with its trial adopted is the largest that must fit the limits.
+  // A trial only adds shell commands. So check the size limits with the trial adopted, when the policy is largest.
   const largest = withTrialAdopted(parsed.value);
   return Array.from(distinctNamespaces(largest), (namespace) => toPolicyCopy(largest, namespace));
 }

@@ -36,15 +36,17 @@ import { pluginPrefix } from '../base/programs.ts';
 const RELEASE = '0.5.0';
 
 /**
- * The paths at which each kind has an `executables` section. They are derived from the paths of its field `initFiles`.
+ * The field paths of all `executables` sections, for each kind of resource. They are found by looking for the field
+ * `initFiles`, which is part of such a section.
  */
 const RULE_PLACES = FIELD_VERSIONS.fields
   .filter(({ path }) => path.endsWith('.initFiles'))
   .map(({ kind, path }) => ({ kind, path: path.replace(/\.initFiles$/, '') }));
 
 /**
- * Reports the files that 0.5.0 would deny after a rollback. It returns a warning for each protected workload that uses
- * such files, and for each of the two kinds of file a note that lists the policies which allow it.
+ * Reports the files that release 0.5.0 would deny after a rollback: files that init containers left on a volume, and
+ * memory files that are mapped as shared. Each protected workload that uses such files gets a warning, and the policies
+ * that allow them are listed in notes.
  * @param objects all policies, cluster policies and proposals
  */
 export async function findDeniedFiles(
@@ -172,7 +174,10 @@ export function keepMonitorCommand(checked: CheckedContainer): string | undefine
   return scope && policyCommand('monitor', checked, [], scope);
 }
 
-/** Returns the narrowest workload or image for which an exception also covers the container's future pods, if any. */
+/**
+ * Returns the workload or the image that an exception should name, so that it covers this container in future pods too.
+ * For a Job, whose name changes, that is the image. Returns undefined if neither would do.
+ */
 export function scopeOfContainer({ workload, image = '' }: CheckedContainer): NarrowScope | undefined {
   return narrowestScope({ workloadKind: workload?.kind ?? '', workloadName: workload?.name ?? '', image });
 }

@@ -25,7 +25,7 @@ interface Unchecked {
 type AgentEvidence = Pick<ClusterFacts, 'agents' | 'agentMetrics' | 'boundPods'>;
 
 export function checkUncheckedContainers(facts: ClusterFacts): readonly Finding[] {
-  // The check `unbound-pods` already reports these pods, so they are not reported again here.
+  // Collect the pods that the check `unbound-pods` already reports, so that they are not reported again here.
   const named = new Set<string>();
   for (const { namespace, podName, enforcement, enforcementProblem } of itemsOf(facts.pods))
     if (enforcement.state === 'notEnforced' && enforcementProblem === undefined)

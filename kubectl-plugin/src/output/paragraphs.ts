@@ -23,7 +23,10 @@ export function joinEqualParagraphs(paragraphs: readonly Paragraph[]): Paragraph
   );
 }
 
-/** Returns each sentence, followed by its commands on lines of their own. The lines are not escaped. */
+/**
+ * Returns each sentence, followed by its commands on lines of their own. The caller must escape unprintable characters
+ * before printing.
+ */
 export function formatParagraphs(paragraphs: readonly Paragraph[]): Line[] {
   return paragraphs.flatMap(({ text, commands = [] }) => [text, ...commands.map(toCommandLine)]);
 }
@@ -40,7 +43,7 @@ export function formatCompactParagraphs(paragraphs: readonly Paragraph[]): Line[
 
 /**
  * Formats alternatives such as "If this is an attack", each as an empty line, a title and the indented advice. The
- * lines are not escaped.
+ * caller must escape unprintable characters before printing.
  */
 export function formatBranches(branches: readonly Branch[]): Line[] {
   return branches.flatMap(({ title, advice }) => [

@@ -63,8 +63,8 @@ const OUTPUT_FORMATS = ['table', 'wide', 'json', 'yaml', 'name', 'jsonpath'] as 
 const JSON_PATH = 'jsonpath=';
 
 /**
- * Parses `-o`, and throws a UsageError unless the value is one of `formats`. A caller that supports `csv` must handle
- * it before this call; here `csv` only appears in the error message.
+ * Parses `-o`, and throws a UsageError unless the value is one of `formats`. A command that supports `csv` must handle
+ * that value before this call. Listing `csv` in `formats` only adds it to the choices in the error message.
  */
 export function parseOutputFormat(
   text = 'table',

@@ -25,7 +25,7 @@ export interface ListedReadiness {
   readonly observedSeconds: number;
   /** Whether `protect --ready-after` has left the workload in monitor mode. */
   readonly isWaiting: boolean;
-  /** What the user should do next for the workload. It is set only if `isUntilReady` is true. */
+  /** What the user should do next for the workload. It is set only if `isWaiting` is true. */
   readonly step?: ListedStep;
 }
 

@@ -17,7 +17,7 @@ export interface Column<Row> {
    * - `shorten`: its cells are cut. If a cell contains a path, the column is treated as `verbatim` instead.
    * - `note`: each cell moves below its row, and wraps.
    * - `verbatim`: each cell moves below its row, and stays on one line.
-   * A column without this field is treated as `verbatim`, but only if the table is still too wide after that.
+   * If the table is still too wide after these changes, columns without this field are treated as `verbatim` too.
    */
   readonly overflow?: 'shorten' | 'note' | 'verbatim';
   /** Colours a cell after padding. */
@@ -30,7 +30,10 @@ export interface TableOptions<Row> {
   readonly headers?: boolean;
   /** The width of the terminal, or undefined if the output goes to a pipe. */
   readonly width?: number | undefined;
-  /** Returns an extra line to print below a row, or an empty string for none. The line must already be escaped. */
+  /**
+   * Returns an extra line to print below a row, or an empty string for none. Unprintable characters must already be
+   * escaped.
+   */
   readonly below?: (row: Row) => string;
 }
 
@@ -76,9 +79,9 @@ function fillColumn<Row>(column: Column<Row>, rows: readonly Row[], leastWidth: 
 }
 
 /**
- * Chooses the columns whose cells move below their rows, so that the other columns fit into `width` once they are
- * shortened. Columns whose `overflow` allows that move first, starting with the widest. If that is not enough, further
- * columns move, starting from the right.
+ * Chooses the columns whose cells are printed below their rows, so that the other columns fit into `width` once they
+ * are shortened. The first to move are the columns that set `overflow` and cannot be shortened, starting with the
+ * widest. If that is not enough, further columns move, starting from the right.
  */
 function chooseBelow<Row>(columns: readonly FilledColumn<Row>[], width: number): FilledColumn<Row>[] {
   const movable = columns.filter((column) => column.overflow !== undefined && !mayShorten(column));

@@ -37,7 +37,10 @@ export interface WorkloadRow {
   readonly proposal: string | undefined;
   /** The name of a policy that was made for this workload, but that the workload's pod template does not name. */
   readonly unboundPolicy: string | undefined;
-  /** The stage of the workload's own allow-list, regardless of other policies. Once it is bound, this is its mode. */
+  /**
+   * How far the workload is on the way to its own allow-list, regardless of other policies. Once the workload is bound
+   * to its own policy, this is that policy's mode.
+   */
   readonly allowList: 'none' | 'learning' | 'unbound' | WorkloadPolicyUse['mode'];
   /** Whether the workload's application can start a shell. */
   readonly shell: PodShell;

@@ -87,7 +87,8 @@ function fillSecondLine(row: ListedWorkload, columns: readonly WorkloadColumn[],
   for (const title of SECOND_LINE_TITLES) {
     const column = columns.find((each) => each.title === title);
     if (column === undefined) continue;
-    // The next step is placed first, and later cells go before it. The command thus ends the line, and is easy to copy.
+    // The cell NEXT STEP is handled first, and each further cell is inserted to its left. The suggested command thus
+    // ends the line, where it is easy to copy.
     const longer = `  ${title}: ${escapeUnprintable(column.cell(row))}${line && ` ${line}`}`;
     if (widthOf(longer) <= width) {
       line = longer;

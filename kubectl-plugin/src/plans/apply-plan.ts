@@ -13,7 +13,7 @@ import type { CommandOptions, RunCommand } from '../cluster/command-context.ts';
 import { withGitWarnings } from '../cluster/git-managers.ts';
 import { type Batch, type Plan, type PlanStep, type Wait, SKIPPED } from './plan.ts';
 
-/** A wait prints its progress only after this time. Most changes finish sooner, and then need no progress message. */
+/** How long a command waits for its change before it prints progress. Most changes finish sooner, and need none. */
 const QUIET_MS = 2_000;
 
 /**

@@ -23,7 +23,10 @@ type Scope = Pick<PolicyException, 'workload' | 'image'>;
 
 /** Describes which pods a change of a policy affects. If no field is set, those are all pods of the policy. */
 export interface Coverage {
-  /** If only exceptions changed, the workloads and images that they name. The change affects no other pod. */
+  /**
+   * The workloads and images that the changed exceptions name, if nothing but exceptions changed. The change then
+   * affects only their pods.
+   */
   readonly scopes?: readonly Scope[] | undefined;
   /** Whether the policy applied to pods without its label before the change, as a policy for all pods does. */
   readonly wasImplicit?: boolean;
@@ -98,8 +101,9 @@ export async function areCopiesInForce(
 }
 
 /**
- * Returns whether a command may ignore those unconfirmed nodes that run no affected pod. That requires that the status
- * names all unconfirmed nodes, that some node has confirmed, and that no agent is still loading the policy.
+ * Returns whether a command may stop waiting for the unconfirmed nodes on which the change affects no pod. It may only
+ * if the status names every unconfirmed node, at least one node has confirmed, and no agent is still loading the
+ * policy.
  */
 function mayLeaveOutLateNodes(status: WorkloadPolicyStatus, { scopes }: Coverage): boolean {
   const late = listLateNodes(status);

@@ -82,8 +82,9 @@ function findNextCommand(
   if (missed !== undefined && missed.length > 0) return findReplacement(row, workload.object, missed) ?? [];
   if (verdict?.readiness.isWaiting === true && violations === 0) return toPreviewWords(verdict);
   if (violations !== 0) return violationsCommand(row);
-  // Suggest promoting the proposal only if no policy checks the workload yet, or its policies already deny. If a policy
-  // only monitors the workload, switching that policy to protect mode comes before an allow-list.
+  // Suggest promoting the workload's proposal in two cases: no policy checks the workload yet, or a policy already
+  // protects it but has no allow-list for it. If a policy only monitors the workload, switching that policy to protect
+  // mode comes first.
   const shouldPromote = state === 'learning' || (state === 'protected' && row.allowList === 'learning');
   if (shouldPromote || own !== undefined || intended !== undefined) {
     const command = findProtectCommand(workload, 'monitor') ?? findProtectCommand(workload, 'protect');

@@ -54,7 +54,8 @@ export async function findCurrentCopies(
   const trials = copies.filter(isTrial).length;
   const wantedTrials = source.spec.trial === undefined ? 0 : namespaceCount;
   if (trials !== wantedTrials || copies.length - trials !== namespaceCount) return undefined;
-  // If the plugin cannot parse a cluster policy, commands change only its mode, so the mode is compared instead.
+  // If the plugin cannot parse the cluster policy, `isCopyOf` compares only the temporary exceptions. The mode of such
+  // a policy can still be changed, so compare the mode here.
   const isCurrent = (copy: WorkloadPolicy): boolean =>
     (isReadable(source) ? isReadable(copy) : copy.spec.mode === source.spec.mode) && isCopyOf(copy, source);
   return copies.every(isCurrent) ? copies : undefined;

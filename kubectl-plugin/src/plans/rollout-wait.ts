@@ -56,8 +56,9 @@ export function awaitPods(
         throw new PluginError(`${title}: the policy label of its pod template was ${what}`, UNDONE_REMEDY);
       }
       const { total, updated, available, isDone, hasFailed } = progressOf(object, resource);
-      // Watch for an operator that restores the label only if the label may have just changed. A rollout that is
-      // already complete at the first check was not started by this command.
+      // An operator may restore the old label shortly after it was changed, so keep watching for `MIN_LABEL_AGE_MS`.
+      // Skip that if the workload has pods and its rollout is complete at the first check, because then this command
+      // has not just changed the label.
       isRecent ||= !isDone || total === 0 || !hasRollouts(resource);
       if (isRecent && waitedMs < MIN_LABEL_AGE_MS && !isLast)
         return { pending: 'checking that no operator restores the previous label', timeout };

@@ -39,8 +39,8 @@ export function createControllerTimeout(message: string): PluginError {
 export const UNDONE_REMEDY =
   "an operator or a GitOps tool may have restored the object. If so, make the change in the operator's resource or in git";
 /**
- * How long to wait for a cluster policy before checking whether only irrelevant nodes are missing. That check lists all
- * copies of the policy, which is expensive, and the policy is usually ready sooner.
+ * How long to wait for a cluster policy to become Ready, before checking whether the unconfirmed nodes run any of its
+ * pods at all. That check lists all copies of the policy, which is expensive, and the policy is usually Ready sooner.
  */
 const LATE_NODES_AFTER_MS = 5_000;
 
@@ -160,7 +160,8 @@ async function lacksOnlyUnusedNodes(
   namespaceCount: number,
 ): Promise<boolean> {
   const copies = await findCurrentCopies(client, policy, namespaceCount);
-  // If all copies are ready, no node is the cause. The cluster policy's status either lags or has another problem.
+  // If all copies are Ready, no unconfirmed node keeps the cluster policy from being Ready. Its status is then either
+  // out of date or shows another problem.
   if (copies === undefined || copies.every(({ status }) => status?.phase === 'Ready')) return false;
   return await areCopiesInForce(client, copies);
 }
@@ -174,7 +175,10 @@ function warnOfLateNodes(statuses: Iterable<WorkloadPolicyStatus>): readonly War
   return [{ warning: `the change is not confirmed on these nodes: ${shortList([...causes.values()])}` }];
 }
 
-/** Returns the status of a cluster policy's copy in each namespace. A trial is skipped, as it has the same nodes. */
+/**
+ * Returns the status of a cluster policy's copy in each namespace. The copies for a trial are skipped, because they
+ * apply on the same nodes.
+ */
 async function listManagedStatuses(client: Connection['client'], name: string) {
   const statuses = new Map<string, WorkloadPolicyStatus>();
   for (const policy of (await listCopies(client, name)) ?? [])

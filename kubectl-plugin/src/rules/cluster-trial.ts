@@ -83,7 +83,8 @@ export function withAdoption(object: KubeObject, shown: Trial): KubeObject {
   }
   const adopted = withSpec(object, { executables, trial: undefined });
   if (shown.exceptions === undefined || shown.exceptions.length === 0) return adopted;
-  // Store each exception with an end time as temporary, outside the spec. Otherwise a sync from git would remove it.
+  // Mark each of the trial's exceptions that has an end time as temporary, which stores it in the policy's metadata. In
+  // the spec, the next sync from git would remove it.
   const moved = shown.exceptions.map((each): PolicyException =>
     each.until === undefined ? each : { ...each, temporary: true },
   );
@@ -91,8 +92,8 @@ export function withAdoption(object: KubeObject, shown: Trial): KubeObject {
 }
 
 /**
- * Returns the exceptions of a trial that set a mode. A trial only reports, so it never tests that mode, and after the
- * adoption the mode would apply to all rules of the policy.
+ * Returns the exceptions of a trial that set a mode. A trial denies nothing, so it cannot test such an exception. After
+ * the trial is adopted, the exception would set the mode for all rules of the policy, and not only for the trial's.
  */
 export function findUntriedModes(trial: Trial): readonly PolicyException[] {
   return (trial.exceptions ?? []).filter(({ mode }) => mode !== undefined);

@@ -154,8 +154,8 @@ export async function preparePromotion(
   const policy = validValue(promoted, (problems) => new PluginError(`${title}: ${problems}`));
   const { notes, hasGaps } = reviewLearning(proposal, prepared);
   notes.push(...strengthened.notes, ...strengthened.warnings.map((warning) => ({ warning })));
-  // The workload is a custom resource that is deployed from git, so the user adds the policy label there. In all other
-  // cases the user runs `bind`, which prints this warning itself.
+  // Normally `bind` warns that an operator may put the policy label on running pods. If the workload is a custom
+  // resource that is deployed from git, the user adds the label in git and never runs `bind`, so warn here.
   if (
     tool !== undefined &&
     proposal.metadata.ownerReferences.some((owner) => customKind(owner) !== undefined)

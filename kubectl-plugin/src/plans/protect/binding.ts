@@ -108,7 +108,8 @@ export async function planBinding(
   for (const loss of describeRebinding(policies, containers, [before, policy], workload))
     warnings.push(`${LOWERS} ${loss}`);
 
-  // The workload's shell commands were recorded by the policies that have applied to it so far.
+  // To warn of shell commands that the new policy would deny, check the violations of each policy in the namespace
+  // against the new policy's spec. The workload's shell commands are recorded in the policies that applied so far.
   const changes = wanted === undefined ? [] : policies.map((each) => [each, wanted.spec] as const);
 
   const from = before === undefined ? '' : ` (currently bound to ${quote(before)})`;

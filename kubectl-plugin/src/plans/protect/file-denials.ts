@@ -62,7 +62,8 @@ export async function previewClusterFileDenials(
     const { name } = namespace.metadata;
     const [next] = selectClusterPolicies([...byName.values()], { name, labels: labelsOf(namespace) }, []);
     if (next === undefined) continue;
-    // If the file has no trial any more, it may have adopted the trial's rules, so the trial's violations count too.
+    // Use the violations of the cluster policy's copies in this namespace. Include the trial's copy only if the new
+    // version of the policy has no trial, because that version may have adopted the trial's rules.
     const own = copiesIn.get(name)?.filter((copy) => !isTrial(copy) || next.spec.trial === undefined) ?? [];
     for (const copy of own) changes.push([copy, toPolicyCopy(next, name).spec]);
   }

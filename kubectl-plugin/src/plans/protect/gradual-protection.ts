@@ -49,15 +49,16 @@ export function planGradualRun(judged: readonly JudgedWorkload[], switched: Read
       for (const exception of waiting) released.add(keyOf(exception));
       continue;
     }
-    // An exception for the image of an injected sidecar, such as a mesh proxy, would also cover that sidecar in ready
-    // workloads. So it is needed only if the sidecar itself would be denied, or violations may have been lost.
+    // A workload that is not ready may get an exception for the image of an injected sidecar, such as a mesh proxy. If
+    // ready workloads have the same sidecar, that exception would keep it in monitor mode there too. So it is used only
+    // if the sidecar itself ran something that would be denied, or if violations may have been lost.
     const isNeeded = (scope: ExceptionScope): boolean =>
       !sidecars.has(keyOf(scope)) ||
       observation.gap !== undefined ||
       denied.some(({ exec }) => exec.containerName === scope.container);
     if (switched.has(namespace)) added.push(...scopes.filter(isNeeded));
-    // If the workload has an exception for itself as a whole, it needs only that one. An exception for its image can
-    // then end, so that Jobs with the same image are not kept in monitor mode.
+    // If one exception keeps this whole workload in monitor mode, the workload needs no other. An exception for its
+    // image may then end, so that Jobs with the same image do not stay in monitor mode.
     const own = waiting.filter(({ image, container }) => image === undefined && container === undefined);
     for (const exception of own.length > 0 ? own : waiting.filter(isNeeded)) needed.add(keyOf(exception));
   }
@@ -75,7 +76,8 @@ function findReadySidecars(judged: readonly JudgedWorkload[]): ReadonlySet<strin
 }
 
 /**
- * Returns whether all these exceptions name an image and a sidecar, so the workload's first container stays protected.
+ * Returns whether there are exceptions, and each covers only a sidecar, by naming its image and container. The
+ * workload's first container is taken to be the application, which then stays protected.
  */
 function coverOnlySidecars(
   { object, pods }: JudgedWorkload,

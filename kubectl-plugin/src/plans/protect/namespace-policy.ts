@@ -38,9 +38,14 @@ const DERIVED_ANNOTATION = `${GROUP}/derived-entries`;
 
 /** The paths and patterns that allow the scripts which the workloads of a namespace mount from volumes. */
 export interface VolumePlan extends Required<Pick<RuleEntries, 'paths' | 'patterns'>> {
-  /** For each pattern, warnings that it also matches files on a writable volume. They are escaped for printing. */
+  /**
+   * For each pattern, warnings that it also matches files on a writable volume. Unprintable characters are already
+   * escaped.
+   */
   readonly risks: ReadonlyMap<string, readonly string[]>;
-  /** Warnings about script volumes for which no safe path pattern exists. They are escaped for printing. */
+  /**
+   * Warnings about script volumes for which no safe path pattern exists. Unprintable characters are already escaped.
+   */
   readonly warnings: readonly string[];
 }
 
@@ -118,8 +123,9 @@ function createPolicy(
 }
 
 /**
- * Makes a policy the default of its namespace, and adds the paths and patterns for volumes that it never had. A path or
- * pattern that the user has removed is not added again. The mode changes only if `mode` is given.
+ * Makes a policy the default of its namespace, and allows the paths and patterns in `plan`, which cover the scripts on
+ * volumes. One that an earlier run has added is skipped, so it stays out if the user has removed it since. The policy's
+ * mode changes only if `mode` is given.
  */
 export function withVolumePlan(
   policy: KubeObject,
@@ -127,8 +133,9 @@ export function withVolumePlan(
   mode: PolicyMode | undefined,
 ): KubeObject {
   const { spec } = policyOf(policy);
-  // A policy from an earlier version lacks the annotation that lists what was added. For such a policy, treat each
-  // risky pattern as added before, because the user may have removed it on purpose.
+  // An annotation lists the paths and patterns that earlier runs have added, but a policy from an earlier release lacks
+  // it. In that case, skip every pattern that also matches a writable volume (`plan.risks`), because the user may have
+  // removed it on purpose.
   const known = new Set(derivedEntries(policy) ?? plan.risks.keys());
   const isNew = (entry: string) => !known.has(entry);
   const settings = { allowed: plan.paths.filter(isNew), allowedPatterns: plan.patterns.filter(isNew) };

@@ -109,8 +109,9 @@ async function planWrites(
   let refusal: Plan | undefined;
   for (const { handle, current, change } of writes)
     refusal ??= await planRefusalForHelm(handle, current, change(current));
-  // Under Helm 3, the change may have to be refused. With `--ready-after`, build the preview anyway, because a dry run
-  // is how the user gets the policy file to put into the chart.
+  // `refusal` is set if a later `helm upgrade` could keep the stricter policy but remove its new exceptions. The
+  // command then only prints the policy and fails. With `--ready-after`, build the preview anyway, because the user
+  // needs a dry run to get the policy file for the chart.
   if (refusal !== undefined && readyAfter === undefined) return refusal;
   const preview = { ...(await previewSurvey(client, survey, draft)), refusal };
   const report = waiting === undefined ? {} : reportGradualRun(judged, waiting);

@@ -40,7 +40,10 @@ export interface Survey {
   /** The policies to write, including the exceptions that `--ready-after` adds or ends. */
   readonly writes: readonly PolicyWrite[];
   readonly facts: SurveyFacts;
-  /** The namespaces that begin to deny after a time in monitor mode. `judged` has the readiness of their workloads. */
+  /**
+   * The namespaces that the command switches to denying rules that have run in monitor mode before. `judged` says
+   * whether each of their workloads is ready for that.
+   */
   readonly monitored: ReadonlySet<string>;
   readonly judged: readonly PreviewedWorkload[];
   /** The workloads that go to protect mode without having been monitored. Undefined if no namespace does that. */

@@ -67,7 +67,10 @@ export interface PolicyWrite {
   readonly evidence: Evidence | undefined;
   /** The time since which the policy has had its present rules, in milliseconds since 1970. */
   readonly rulesSinceMs: number;
-  /** Whether the time in monitor mode starts again, for example because no pod has started under the new rules. */
+  /**
+   * Whether the write records that the rules have changed now. The time for which the workloads have been monitored is
+   * then counted from zero again.
+   */
   readonly restartsEvidence: boolean;
   /** Sentences for the final report that say what the written rules allow or deny. */
   readonly effects: readonly string[];

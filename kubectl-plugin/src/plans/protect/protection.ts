@@ -176,8 +176,9 @@ async function readDraft(
     (each) => previous?.spec.mode === 'protect' && before.get(each) === previous,
   );
   const evidence = edit.evidence ?? (wasDenying ? undefined : 'policy');
-  // Adopting the trial deletes its violations. A later `--ready-after` would need them to check the workloads that are
-  // still in monitor mode, so their time in monitor mode has to start again.
+  // Adopting a trial deletes the trial's violations. A later `protect --ready-after` would need those violations to
+  // check the workloads that are still in monitor mode. So the time for which these workloads have been monitored must
+  // be counted from zero again.
   const losesEvidence = evidence === 'trial' && policy.spec.exceptions.some(isUntilReady);
   let allowed = addsInitFiles ? INIT_FILES_EFFECT : undefined;
   if (existing === undefined) allowed = describeImageSettings(policy.spec.executables);
@@ -270,8 +271,8 @@ function startTrial(additions: Settings, running: Trial | undefined): RuleEdit {
   return {
     apply: (object) => withRulesOnTrial(object, additions),
     part: 'trial',
-    // Only a running trial that gets further rules must record when they changed. A new trial gets new copies in the
-    // namespaces, and their creation time already shows since when its rules have been monitored.
+    // When rules are added to a running trial, its time in monitor mode must be counted from zero again. A new trial
+    // needs no such reset: it gets new copies in the namespaces, and the time is counted from their creation.
     restartsEvidence: running !== undefined && !hasSettings(running.executables, additions),
     deniesShells: additions.shells === 'Deny',
     effect: `The trial tests these rules: ${rules}. They deny nothing, and report violations under the name ${TRIAL_POLICY_NAME}. The other rules of the policy stay enforced.`,
@@ -279,8 +280,9 @@ function startTrial(additions: Settings, running: Trial | undefined): RuleEdit {
 }
 
 /**
- * Returns the edit that starts a trial which also records the arguments of its violations, unless a running trial has
- * turned that off. By setting the chart value `learning.commands`, the administrator has agreed to such recording.
+ * Returns an edit that starts a trial and makes it record the arguments of its violations, unless a running trial has
+ * turned recording off. It is used only if the administrator has agreed to such recording, by setting the chart value
+ * `learning.commands`.
  */
 function startRecordingTrial(additions: Settings, running: Trial | undefined): RuleEdit {
   const violationArguments = running?.executables.violationArguments ?? 'Record';
@@ -355,8 +357,9 @@ function toTargets(
 }
 
 /**
- * Returns each namespace with the policy for which exceptions for shells are suggested. For a trial, that policy gets
- * the name of the trial's copy, because commands add an exception to a trial through that name.
+ * Pairs each namespace with the policy that will deny shells there, so that exceptions can be suggested for it. If the
+ * exceptions belong to a trial, the policy is named like the trial's copy in that namespace, because a suggested
+ * command must use that name to add an exception to the trial.
  */
 function toShellTargets(
   policy: ClusterWorkloadPolicy,

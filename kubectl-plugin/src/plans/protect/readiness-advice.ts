@@ -21,8 +21,8 @@ type ShellsByRecord = ReadonlyMap<object | undefined, { grant: BulkException; st
 export type AllowFacts = Parameters<typeof listBulkExceptions>[0];
 
 /**
- * Reasons for leaving a shell command out of `policy allow --from-violations` that do not make the workload count as
- * attacked. Such a workload is advised to review the command, and not to run `policy protect`.
+ * Three reasons why `policy allow --from-violations` may leave out a shell command although no attack is suspected. In
+ * these cases, the user is advised to review the shell command, and not to run `policy protect`.
  */
 const HELD_BACK: ReadonlySet<LeftCause | undefined> = new Set(['afterLoss', 'addition', 'droppedCaller']);
 
@@ -83,7 +83,8 @@ export class ReadinessAdvice {
     if (left.every(({ cause, settings }) => cause === 'token' || settings === undefined)) return [];
     const { name, namespace } = this.#policy.metadata;
     const manager = managerOf(this.#policy);
-    // Only the form for a cluster policy holds back all of these shell commands, so the other form needs a dry run.
+    // For a cluster policy, `policy allow --from-violations` lists these shell commands without allowing them. For any
+    // other policy it may allow them at once, so suggest a dry run there.
     const review =
       manager === undefined
         ? `"policy allow ${name} -n ${namespace} --from-violations --dry-run" lists them. Without --dry-run, that command can allow them at once, so select only the violations that you expect with --id.`
@@ -102,8 +103,8 @@ export class ReadinessAdvice {
   }
 
   /**
-   * Suggests recording the arguments of these execs. The policy is treated as being in monitor mode, as the workload
-   * still is, so that the suggested recording lasts long enough to see weekly tasks.
+   * Suggests recording the arguments of these execs. The suggested recording is longer in monitor mode, so that it sees
+   * weekly tasks. The workload is still in monitor mode, so the advice is computed as if the policy were too.
    */
   #adviseOnRecording(execs: readonly AdvisedExec[]): Paragraph[] {
     const monitoring: WorkloadPolicy = { ...this.#policy, spec: { ...this.#policy.spec, mode: 'monitor' } };

@@ -85,8 +85,8 @@ export function previewReadiness(
     const group = byCause.get(cause);
     if (group === undefined) continue;
     const lines = describeGroup(group, steps, context, printed);
-    // A workload with its own next step usually needs no advice from its group. For a suspected attack or a denied file
-    // it gets both, because only the group's advice says how to see what was recorded.
+    // With `--ready-after`, a workload has its own next step, so the general advice for its cause is usually left out.
+    // For a suspected attack or a denied file, that advice is kept, because only it says how to see what was recorded.
     const advised =
       cause === 'intrusion' || cause === 'file' ? group : group.filter((each) => !steps.has(each));
     const advice = joinEqualParagraphs(

@@ -121,7 +121,8 @@ export function describeStep(
     case 'protect': {
       const review =
         step.cause === 'intruder' || step.cause === 'noGrant' ? grants.adviseOnReview(judged) : [];
-      // If a review can lead to a narrow rule, omit the sentence which says that no narrow rule exists.
+      // The message for `noGrant` says that no narrow rule can allow what the workload runs. Omit it if the advice in
+      // `review` shows a way to such a rule.
       const cause = step.cause === 'noGrant' && review.length > 0 ? [] : [PROTECT_CAUSES[step.cause]];
       const cost = describeCost(listDenied(judged, exceptions, context.waiting));
       const sentences = [
@@ -160,8 +161,9 @@ export function withSteps(facts: AllowFacts, verdicts: readonly NamedReadiness[]
   return verdicts.map((each) => {
     let step = steps.get(each);
     if (step !== undefined && each.judged.verdict === 'ready') {
-      // This workload is ready, but a shared exception for an image cannot end before the other workload is ready. If
-      // the other workload needs more than time, a date for this workload would be wrong too.
+      // This workload is ready, but it may share an exception for an image with another workload (`held`), which keeps
+      // both in monitor mode. Show the other workload's step in that case. Do so even if this workload's own step is to
+      // wait for a date, because the date would be wrong while the other workload is not ready.
       const isDue = step.kind === 'round';
       const held = holders.find(
         ([{ judged }]) =>
@@ -197,8 +199,8 @@ function isAcknowledged({ records, denied, sessions }: JudgedWorkload, { status 
 }
 
 /**
- * Returns the execs that would be denied if the exceptions `ended` were removed. An exception for an image can be
- * shared, so the result includes the execs of other workloads that no further exception keeps in monitor mode.
+ * Returns the recorded execs that would be denied if the exceptions in `ended` were removed. An exception for an image
+ * may cover other workloads too. Their execs are then included, unless another exception keeps them in monitor mode.
  */
 function listDenied(
   judged: JudgedWorkload,
@@ -234,8 +236,8 @@ function describeCost(denied: JudgedWorkload['denied']): string {
 }
 
 /**
- * Returns the kubectl command that replaces the workload's pods. The list is empty if there is no such command, for
- * example because only a related workload has a pod.
+ * Returns a list with the kubectl command that replaces the workload's pods. The list is empty if there is no such
+ * command, as for a Job or a CronJob.
  */
 function listRestarts({ workload, namespace, object, pods }: JudgedWorkload): string[] {
   const running = pods.filter((pod) => !isFinished(pod));

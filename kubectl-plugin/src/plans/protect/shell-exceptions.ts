@@ -47,7 +47,7 @@ import { rulesFor } from '../../views/advice/violation-remedies.ts';
 const PLACE = 'preview of --restrict';
 
 export interface SuggestionRequest {
-  /** Each namespace with the policy that will deny shells there, under the name that printed commands must use. */
+  /** The namespaces, each with the policy that will deny shells there. Suggested commands use that policy's name. */
   readonly targets: readonly PreviewTarget[];
   /** Whether the user has accepted the exceptions in advance, with `--allow-learned`. */
   readonly isAccepted: boolean;
@@ -57,7 +57,7 @@ export interface SuggestionRequest {
 type Evidence = ShellStart & AdvisedExec;
 
 interface PlacedOffer extends ShellSuggestion {
-  /** The risks of `exception`, if it allows the application a shell for any command. */
+  /** The risks to show if `exception` lets the application run any shell command. Otherwise the list is empty. */
   readonly costs: readonly string[];
   /** The exception that is written if the user accepts. Undefined if the user can only add it by a printed command. */
   readonly exception: PolicyException | undefined;
@@ -175,8 +175,8 @@ function findReported(target: PreviewTarget): Evidence[] {
 }
 
 /**
- * Turns the recorded shell starts of a namespace into suggested exceptions. Workloads with the same sidecar share one.
- * Temporary exceptions are treated as expired, because the workloads still need their shells afterwards.
+ * Turns the shells that applications started in a namespace into suggested exceptions. Workloads with the same sidecar
+ * share one exception. Existing temporary exceptions are ignored, because the shells are still needed after they end.
  */
 function toOffers({ policy, policies }: PreviewTarget, evidence: readonly Evidence[]): PlacedOffer[] {
   const future = { metadata: policy.metadata, spec: policy.spec };
@@ -215,8 +215,8 @@ function mayFitListedTexts({ kind, lastResort }: ShellSuggestion['entries'][numb
 }
 
 /**
- * Removes the shell starts that both learning and a violation have recorded, so that none is counted twice. Learning is
- * preferred, unless the shell command is known and the violations have counted it more often.
+ * Removes duplicates where both learning and a violation have recorded the same start of a shell. The record from
+ * learning is kept, unless the shell command is known and the violations have the higher count.
  */
 function withoutDoubles(evidence: readonly Evidence[]): Evidence[] {
   const keyOf = (each: Evidence) =>

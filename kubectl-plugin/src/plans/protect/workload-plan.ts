@@ -246,8 +246,9 @@ function risksOf(entry: Entry): readonly string[] {
 }
 
 /**
- * Whether Kubernetes will refuse to remove the policy label. The workload still belongs in the plan, because a user who
- * runs `unprotect` in an emergency needs the switch to monitor mode that comes first.
+ * Returns whether the step is to unbind a workload whose selector requires the policy label. Kubernetes will refuse
+ * that. The workload is planned anyway, because `unprotect` first switches its policy to monitor mode, and a user needs
+ * that switch in an emergency.
  */
 function keepsLabel(entry: Entry): boolean {
   return has(entry, 'unbind') && entry.workload.object?.selectsByPolicy === true;
@@ -290,7 +291,8 @@ function toBatches(connection: Connection, planned: readonly Entry[], rollout: R
     // failed, the command should stop.
     { parallel: rolling, tasks: toLastTasks(having('wait'), awaitRollout) },
     { parallel: rolling, tasks: toLastTasks(relabelled, rollOut) },
-    // These tasks fail, and a failure ends the command, so they come after all others.
+    // Unbinding a workload whose selector requires the policy label will fail, and a failure ends the command. So these
+    // workloads come last.
     { parallel: rolling, tasks: toLastTasks(planned.filter(keepsLabel), rollOut) },
   ];
 }
@@ -316,8 +318,8 @@ async function roll(connection: Connection, entry: Entry, rollout: Rollout): Pro
   // Wait until the nodes have loaded the policy before binding. A node refuses to start the containers of a policy that
   // it cannot load.
   if (has(entry, 'bind')) result.push(...awaitNodes(connection, entry));
-  // A dry run normally skips a binding to a policy that does not exist yet. For a workload that is deployed from git,
-  // it sends the binding anyway, so that the change to make in git is printed.
+  // In a dry run, the promotion creates no policy, so the patch that binds the workload is normally not sent. For a
+  // workload that is deployed from git it is sent anyway, because that prints the change to make in git.
   const isDependent = has(entry, 'promote') && object?.tool === undefined && !previewsBindings;
   return [...result, { write, isDependent }, ...awaitRollout(connection, entry)];
 }

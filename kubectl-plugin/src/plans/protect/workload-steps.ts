@@ -120,14 +120,18 @@ export function findGitCommand(
   return toExportCommand(row.proposal ?? '', row.namespace, promotionFlags);
 }
 
-/** Returns how to bind the workload to the policy that was made for it, or undefined if there is no such policy. */
+/**
+ * Returns the step that binds a workload to the policy which was made for it (`intended`), such as the policy promoted
+ * from its proposal. Returns undefined if there is no such policy.
+ */
 export function findBinding({ row, object, intended }: WorkloadDetails): BindingStep | undefined {
   return intended && findBindingStep({ operand: operandOf(row), tool: object?.tool }, intended.metadata);
 }
 
 /**
- * Returns the command that shows why a workload's policy is not enforced. That is `status --pods`, unless the workload
- * has no pod for it to show and names a missing policy.
+ * Returns the command that shows why a workload's policy is not enforced, which is usually `status --pods`. It is
+ * `doctor` if the policy is missing and the workload has no pods, because `status --pods` would then not show the
+ * workload.
  */
 export function findCauseCommand({ row, missingPolicy }: WorkloadDetails): readonly string[] {
   return missingPolicy !== undefined && row.pods === 0

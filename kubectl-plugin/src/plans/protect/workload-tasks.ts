@@ -34,8 +34,8 @@ const HOST_FILES = { foreignRoot: 'Allow' } as const;
 export interface TaskContext {
   readonly productNamespaces: ReadonlySet<string> | undefined;
   /**
-   * The proposals of each namespace. Undefined if the policy does not apply to all pods; only pod specs are checked
-   * then.
+   * The proposals of each namespace. This is undefined if the policy does not apply to all pods, and the preview then
+   * checks only the pod specs.
    */
   readonly proposals: ReadonlyMap<string, readonly WorkloadPolicyProposal[]> | undefined;
   /** Whether the user may not list the proposals, so that `proposals` lacks them. */
@@ -92,7 +92,10 @@ export function findFirstCommand(finding: Finding, target: PreviewTarget, contex
   return findFirstAdvice(finding, target, context)?.commands?.slice(0, 1) ?? [];
 }
 
-/** Returns the advice whose command allows the exec or records its arguments, or undefined if the preview has none. */
+/**
+ * Returns the advice with a command that allows an exec or starts recording its arguments. Returns undefined if there
+ * is no advice, or if its command would only show what was recorded.
+ */
 export function findAllowCommand(
   finding: Finding,
   target: PreviewTarget,
@@ -179,7 +182,8 @@ function adviseOn(
     return adviseNow(policy, neighbours, [asked]).flatMap((step) => describeAdvice(finding, step));
   }
 
-  // `initFiles` cannot be suggested here, so ask for advice as if no init container had written the file.
+  // The branch above did not suggest `initFiles: Allow`. Drop the assumption that an init container wrote the file, so
+  // that the advice does not suggest that setting either.
   const { initFile: _assumed, ...plain } = exec;
   const steps = adviseNow(policy, neighbours, [{ ...plain, isInSpec: true }]);
   const cause =

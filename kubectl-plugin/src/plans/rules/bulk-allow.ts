@@ -79,8 +79,9 @@ export async function planBulkAllow(
       facts.policies.filter(isCopy).flatMap((policy) => listBulkExceptions(facts, policy, room)),
     );
   let all = listAll({});
-  // The exceptions of all namespaces share the size limits of one cluster policy. If too little room would remain,
-  // leave out the extra rules that let a credential in a shell command begin with a sign, such as `-`.
+  // A placeholder does not match a value that begins with a sign such as `-`, so a shell command with a credential gets
+  // extra rules for that case. Leave those rules out if they would bring the cluster policy too close to its size
+  // limits, which the exceptions of all namespaces share.
   if (!hasRoomForSignedEntries(source.spec, source.spec.trial ?? {}, { exceptions: all.map(toException) }))
     all = listAll({ omitsSignedEntries: true });
   const grants = all.filter(({ entries }) => entries.length > 0);
@@ -149,8 +150,8 @@ function describeEntries(grants: readonly BulkException[]): Line[] {
   const allCaveats = [...byText.values()].flatMap((equal) => [...caveatsOf(equal)]);
   const unprinted = Map.groupBy(allCaveats, (caveat) => caveat);
   for (const [text, equal] of byText) {
-    // Start the line with "entry:". Otherwise a tenant's shell command could look like a command that the plugin
-    // advises.
+    // The text of the shell command comes from a tenant's container. Without the prefix "entry:", a user could mistake
+    // it for a command that the plugin advises running.
     lines.push({ verbatim: `entry: ${toOperand(text)}` });
     for (const { grant, entry } of equal)
       lines.push(`  seen ${entry.count === 1 ? 'once' : `${entry.count} times`} in ${describeReach(grant)}`);

@@ -108,13 +108,13 @@ async function offerImage(
 export interface ChangedPolicy {
   /** The WorkloadPolicy as the nodes will load it. For a cluster policy, this is its copy in one namespace. */
   readonly policy: WorkloadPolicy;
-  /** The exceptions that the same command could remove. One without a namespace applies in all namespaces. */
+  /** The exceptions that the command is able to edit. An exception without a namespace applies in all namespaces. */
   readonly exceptions: readonly PolicyException[];
 }
 
 /**
- * Returns those settings of an exception that are in force for its containers at the time `atMs`. It does not matter
- * whether they come from the policy's rules, from this exception or from another one.
+ * Returns those of an exception's settings that its containers have at the time `atMs`, from any source. For example, a
+ * path is returned although the exception has ended, if the policy's own rules or another exception allow that path.
  */
 export function settingsInForce(
   { policy }: ChangedPolicy,
@@ -133,7 +133,10 @@ export interface OtherException {
   readonly command: string;
 }
 
-/** Finds the exceptions that, at the time `atMs`, give some settings of `wanted` to at least one of its containers. */
+/**
+ * Finds the exceptions that share a setting with `wanted` and may cover one of the same containers. Exceptions that
+ * have ended by the time `atMs` are skipped.
+ */
 export function findOtherExceptions(
   changed: ChangedPolicy,
   wanted: PolicyException,

@@ -49,8 +49,8 @@ export function findLostCopies(
 }
 
 /**
- * Returns those deleted violations that may be evidence of an attack. A shell command that the spec `next` allows
- * explicitly is left out.
+ * Picks the violations that may be evidence of an attack from those that a change will delete. A violation is left out
+ * if the new spec `next` allows it only by listing its shell command.
  */
 export function findEvidence(lost: readonly LostViolation[], next: WorkloadPolicySpec): LostViolation[] {
   const isListedText = ({ record: { arguments: text, ...withoutText } }: LostViolation) =>

@@ -325,8 +325,8 @@ function describeImageScopes(
 }
 
 /**
- * Returns the function that computes the change for `policy allow` with named paths or settings. The change comes with
- * a check that it really allows something.
+ * Returns the `request` function for a `policy allow` in which the user names the paths or settings. Besides the change
+ * itself, that function returns a check that fails if the added paths would allow nothing.
  */
 export function requestAddition(change: RuleChange): RuleUpdate['request'] {
   return async (context) => {
@@ -340,11 +340,15 @@ export function requestAddition(change: RuleChange): RuleUpdate['request'] {
 }
 
 /**
- * Returns the function that hands exactly the given changes to `planRuleUpdate`. Removing a path does not deny it if
- * the path was not listed, or if another rule allows it, so in those cases the command suggests the list `denied`.
+ * Returns a `request` function that passes the given changes on unaltered. `policy deny` only removes a path from the
+ * allow-list. If the path was not allowed before, or another rule still allows it afterwards, the function suggests
+ * adding the path to the list `denied`.
  */
 export function requestChanges(changes: readonly RuleChange[]): RuleUpdate['request'] {
-  /** Suggests `denied` for the removed paths that `policy` allows (if `runs` is true) or does not allow (if false). */
+  /**
+   * Suggests adding the paths of `policy deny` to the list `denied`. If `runs` is true, it covers the paths that
+   * `policy` allows, and otherwise those that `policy` does not allow.
+   */
   const advise = (policy: WorkloadPolicy, runs: boolean) =>
     changes.flatMap(({ verb, container, scope, settings: { allowed = [] } }) => {
       const paths = allowed.filter(
@@ -410,14 +414,17 @@ function reviewAllowed(
   return warnings;
 }
 
-/** Returns whether a violation is about a file in a container to which a change of the rules of `container` applies. */
+/**
+ * Returns whether a change of the rules for `container` would apply to the file of a violation. That is so if the
+ * violation is from that container, or if `container` is `*` and the violation's container uses the default rules.
+ */
 function isOfOwnFile(
   { containerName, reason }: ViolationRecord,
   { spec }: WorkloadPolicy,
   container: string,
 ): boolean {
-  // These violations are about a file of another mount namespace. They say nothing about a file that the container
-  // itself has at the same path.
+  // With these two reasons, the file came from another mount namespace. Such a violation says nothing about the file
+  // that the container itself has at the same path.
   if (reason === 'ForeignMount' || reason === 'OtherMountNamespace') return false;
   if (containerName === container) return true;
   const entry = spec.rulesByContainer.get(containerName);
@@ -485,7 +492,8 @@ function whyRestricted(
 }
 
 /**
- * Explains why these execs are still violations after the change. Undefined if one is allowed, or the list is empty.
+ * Explains why these execs still violate the changed policy `after`. Returns undefined if that policy allows at least
+ * one of them, or if `execs` is empty.
  */
 function whyFutile(after: WorkloadPolicy, execs: readonly RecordedExec[]): Futility | undefined {
   const steps = adviseNow(after, [after], execs);

@@ -108,8 +108,8 @@ export async function planScopeMode(
 }
 
 /**
- * Returns a plan to set the time until which the policy only monitors the pods whose mode label asks for monitor mode.
- * If `end` is undefined, the policy ignores that label again.
+ * Returns a plan to set `allowPodMonitorUntil` to `end`. Until that time, a pod can use its mode label to be only
+ * monitored by the policy. If `end` is undefined, the field is removed and the policy ignores the label.
  */
 export async function planCanary(
   connection: Connection,

@@ -45,8 +45,9 @@ interface Outlook {
 }
 
 /**
- * Returns a warning for each container in protect mode that may start less after the rollback. That includes shell
- * commands in the policy's own rules that the earlier release refuses, which the user has to remove.
+ * Returns a warning for each container that will be in protect mode after a rollback, and will lose something that it
+ * may run now. A shell command that the earlier release rejects counts as lost even if it is in the policy's own rules,
+ * from which the user has to remove it by hand.
  * @param prunedOf returns a policy as it will be after its unsupported exceptions are removed
  */
 export function describeDenials(

@@ -41,10 +41,10 @@ import { describeDenials } from './rollback-denials.ts';
 import { pluginPrefix } from '../../base/programs.ts';
 
 /**
- * Returns a plan to remove the exceptions that an earlier release would misread, and names the containers that this
- * affects. The CRDs of that release drop unknown fields, and an exception that loses its workload, image or end time
- * would cover more than intended. So such an exception is removed entirely. Only `initFiles`, and shell commands that
- * the release does not accept, are removed singly from an exception that otherwise stays.
+ * Returns a plan that prepares the policies' exceptions for a rollback to the release `version`, and warns of the
+ * containers that this affects. The CRDs of that release drop the fields that they do not know, and an exception that
+ * lost its workload, image or end time would cover more than intended. So the plan removes each exception with such a
+ * field. If the release only lacks `initFiles` or rejects a shell command, the plan removes just that setting.
  */
 export async function planRollback(
   connection: Connection,
@@ -161,13 +161,16 @@ function findRemoved(object: KubeObject, version: string, fields: readonly NewFi
   const unreadable = all.filter((each, index) =>
     isTemporary(each) ? lacksTemporaryExceptions(version) : places.has(index),
   );
-  // A removed exception may have taken back part of what another exception allows. Without it, the other exception
-  // would allow more than before, so remove that one too.
+  // An exception can restrict what another exception allows. If the restricting one is removed, the other would allow
+  // more than it does now, so remove both.
   const limits = unreadable.filter((each) => !isTemporary(each));
   return all.filter((each) => unreadable.includes(each) || limits.some((limit) => narrows(limit, each)));
 }
 
-/** Returns the remaining exceptions that have settings which the earlier release rejects, with only those settings. */
+/**
+ * Finds the settings that the release `version` rejects in the exceptions that are not `removed`. Returns each such
+ * exception with only its rejected settings.
+ */
 function findRefused(
   object: KubeObject,
   version: string,

@@ -1,5 +1,6 @@
-// Writes new rules into a policy in such a way that the next `kubectl apply` or GitOps sync cannot keep the rules while
-// it removes their exceptions. `cluster/applied-fields.ts` explains how that works.
+// Writes new rules into a policy. The next `kubectl apply` or GitOps sync may remove the exceptions that were added
+// with those rules, and the rules alone would then deny what the workloads need. So the rules are written in such a way
+// that the sync removes them too. `cluster/applied-fields.ts` explains how that works.
 import { isDeepStrictEqual } from 'node:util';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { recordOf, type Stored } from '../../base/kube-types.ts';
@@ -18,8 +19,8 @@ import { withRulesSince } from '../protect/unseen-starts.ts';
 import { clusterNow } from '../../base/cluster-clock.ts';
 
 /**
- * Updates a policy, and records the changed rules as last applied. A later sync from git that removes the new
- * exceptions then removes the new rules too.
+ * Updates a policy, and copies the changed rules into its last-applied-configuration annotation. If a later sync from
+ * git removes the new exceptions, the annotation makes it remove the new rules too.
  * @param restartsEvidence whether to record that the rules changed now, so the time in monitor mode starts again
  */
 export async function writeRules(
@@ -35,8 +36,9 @@ export async function writeRules(
 }
 
 /**
- * Creates a policy, and records its optional rules as last applied, as {@link writeRules} does.
- * @param base the same policy without the rules that options such as `--restrict` add
+ * Creates the policy `object`. The rules that options such as `--restrict` have added are also copied into its
+ * last-applied-configuration annotation, for the same reason as in {@link writeRules}.
+ * @param base the same policy without those added rules
  */
 export async function createWithRules(
   handle: ObjectHandle,

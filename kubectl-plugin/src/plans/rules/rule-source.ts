@@ -52,9 +52,10 @@ export async function readRuleSource({ client }: Connection, stored: KubeObject)
 }
 
 /**
- * Returns the policy that the nodes will load once `edited`, a policy or a cluster policy, has been written.
- * @param reach `namespace` gives the copy in this policy's namespace, and `all` the copy in a namespace that has no
- * exceptions of its own
+ * Returns the WorkloadPolicy that the nodes will load once `edited` has been written. If `edited` is a cluster policy,
+ * the result is one of its copies.
+ * @param reach chooses that copy: `namespace` for the copy in the namespace of `policy`, and `all` for the copy in a
+ *   namespace that has no exceptions of its own
  */
 export function toChangedPolicy(
   { policy, part }: RuleSource,

@@ -215,10 +215,12 @@ function reviewEffect(
   if (edited === undefined && edit.plain.length === 0)
     refuseFutileWithdrawal(source, after, edit.withdrawals);
   const warnings = [
-    // `flattened` still contains the exceptions that are being removed, so a removal is checked against `after`.
+    // `review` normally checks `flattened`, the policy with all changes made in its own rules. That policy keeps the
+    // old exceptions, so if settings are removed from exceptions, check the real result `after` instead.
     ...(review?.(edit.withdrawals.length > 0 ? after.policy : flattened) ?? []),
     ...findWarnings(source.policy, flattened, edit.written),
-    // The admission webhook compares the same two policies. Its warnings then equal these, and are printed only once.
+    // The admission webhook also warns of lowered protection, by comparing the policy before and after the write.
+    // Comparing the same two versions here gives the same words, so that the plugin prints each warning only once.
     ...describePolicyLosses(before.policy.spec, after.policy.spec, clusterNowMs()),
     ...checkEnds(after, edit.granted),
     ...describeRemaining(after, edit),
@@ -228,7 +230,7 @@ function reviewEffect(
 
 function awaitEffect(source: RuleSource, stored: KubeObject, { edit, change }: RuleEffect): Wait {
   const { target, handle } = source;
-  // A user who may not read the cluster policy can only watch its copy in the namespace.
+  // If the user may not read the cluster policy, `source.object` is its copy in the namespace, so wait for the copy.
   const awaited = source.object === stored ? target : handle;
   const exceptions = [...edit.granted, ...edit.withdrawals.map(({ wanted }) => wanted)];
   const scopes = edit.plain.length === 0 && exceptions.length > 0 ? exceptions : undefined;
@@ -236,8 +238,8 @@ function awaitEffect(source: RuleSource, stored: KubeObject, { edit, change }: R
 }
 
 /**
- * Warns of the violations that the update deletes, and of the recorded shell commands that it starts to deny. To allow a
- * violation is the usual way to resolve it, so only deleted violations that can be evidence are listed.
+ * Warns of the violations that the update deletes, and of the recorded shell commands that it starts to deny. Allowing
+ * a program always deletes its violation, so the warning lists only violations that may be evidence of an attack.
  */
 async function warnOfRecords(
   { client }: Connection,
@@ -280,15 +282,15 @@ function toRuleEdit(
 
   const place = isEverywhere ? {} : { namespace: source.target.namespace };
   const grants = changes.filter((each) => isGrant(each, update) && !isPlain(each));
-  // What the rules already allow needs no exception. It still gets one if the exception has an end time, applies in all
-  // namespaces, or may have to override another exception.
+  // A change needs no exception if the policy's rules already contain it. The exception is still written if it has an
+  // end time, if it applies in all namespaces, or if an existing exception may override those rules.
   const { changed } = editPolicy(stored, grants);
   const excepted = grants.filter(
     ({ container }) => hasEnd || isEverywhere || changed.has(container) || isOverridden(source, container),
   );
   const { since, ...lasting } = exception;
-  // A temporary exception is stored outside the policy's spec. One for a trial stays in the spec, because a trial
-  // denies nothing.
+  // An exception with `--for` is marked as temporary, which stores it in the policy's metadata instead of its spec. The
+  // exceptions of a trial always stay in the spec, because a trial denies nothing.
   const common =
     since !== undefined && source.part === 'enforced' ? { ...exception, temporary: true as const } : lasting;
   const removals = changes.filter(({ verb }) => withdraws || verb === 'deny');
@@ -305,7 +307,8 @@ function toRuleEdit(
 }
 
 /**
- * Returns whether an exception for this container sets a single value, such as `drift`, that may override the rules.
+ * Returns whether an exception for this container has a setting that is not a list, such as `drift: Deny`. Such a
+ * setting may override the value in the policy's rules, whereas a list only adds to them.
  */
 function isOverridden({ policy }: RuleSource, container: string): boolean {
   return (policy.spec.exceptions ?? []).some(({ container: own = OTHER_CONTAINERS, executables }) => {
@@ -437,8 +440,8 @@ function describeUnchanged(title: string, { unchanged }: RuleRequest, notes: rea
 }
 
 /**
- * Returns the lines of the report for each container. `added` lists what a real run has added, and `result` lists what
- * a dry run would change, with the resulting rules.
+ * Returns two reports on the changes of each container. `added` is for a real run, and lists what was added. `result`
+ * is for a dry run, and lists the changes with the rules that they would produce.
  */
 function describeEntries(stored: KubeObject, after: WorkloadPolicy, { plain, excepted }: RuleEdit) {
   const rules = allRules(after.spec);

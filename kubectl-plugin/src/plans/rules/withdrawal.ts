@@ -34,7 +34,8 @@ export interface Withdrawal {
   /** The scope to look in and the settings to remove, in the form of an exception. */
   readonly wanted: PolicyException;
   /**
-   * `same` changes only exceptions with exactly this scope. `within` also changes those for a workload or image in it.
+   * Says which exceptions are changed. With `same`, only those with exactly the scope of `wanted`. With `within`, also
+   * narrower ones, such as the exception for one workload when `wanted` names the whole namespace.
    */
   readonly reach: 'same' | 'within';
 }

@@ -36,7 +36,10 @@ const CONFIRMATION_MS = 30_000;
 interface ClusterRelease {
   readonly target: ObjectHandle;
   readonly existing: KubeObject;
-  /** Set if the controller is down. Its steps then replace the wait for the policy's copies in the namespaces. */
+  /**
+   * Set if the controller is down and so cannot update the policy's copies in the namespaces. The plan then runs these
+   * steps instead of waiting for the copies.
+   */
   readonly outage: { readonly steps: readonly PlanStep[] } | undefined;
 }
 
@@ -75,7 +78,8 @@ async function planClusterMonitoring({ target, existing, outage }: ClusterReleas
   const { name, title } = target;
   // Use the spec without validating it, so that a user can stop the denials even of a policy that cannot be parsed.
   const spec = unchecked<ClusterWorkloadPolicy['spec']>(existing['spec']);
-  // Delete the trial too. Otherwise `protect cluster --mode protect`, which undoes this command, would adopt it.
+  // Delete the trial too. The user will later undo this command with `protect cluster --mode protect`, and that would
+  // also adopt a remaining trial.
   const change = (current: KubeObject) => withSpec(current, { mode: 'monitor', trial: undefined });
   const write = async () => await target.update(change);
 

@@ -49,8 +49,8 @@ const BINDINGS = {
 type ImplicitBinding = keyof typeof BINDINGS;
 
 /**
- * Returns a plan to stop the policies of these namespaces from applying as the default or to all pods, as `binding`
- * says. Copies of a cluster policy are left alone.
+ * Returns a plan that stops policies from applying to pods without a policy label in these namespaces. `binding`
+ * selects either the default policies or the policies for all pods. Copies of a cluster policy are left alone.
  */
 export async function planNamespaceRelease(
   connection: Connection,

@@ -79,8 +79,9 @@ function adviseOnCopy({ policy, policies, nowMs }: Advice, record: ViolationReco
       },
     ];
 
-  // If the container runs as the pod's non-root user, so does the debug container. It then needs no capability to read
-  // the file, and can use the profile `restricted`, which Pod Security admits.
+  // The debug container runs as the user in the pod's `securityContext`. If that user is not root, and the attacked
+  // container runs as the same user, reading the file needs no capability. The profile `restricted` is then enough,
+  // which every level of Pod Security admits.
   const ownUser = containers.find(({ name }) => name === containerName)?.securityContext?.runAsUser;
   const podUser = securityContext?.runAsUser;
   const profile = podUser && podUser === (ownUser ?? podUser) ? 'restricted' : 'general';

@@ -28,7 +28,8 @@ export function listCopyChanges(
 }
 
 /**
- * Returns a warning that lists the recorded shell commands that the changes will deny, if any. It is not escaped.
+ * Returns a warning that lists the recorded shell commands that the changes will deny, if any. The caller must escape
+ * unprintable characters before printing.
  * @param only the workload to which the changes are limited
  */
 export function warnOfDeniedCommands(changes: readonly PolicyChange[], only?: WorkloadReference): Warning[] {

@@ -54,7 +54,8 @@ export function findGravest<Step extends Pick<Advice, 'suspicion' | 'exec'>>(
 ): Step | undefined {
   for (const kind of GRAVEST_FIRST) {
     const own = steps.filter(({ suspicion }) => suspicion?.kind === kind);
-    // Prefer a program to a library. Many applications unpack libraries, and those must not hide an attacker's program.
+    // Among equally suspicious violations, prefer a program to a library. Many applications unpack libraries
+    // themselves, and reporting such a library instead would hide an attacker's program.
     if (own.length > 0) return own.find(({ exec }) => exec.loadedAs !== 'Library') ?? own[0];
   }
   return undefined;

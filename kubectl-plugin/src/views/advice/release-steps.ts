@@ -58,7 +58,7 @@ export function recordingCommand(policy: WorkloadPolicy, workload: WorkloadRefer
 
 /**
  * Returns repair steps for each workload whose shells began to be denied right after it rolled out a new version. The
- * steps use monitor mode, so that finding its shell commands takes no further failed rollout.
+ * steps switch the workload to monitor mode, so that its shell commands can be recorded without another failed rollout.
  * @param steps the advice for violations of one namespace
  */
 export async function adviseOnReleases(
@@ -80,8 +80,9 @@ export async function adviseOnReleases(
 }
 
 /**
- * Removes the usual suggestion to record arguments, for use beside the steps of {@link adviseOnReleases}. Recording in
- * protect mode would mark the first shell command as denied, and `policy allow` would then leave that command out.
+ * Removes the suggestion to record arguments from a violation's advice. It is used when {@link adviseOnReleases}
+ * suggests switching to monitor mode first. A shell command that is recorded in protect mode is stored as denied, and
+ * `policy allow --from-violations` would then leave it out.
  */
 export function withoutRecording<Step extends Advice>(step: Step): Step {
   return { ...step, options: step.options.filter(({ kind }) => kind !== 'record') };
@@ -162,7 +163,8 @@ function describeWay(policy: WorkloadPolicy, workload: WorkloadReference): Parag
       commands: resource !== undefined && hasRollouts(resource) ? [restart] : [],
     },
     {
-      // This command has no `--wait`, because that would fail if a sync from git removed the exception before step 4.
+      // This `policy allow` has no `--wait`. If the policy is kept in git, a sync may remove the new exception before
+      // the user commits it in step 4, and the wait would then fail.
       text: '3. Review the recorded shell commands, and allow them:',
       commands: [
         `${pluginPrefix()} policy allow ${managerOf(policy) ?? ''} ns/${namespace} --from-violations`,

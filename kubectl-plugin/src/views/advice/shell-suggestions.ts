@@ -26,8 +26,8 @@ type SuggestedEntry = NonNullable<Advice['entry']>;
 const STATUS_IS_FULL =
   'The status of the policy has no room for further violations, so some shell commands may be missing here. Allow the expected shell commands to make room, and then let the workload run each of its tasks again.';
 /**
- * The kinds of suggestion whose command is printed directly below one shell command, each with its introduction. `COST`
- * in an introduction is replaced by the risks of the suggestion.
+ * The kinds of suggestion that concern a single shell command, each with the sentence that introduces the plugin
+ * command for it. The word `COST` in that sentence is replaced by the risks of the suggestion.
  */
 const SINGLE_OPTIONS: readonly (readonly [OptionKind, string])[] = [
   ['injection', 'If you know that the application itself needs this shell command, allow it:'],
@@ -97,7 +97,7 @@ export function findUnlistableCredential(execs: readonly RecordedExec[]): string
 /**
  * Formats the suggestions: which program starts which shell, each shell command with when it was seen, and the plugin
  * commands that allow them. Suggestions that differ only in their containers, times and counts are printed once. The
- * caller must escape the lines.
+ * caller must escape unprintable characters before printing.
  */
 export function describeSuggestions<Offer extends ShellSuggestion>(
   offers: readonly Offer[],
@@ -185,7 +185,8 @@ function remarksOn(entry: SuggestedEntry): readonly string[] {
     case 'unlistable':
       return [
         `WILL BE DENIED: ${entry.why}${entry.wider === undefined && entry.cause !== 'credential' ? `; ${LAST_RESORT_PAGE}` : ''}`,
-        // Skip the first risk, because it is printed above the command that allows this shell command.
+        // List the risks of the broader rule that could allow this shell command. The first risk is skipped, because it
+        // is already printed above the plugin command that adds the rule.
         ...(entry.wider?.costs.slice(1) ?? []).map((caveat) => `if you allow it, ${caveat}`),
       ];
     case 'notKept':
@@ -257,8 +258,8 @@ function adviseOnKind(
 }
 
 /**
- * Suggests ending a permanent recording of arguments, once a shell has been denied. A trial denies nothing and so gets
- * no such advice: it records until it is adopted, and the adoption prints its own advice.
+ * Suggests that the user stops recording arguments, if the recording has no end time and a shell has already been
+ * denied. A trial never gets this advice, because it denies nothing. Adopting the trial prints such advice instead.
  */
 export function adviseOnRecordingEnd({ policy, container, scope, steps }: ShellSuggestion): Paragraph[] {
   const denied = steps.find(({ entry }) => entry?.starts.some(({ action }) => action === 'protect'));

@@ -78,9 +78,9 @@ interface Group {
 }
 
 /**
- * Returns the advice below the table. The lines are not escaped.
- * @param countLines counts the lines that some advice takes on the terminal. If the full advice takes too many, a summary
- * replaces it. Without this function, the advice is always full.
+ * Returns the advice below the table. The caller must escape unprintable characters before printing.
+ * @param countLines counts the lines that some advice takes on the terminal. If the full advice takes too many, a
+ *   summary replaces it. Without this function, the advice is always full.
  */
 export async function describeNextSteps(
   client: ApiClient,
@@ -158,7 +158,8 @@ async function describeInFull(
     ...formatParagraphs(shared),
     ...describeUnadvised(groups.slice(MAX_ADVISED_POLICIES)),
   ];
-  // `workloads` suggests `violations --workload` as a next step, so this command must suggest a step too.
+  // The command `workloads` sends users to `violations --workload` as their next step. So that they are not stuck
+  // there, always offer a further step, which is to acknowledge the violations.
   const acknowledging = listing.isOfWorkload
     ? advised.filter(({ policy }) => isReadable(policy)).map(ackCommand)
     : [];
@@ -224,7 +225,9 @@ function groupByPolicy({ policies: all, rows }: Listing): Group[] {
   return groups;
 }
 
-/** Returns the advice for the most suspicious violation, even if the advice for its policy is otherwise left out. */
+/**
+ * Returns the advice for the most suspicious violation, even if its policy is not among the few that get full advice.
+ */
 function guideGravest(groups: readonly Group[], findings: readonly Finding[]): StoredAdvice | undefined {
   const gravest = findGravest(findings);
   if (gravest === undefined) return undefined;
@@ -322,8 +325,9 @@ async function findNeeds(client: ApiClient, group: Group, listing: Listing): Pro
       ],
       offers: [],
     };
-  // The commands that allow a shell name a workload or an image. Choosing between the two needs further objects from
-  // the cluster, so read those only if a violation is about its caller.
+  // A command that allows a shell names either the workload or its image, and choosing between the two takes further
+  // requests to the cluster. Only violations with the reason `Caller` lead to such a command, so skip those requests if
+  // there is none.
   const hasShells = group.records.some(({ reason }) => reason === 'Caller');
   const listed = hasShells
     ? await withImageReasons(client, policy.metadata.namespace, group.records)
@@ -342,8 +346,8 @@ async function findNeeds(client: ApiClient, group: Group, listing: Listing): Pro
     ({ exec }) =>
       reported.includes(exec) || (records.includes(exec) && exec.action === 'protect' && hasText(exec)),
   );
-  // These steps switch a workload to monitor mode, so print them only if the list has one workload. Users may paste all
-  // printed commands, and must not unprotect many workloads that way.
+  // The steps of `adviseOnReleases` switch a workload to monitor mode, so print them only if all listed violations are
+  // from one workload. Users may paste all printed commands, and must not unprotect many workloads that way.
   const releaseSteps = isOfOneWorkload(listing) ? await adviseOnReleases(client, steps) : [];
   const advised = releaseSteps.length > 0 ? steps.map(withoutRecording) : steps;
   return {

@@ -42,8 +42,8 @@ const NEEDED = 'needed by the workload';
 /** If at least this many containers need the same path or pattern, it is added to `defaultRules` instead of to each. */
 const SHARED_BY = 3;
 /**
- * The settings that are never moved to `defaultRules`, even if many containers need them. There they would change what
- * the other containers may do with their own programs.
+ * The settings that are always added to a container's own rules, and never to `defaultRules`, even if many containers
+ * need them. In `defaultRules`, they would change what the other containers may do with their own programs.
  */
 const UNSHARED = [
   ...SWITCH_NAMES,
@@ -105,8 +105,8 @@ export function toChanges(
 }
 
 /**
- * Drops each change that would reserve a program for scripts (`allowedInScripts`), if another change allows the same
- * program to the whole container. The application needs that program too.
+ * Drops each change that would let only scripts start a program (`allowedInScripts`), if another change allows the same
+ * program to the whole container. The second change shows that the application itself needs the program too.
  */
 function withoutConflictingRestrictions(needs: readonly Need[]): readonly Need[] {
   const listed = new Set<string>();
@@ -214,8 +214,8 @@ export function clusterRecordingCommand(name: string, value: 'Record' | 'Omit'):
 }
 
 /**
- * Returns the command that makes one suggested change. For a change that needs an option such as `--allow-drift`, the
- * command names violations by their IDs where that writes the same rules, because it is shorter.
+ * Returns the command that makes one suggested change. If the change needs an option such as `--allow-drift`, the
+ * shorter form `--from-violations --id` is used, provided that it writes the same rules.
  * @param twin the path that the kernel sees if a directory is a symbolic link, such as `/usr/bin/id` for `/bin/id`
  */
 export function optionCommand(advice: Advice, option: Option, twin?: ExecutablePath): string {
@@ -247,8 +247,9 @@ export function optionCommand(advice: Advice, option: Option, twin?: ExecutableP
 }
 
 /**
- * If the settings only add a pattern for a program on a volume, returns the start of that pattern, up to and including
- * its last directory with a wildcard. Patterns with the same start are allowed by one command.
+ * Returns the start of a suggested pattern, up to and including its last directory with a wildcard. The caller allows
+ * all patterns with the same start in one command. Returns undefined unless the program is on a volume and the settings
+ * add nothing but patterns.
  */
 function varyingDirectoryOf(exec: RecordedExec, settings: Settings): string | undefined {
   if (exec.fileState !== 'Volume' || Object.keys(settings).join() !== 'allowedPatterns') return undefined;
@@ -303,7 +304,10 @@ export function fromViolationsCommand(
   return `${pluginPrefix()} policy allow ${policyOperand(policy)} ${flags.join(' ')}`;
 }
 
-/** Explains how to use `kubectl debug` for a container in which `kubectl exec` is denied. The lines are not escaped. */
+/**
+ * Explains how to use `kubectl debug` for a container in which `kubectl exec` is denied. The caller must escape
+ * unprintable characters before printing.
+ */
 export function describeDebugAccess(
   access: DebugAccess,
   target: { readonly namespace: string; readonly podName: string; readonly container: string },

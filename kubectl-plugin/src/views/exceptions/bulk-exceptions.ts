@@ -16,7 +16,10 @@ import type { NamespaceWorkloads } from '../workloads/workload-pods.ts';
 import { findEntered } from '../workloads/workload-readiness.ts';
 import { type WorkloadFacts, workloadKeyOf, workloadOfViolation } from '../workloads/workload-rows.ts';
 
-/** The default `reason` of the command's exceptions. It never varies, so a later run extends the same exceptions. */
+/**
+ * The default `reason` of the exceptions that `policy allow --from-violations -A` adds. It never varies, so a later run
+ * extends the same exceptions instead of adding new ones.
+ */
 export const BULK_REASON = 'shell commands that monitor mode recorded';
 
 type AllowFacts = NamespaceWorkloads &

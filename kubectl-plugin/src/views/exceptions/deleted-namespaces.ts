@@ -7,7 +7,9 @@ import { pluginPrefix } from '../../base/programs.ts';
 
 export interface LeftoverExceptions {
   readonly policy: string;
-  /** Describes the problem, without a final full stop. The caller must escape it. */
+  /**
+   * Describes the problem, without a final full stop. The caller must escape unprintable characters before printing.
+   */
   readonly message: string;
   /** The command that removes these exceptions. */
   readonly command: string;

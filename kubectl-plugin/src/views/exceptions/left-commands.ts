@@ -42,7 +42,8 @@ const AS_CONSTANT =
   'If the value that looks like a token is not a secret, allow the shell command with that exact value instead:';
 
 /**
- * Returns a warning that lists the shell commands that were not allowed, if there are any. It is not escaped.
+ * Returns a warning that lists the shell commands that were not allowed, if there are any. The caller must escape
+ * unprintable characters before printing.
  * @param reason the value of `--reason` in the suggested commands
  */
 export function warnOfLeftCommands(grants: readonly BulkException[], reason: string): Note[] {

@@ -155,8 +155,8 @@ export function judgePods(facts: ProtectionFacts): readonly JudgedPod[] {
 }
 
 /**
- * Returns the platform without agents, such as Windows, that a pod spec asks for, if any. The pod's author controls
- * this, so it is used only for a pod without a node, and only to report the pod as less protected.
+ * Returns the platform that a pod spec asks for, if no agent can run on it, such as Windows. The pod's author can write
+ * anything there, so the result is used only for an unscheduled pod, and never to report a pod as better protected.
  */
 export function findSelectedExclusion({ spec }: Pod): ExclusionReason | undefined {
   return spec?.os?.name === 'windows' ? 'Windows' : findPlatformExclusion(textsOf(spec?.nodeSelector));

@@ -39,7 +39,8 @@ export function volumeMounts(podSpec: unknown): readonly VolumeMount[] {
   const volumes = new Map(listOf(unchecked<V1PodSpec>(podSpec).volumes).map((each) => [each.name, each]));
   const mounts = [...containersOf(podSpec)].flatMap(([container, spec]) =>
     listOf(unchecked<V1Container>(spec).volumeMounts).map((mount) => {
-      // A StatefulSet's template mounts its `volumeClaimTemplates` without listing them as volumes, so allow for that.
+      // A StatefulSet's template mounts its `volumeClaimTemplates` without listing them under `volumes`, so a mount may
+      // have no matching volume.
       const volume = volumes.get(mount.name) ?? { name: textOf(mount.name) };
       const source = volume.configMap ?? volume.secret ?? volume.projected ?? undefined;
       let content: VolumeMount['content'] = 'other';

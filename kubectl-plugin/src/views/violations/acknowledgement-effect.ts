@@ -1,4 +1,5 @@
-// Builds the notes that say how acknowledging violations affects their alerts. The caller must escape the notes.
+// Builds the notes that say how acknowledging violations affects their alerts. The caller must escape unprintable
+// characters before printing.
 import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
 import {
   findAcknowledgementEffect,

@@ -4,7 +4,10 @@ import { isFull } from '@runtime-enforcer/api/status/violations/violation-status
 import { clusterNowMs } from '../../base/cluster-clock.ts';
 import { counted } from '../../output/named.ts';
 
-/** If a status has counted no violation for this long (a week), lists of violations stop warning that it is full. */
+/**
+ * Lists of violations warn if a policy's status is full. They stop warning once the policy has had no violation for
+ * this long, which is a week.
+ */
 const QUIET_MS = 7 * 24 * 3_600_000;
 
 interface ReportingPolicy {
@@ -33,8 +36,9 @@ export function describeDisplaced(policies: readonly ReportingPolicy[], nowMs = 
 }
 
 /**
- * Does the same as {@link describeDisplaced}, but only for policies with a violation in the last week. A command that
- * changes rules must use `describeDisplaced`, because a rare exec may have been dropped longer ago.
+ * Returns the warnings of {@link describeDisplaced} about full statuses, but only for policies with a violation in the
+ * last week. A command that changes rules must call `describeDisplaced` itself, because a status may have dropped the
+ * violation of a rare exec more than a week ago.
  */
 export function describeRecentlyDisplaced(
   policies: readonly ReportingPolicy[],

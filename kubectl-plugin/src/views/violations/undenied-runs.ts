@@ -14,7 +14,7 @@ import { listPodsByName } from '../pods/protection-facts.ts';
 
 /**
  * Returns a sentence for each time that the container ran unchecked, in the given pod or in any pod of its workload.
- * The caller must escape the sentences.
+ * The caller must escape unprintable characters before printing.
  */
 export async function describeGaps(
   { client, namespace }: Connection,
@@ -35,8 +35,8 @@ export async function describeGaps(
 }
 
 /**
- * Returns a sentence for each pod in which an agent found the file already running. Such a violation has no caller, so
- * it is reported whichever caller the user asked about.
+ * Returns a sentence for each pod in which an agent found the program at `path` already running. The agent did not see
+ * who started it, so the sentence is returned whichever caller the user gave to `explain`.
  */
 export function describeFoundRunning(exec: JudgedExec, path: string): string[] {
   const records = exec.policies

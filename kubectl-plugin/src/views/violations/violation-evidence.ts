@@ -25,7 +25,10 @@ const FILE_STATES: ReadonlyMap<string, string> = new Map<FileState, string>([
   ['Metadata', 'its mode, owner or name was changed in the container'],
 ]);
 
-/** Formats what is known about an exec, such as its pods, caller and times, as labelled lines. They are not escaped. */
+/**
+ * Formats what is known about an exec, such as its pods, caller and times, as labelled lines. The caller must escape
+ * unprintable characters before printing.
+ */
 export function formatEvidence({ records, nearby }: ViolationEvidence): Line[] {
   const [latest] = records;
   const distinct = (
@@ -57,7 +60,10 @@ export function formatEvidence({ records, nearby }: ViolationEvidence): Line[] {
   );
 }
 
-/** Formats the other violations that the same containers had around that time, one per line. They are not escaped. */
+/**
+ * Formats the other violations that the same containers had around that time, one per line. The caller must escape
+ * unprintable characters before printing.
+ */
 export function describeNearby(nearby: readonly ViolationRecord[]): string[] {
   return limit(
     nearby.map((record) => {

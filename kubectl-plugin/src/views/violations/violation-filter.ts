@@ -33,8 +33,8 @@ export async function readViolationFilter(
       const ageMs = parseDuration(text, '--since');
       let sinceMs: number | undefined;
       return (record) => {
-        // Read the clock only at the first violation. By then, the API server's response has set it to the cluster's
-        // time.
+        // Do not read the clock before the first violation arrives. The plugin learns the cluster's time from a
+        // response of the API server, and would use the local time before that.
         sinceMs ??= context.now().getTime() - ageMs;
         return Date.parse(record.lastObservedTimestamp) >= sinceMs;
       };

@@ -107,9 +107,9 @@ function readFacts(line: Line, place: string) {
 }
 
 /**
- * Keeps only one policy's lines for each executable of a container. Every policy that an exec violates writes a line,
- * so the exec would otherwise count several times. A policy that knows the file's state is preferred, and then the one
- * with the highest count.
+ * Keeps only one policy's log lines for each executable of a container. The agent logs an exec once for each policy
+ * that it violates, so the exec would otherwise count several times. The policy whose line has a `fileState` is
+ * preferred, and then the policy with the highest count.
  */
 function onePolicyPerFile(lines: readonly RecordedLine[]): CountedExec[] {
   const bestLast = lines.toSorted(

@@ -40,8 +40,8 @@ export function describeCommit(tool: string, policy: string): string {
 }
 
 /**
- * Returns the arguments of the command that prints a proposal as a policy, for committing to git. The policy should be
- * created from git, because only then can a later commit remove any of its fields.
+ * Returns the arguments of the `export` command that prints a proposal as a policy, for committing to git. The policy
+ * should be created from git and not by `promote`, because a sync cannot remove the fields that the controller wrote.
  */
 export function toExportCommand(
   proposal: string,

@@ -31,7 +31,10 @@ export interface ReadinessContext {
 
 export interface NamedReadiness {
   readonly key: WorkloadKey;
-  /** The name of the workload in messages, such as `Deployment shop/web`. The caller must escape it. */
+  /**
+   * The name of the workload in messages, such as `Deployment shop/web`. The caller must escape unprintable characters
+   * before printing.
+   */
   readonly title: string;
   readonly policy: WorkloadPolicy;
   readonly judged: JudgedWorkload;
@@ -49,9 +52,9 @@ export function hasUntilReady({ spec }: WorkloadPolicy): boolean {
 }
 
 /**
- * Returns the readiness of each workload that a policy for all pods only monitors. If both the cluster and the
- * namespace have such a policy, the one with an exception of `--ready-after` for the workload counts, or else the
- * cluster's.
+ * Returns the readiness of each workload that a policy for all pods only monitors. The cluster and the namespace can
+ * both have such a policy. The result is then for the cluster's policy, unless only the namespace's policy has an
+ * exception of `--ready-after` for the workload.
  */
 export function listReadiness(facts: WorkloadFacts, context: ReadinessContext): NamedReadiness[] {
   const { clusterWide, namespaceWide } = summarizePolicies(facts.policies);
@@ -70,7 +73,7 @@ export function listReadiness(facts: WorkloadFacts, context: ReadinessContext): 
 
 /**
  * Returns a line for each workload that `--ready-after` keeps in monitor mode but that the table does not list, such as
- * a finished Job. The caller must escape the lines.
+ * a finished Job. The caller must escape unprintable characters before printing.
  */
 export function describeAbsentWorkloads(
   verdicts: readonly NamedReadiness[],
@@ -97,8 +100,8 @@ function judgeUnder(
 ): NamedReadiness[] {
   const manager = managerOf(policy);
   const source = context.clusterPolicies.find(({ metadata }) => metadata.name === manager);
-  // Switch the cluster policy and copy it again, instead of only changing the mode of its copy. An exception of the
-  // cluster policy may keep this whole namespace in monitor mode.
+  // To see how this namespace would look in protect mode, switch the cluster policy in memory and derive its copy
+  // again. Only changing the copy's mode would miss an exception that keeps the whole namespace in monitor mode.
   const switched =
     source && toPolicyCopy({ ...source, spec: { ...source.spec, mode: 'protect' } }, facts.name);
   const spec = switched?.spec ?? { ...policy.spec, mode: 'protect' as const };
@@ -124,8 +127,8 @@ function toListed(
   unread: readonly string[],
 ): ListedReadiness {
   const common = { observedSeconds: Math.floor(observedMs / 1_000), isWaiting: waiting.length > 0 };
-  // With unreadable data, "ready" cannot be trusted. Nor can "cannot be checked" if the pods are unreadable, because
-  // the workload then only seems never to have started.
+  // If some objects could not be read, they may hide an obstacle, so do not report the workload as ready. If the pods
+  // could not be read, the workload also seems never to have started, so name the unread objects as the cause instead.
   const isDoubtful = verdict === 'ready' || (verdict === 'cannotBeJudged' && unread.includes('pods'));
   if (isDoubtful && unread.length > 0) {
     const reason = `no obstacle is known, but you cannot read ${unread.join(', ')}`;

@@ -84,8 +84,9 @@ export function listTraces(sources: Sources, allRecords: readonly ViolationRecor
     const workload = pods[0] === undefined ? parseWorkloadKey(key) : findWorkloadOf(pods[0], owners);
     const naming = namingOf(origins.of(workload, records));
     const hasSpec = specs.length > 0;
-    // Without pods, only the violations show injected sidecars. They matter if exceptions must name the workload's
-    // images, whereas an exception that names the workload covers its sidecars anyway.
+    // Also take containers from the violations if no pod spec is known. Do the same if the workload has no pods and its
+    // name changes, as a Job's does: its exceptions must then name each image, and only the violations show the images
+    // of injected sidecars.
     const needsRecords = !hasSpec || (pods.length === 0 && naming !== 'lasting');
     const containers = listContainers(specs, needsRecords ? records : []);
     traces.push({ key, workload, naming, object, pods, hasSpec, records, containers });
@@ -118,8 +119,9 @@ export function exceptionsOf(spec: WorkloadPolicySpec, { workload, containers }:
 }
 
 /**
- * Returns whether a workload is known to be deleted. That is never assumed for a custom resource, which is not listed,
- * nor for a Job or a generated Deployment, which returns under another name.
+ * Returns whether a workload is known to be deleted. A custom resource never counts as deleted, because the plugin does
+ * not list such objects. Nor does a Job or a Deployment that an operator generates, because it returns under another
+ * name.
  */
 export function isDeleted({ workload, naming, object, pods }: WorkloadTraces): boolean {
   if (object !== undefined || pods.length > 0 || isTruncatedName(workload.name)) return false;
@@ -139,9 +141,9 @@ export function isOfFamily(
 }
 
 /**
- * Returns the workload and those that count as the same workload under another name: other Jobs with the same images,
- * or other generated Deployments with the same images. Jobs never count for Deployments, nor the reverse. Both count
- * for a workload of which only the image is known.
+ * Returns the workload, followed by the workloads that are the same one under another name. For a Job, those are the
+ * other Jobs with the same images. For a Deployment that an operator generates for each version, they are the other
+ * such Deployments with the same images. If only the workload's image is known, both kinds are included.
  */
 export function familyOf(traces: WorkloadTraces, all: readonly WorkloadTraces[]): WorkloadTraces[] {
   const { workload, naming, object, pods, containers } = traces;

@@ -10,7 +10,8 @@ const OTHER_DEFAULTS = { maxSurge: 0, maxUnavailable: 1 };
 export interface RolloutProgress {
   readonly total: number;
   /**
-   * The number of updated pods minus the old pods that still exist, so it reaches `total` only when no old pod is left.
+   * The number of new pods minus the number of old pods that still exist. It reaches `total` only when no old pod is
+   * left.
    */
   readonly updated: number;
   readonly available: number;
@@ -100,8 +101,9 @@ export function waitsForReadyPods(object: Workload, resource: WorkloadResource):
 }
 
 /**
- * Whether the workload's selector would no longer match its pod template with this policy label. Kubernetes refuses such
- * a template, and does not let the selector change either. Kustomize's `commonLabels` writes labels into both.
+ * Returns whether the workload's selector would no longer match its pod template if the policy label were `policy`.
+ * Kubernetes refuses such a template, and the selector cannot be changed. The policy label gets into a selector through
+ * Kustomize's `commonLabels`, for example.
  */
 export function breaksSelector({ spec }: Workload, policy: string | undefined): boolean {
   const selected = textsOf(spec?.selector?.matchLabels).get(POLICY_LABEL);

@@ -91,7 +91,8 @@ export function warnOfUnreadyPods(
 
 /** Returns the API server's reason for refusing a new pod of the workload, such as an exceeded quota. */
 function findRefusedCreation({ object, pods, failedCreations }: StalledRollout): string | undefined {
-  // Only a Deployment has this condition. StatefulSets and DaemonSets report the refusal in Events.
+  // A Deployment reports a refused pod in its condition ReplicaFailure. StatefulSets and DaemonSets have no such
+  // condition, and report the refusal in Events.
   const condition = activeCondition(object, 'ReplicaFailure');
   if (condition?.reason === 'FailedCreate') return condition.message;
 

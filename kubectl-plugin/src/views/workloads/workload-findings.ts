@@ -60,9 +60,10 @@ interface Subject extends WorkloadPods {
 const ENDED: WorkloadPods = { pods: [], template: undefined, object: undefined };
 
 /**
- * Returns, for each workload, the files that it runs and the policy does not allow. Each file of a container appears
- * once, from the first source that has it: the pod spec, a violation, or learning. A file that was acknowledged or is
- * denied on purpose appears only if the pod spec starts it. Temporary exceptions are ignored.
+ * Returns, for each workload, the files that it runs although the policy does not allow them. Each file of a container
+ * is reported once: from the pod spec if possible, else from a violation, else from learning. A file whose violation
+ * was acknowledged, or that is denied on purpose, is reported only if the pod spec starts it. Temporary exceptions are
+ * ignored.
  */
 export function findFindings(
   sources: FindingSources,
@@ -164,8 +165,8 @@ function findInSpec(
     if (fromVolumes.length === 0 && !usesHostFiles) continue;
     const { applied } = selectAmong({ container, labels: labelsOf(pod) }, policies);
     if (!applied.some((each) => each.policy === policy)) continue;
-    // Treat each file as the container's first program. Rules on callers and arguments never deny that one, so only the
-    // file itself is checked.
+    // The pod spec does not show which program starts a file. Check each file as if it were the container's first
+    // program, which rules on callers and arguments never deny, so that only the file itself decides.
     const start = { ...placeOf(subject, pod, container), caller: FIRST_PROGRAM };
     for (const { path, loadedAs, mount } of fromVolumes) {
       const filling = findInitFilling(pod.spec, mount);
@@ -188,8 +189,8 @@ function findInSpec(
 }
 
 /**
- * Marks an exec's file as left by an init container, if the pod spec suggests so. It is for files that no agent has
- * classified.
+ * Marks an exec's file as left by an init container, if the pod spec shows that an init container fills its volume. It
+ * is used where no agent has reported who wrote the file.
  */
 function withFilling(exec: PlacedExec, filling: InitFilling | undefined): PlacedExec {
   return filling?.kind === 'left' ? { ...exec, initFile: 'Left' } : exec;

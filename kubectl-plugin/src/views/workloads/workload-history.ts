@@ -78,7 +78,8 @@ export function toMs(timestamp: string | undefined): number {
 
 function toObservedPod({ metadata, status }: Pod, problem: PodProblem | undefined): ObservedPod {
   const createdMs = toMs(metadata.creationTimestamp);
-  // Use the last change of the condition Ready as the pod's start. For a pod that has succeeded, that is when it ended.
+  // A pod counts as started when its condition Ready became true. For a pod that has succeeded, the last change of that
+  // condition is the pod's end, and that time is used instead.
   const ready = status?.conditions?.find(({ type }) => type === 'Ready');
   const hasStarted = ready?.status === 'True' || status?.phase === 'Succeeded';
   const startedMs = hasStarted ? Math.max(createdMs, toMs(ready?.lastTransitionTime)) : undefined;

@@ -141,8 +141,8 @@ async function findTemplate(
 }
 
 /**
- * Lists the kinds of the existing workloads. Pods name their owners, so this also finds kinds that the user may not
- * read.
+ * Lists the kinds of the existing workloads. This includes kinds whose objects the user may not read, because the pods
+ * name their owners.
  */
 async function listKinds({ client, namespace }: WorkloadPlace): Promise<readonly string[]> {
   const listed = await listWorkloads(client, namespace);

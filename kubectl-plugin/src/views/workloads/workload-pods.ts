@@ -41,12 +41,18 @@ export interface WorkloadObject {
   readonly creationTimestamp?: string | undefined;
   /** The times of a Job that has succeeded, or of a CronJob's last successful Job. */
   readonly succeededRun?: SucceededRun | undefined;
-  /** The pod template in the form of a pod. Its name is `key`, whose slash keeps it apart from every real pod. */
+  /**
+   * The pod template in the form of a pod. That pod is named like `Deployment/web`, which cannot be the name of a real
+   * pod.
+   */
   readonly template: Pod;
   readonly labels: Readonly<Record<string, string>>;
   /** The progress of the workload's rollout. Undefined for a kind without rollouts, such as a CronJob. */
   readonly progress: RolloutProgress | undefined;
-  /** The reason why changing the pod template would not replace all pods, if there is one. */
+  /**
+   * Set if a change of the pod template would not replace all pods by itself. It holds the reason as text for the user,
+   * such as "the rollout of the workload is paused".
+   */
   readonly blocker: string | undefined;
   readonly stopsAllPods: boolean;
   readonly waitsForReadyPods: boolean;
@@ -63,7 +69,7 @@ export interface NamespaceWorkloads {
   readonly workloads: readonly WorkloadObject[];
   /** The pods of the namespace, or undefined if the user may not list them. */
   readonly pods: readonly Pod[] | undefined;
-  /** The further owners of pods that `workloads` leaves out, such as the ReplicaSets of Deployments. */
+  /** The owners of pods that are not in `workloads`, such as the ReplicaSets of Deployments. */
   readonly owners?: PodOwners | undefined;
 }
 
@@ -216,7 +222,8 @@ export function ownersIn({ workloads, owners = new Map() }: NamespaceWorkloads):
 }
 
 /**
- * Returns whether finding the pod's workload needs its ReplicaSet, which {@link workloadSelector} keeps out of lists.
+ * Returns whether the pod's ReplicaSet must be fetched separately to find the pod's workload. The list of workloads
+ * lacks the ReplicaSets of Deployments, because {@link workloadSelector} filters them out.
  */
 function hasUnlistedOwner({ metadata }: Pod): boolean {
   const pod = toOwnedPod(metadata);

@@ -71,7 +71,10 @@ export interface ReadinessQuestion {
 
 export interface JudgedWorkload extends WorkloadTraces, Readiness<Finding> {
   readonly namespace: string;
-  /** The name of the workload in messages, such as `Deployment shop/web`. The caller must escape it. */
+  /**
+   * The name of the workload in messages, such as `Deployment shop/web`. The caller must escape unprintable characters
+   * before printing.
+   */
   readonly title: string;
   /** The existing exceptions of `--ready-after` that keep the workload in monitor mode. */
   readonly waiting: readonly PolicyException[];
@@ -114,7 +117,8 @@ class NamespaceEvidence {
   readonly #question: ReadinessQuestion;
   readonly #change: ProtectionChange;
   /**
-   * The new spec, with no exceptions but the existing ones of `--ready-after`. It shows which of them cover a workload.
+   * The new spec, with its exceptions replaced by those that `--ready-after` has already added. It is used to look up
+   * which of those exceptions keep a workload in monitor mode.
    */
   readonly #waiting: WorkloadPolicySpec;
   readonly #traces: readonly WorkloadTraces[];
@@ -139,7 +143,8 @@ class NamespaceEvidence {
     this.#facts = facts;
     this.#question = question;
     this.#change = {
-      // A namespace's default policy that is being converted did not apply to all pods, so treat it as a new policy.
+      // If `protect` converts a namespace's default policy into a policy for all pods, the stored version did not apply
+      // to all pods. The result is then treated as a new policy, with no previous spec.
       before: stored?.spec.binding.allPods === true ? stored.spec : undefined,
       after: policy.spec,
       rulesSinceMs: witness === undefined ? Infinity : Math.max(rulesSinceMs, rulesSinceOf(witness.metadata)),
@@ -232,8 +237,9 @@ class NamespaceEvidence {
   }
 
   /**
-   * Returns the workloads whose history also counts for this one, such as earlier Jobs with the same image. A deleted
-   * workload in `lostEvidence` has no known image, so it counts for every workload of its kind whose name changes.
+   * Returns the workloads whose history also counts for this one, such as earlier Jobs with the same image. The status
+   * may also name deleted workloads whose violations were lost. Their images are unknown, so they are included if they
+   * are of the same kind. A workload whose name never changes has no relatives.
    */
   #listRelatives(traces: WorkloadTraces): WorkloadTraces[] {
     if (traces.naming === 'lasting') return [];
@@ -242,8 +248,8 @@ class NamespaceEvidence {
   }
 
   /**
-   * Returns whether these lost violations already count against an existing workload. If so, the deleted workload that
-   * they belonged to does not have to be listed on its own.
+   * Returns whether an entry of `lostEvidence` also counts against an existing workload, for example one with the same
+   * container and image. The deleted workload that the entry is about then need not be listed on its own.
    */
   #hasHeir(loss: LostScope): boolean {
     const absent = toAbsentTraces(loss);
@@ -290,8 +296,8 @@ function isRelevant(judged: JudgedWorkload): boolean {
 }
 
 /**
- * Returns the containers in which an exec from outside need not be `kubectl exec`. These have an exec probe or hook, or
- * share their process namespace, and such execs are recorded with the same origin.
+ * Returns the containers that have an exec probe or hook, or that share their process namespace. In these containers,
+ * an exec that is recorded as coming from outside is not necessarily a `kubectl exec`.
  */
 export function findEntered(pods: readonly Pod[]): ReadonlySet<string> {
   const entered = new Set<string>();
