@@ -205,7 +205,7 @@ describe('a denied dropped program', () => {
     const { stdout, stderr } = await cluster.run(commands[1] ?? '');
     expect(stdout).toMatch(/^Denied: /);
     expect(stderr.replaceAll(/\s+/g, ' ')).toContain(
-      'at the cost that /tmp/miner may run after the container has written it',
+      'with the risk that /tmp/miner may run after the container has written it',
     );
   });
 });

@@ -40,7 +40,7 @@ export const handOver = createWriteCommand(EDITING, async ({ connect }, [operand
   const details = held.removed.map((field) => `  ${escapeUnprintable(field)}`);
   const warning = isAppliedByTerraform(policy)
     ? 'the following fields of the policy are in the cluster but not in the Terraform file, and Terraform will not remove them. Add them to the file, or remove them from the policy yourself:'
-    : 'the following fields of the policy are in the cluster but not in the applied file. The next sync removes them, unless you commit them first:';
+    : 'the following fields of the policy are in the cluster but not in the file that your deployment tool, such as Argo CD or Helm, applies. The next sync removes them, unless you commit them first:';
   return { notes: [{ warning, details }], question: CONTINUE, steps };
 });
 

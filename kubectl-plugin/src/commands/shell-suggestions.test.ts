@@ -29,7 +29,7 @@ const END_RECORDING =
   /(?:To end the recording|stop recording arguments)[^\n]*?:\s+(kubectl runtime-enforcer .*)/;
 const ALLOW = /To allow .*shell command.*?, if intended:\s+(.*)/;
 const LAST_RESORT =
-  /As the last resort, at the cost that .* including a command that an attacker has injected:\s+(.*)/;
+  /As the last resort, run the following command\. The risk is that .* including a command that an attacker has injected:\s+(.*)/;
 
 const INITDB = [
   '"/pg/postgres" -V',

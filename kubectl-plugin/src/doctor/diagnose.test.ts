@@ -580,7 +580,7 @@ describe('diagnose', () => {
 
     it('cause an error if the runtime cannot parse them', async () => {
       expect(await found(annotated('bad', { [KEY]: 'runtime-enforcer-agent' }))).toEqual([
-        `error | Pod shop/bad | The annotation ${KEY} is not a YAML list of names, so a container runtime that reads the annotation refuses containers init, app.`,
+        `error | Pod shop/bad | The annotation ${KEY} is not a YAML list of the names of NRI plugins, so a container runtime that has NRI's validator turned on refuses containers init, app.`,
       ]);
     });
   });

@@ -121,7 +121,7 @@ function problemsOf(pod: Pod): readonly Problem[] {
     const isOne = group.length === 1;
     const who = `${isOne ? 'container' : 'containers'} ${group.map(({ container }) => container).join(', ')}`;
     if (requirement !== undefined && requirement.plugins === undefined) {
-      const message = `The annotation ${requirement.annotation} is not a YAML list of names, so a container runtime that reads the annotation refuses ${who}.`;
+      const message = `The annotation ${requirement.annotation} is not a YAML list of the names of NRI plugins, so a container runtime that has NRI's validator turned on refuses ${who}.`;
       return [{ severity: 'error', message }];
     }
     if (!asksForAgent || requirement?.plugins?.includes(AGENT_PLUGIN) === true) return [];

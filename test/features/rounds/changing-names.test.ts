@@ -133,7 +133,7 @@ describe('a namespace for each pull request', () => {
     (await cluster.deploy('other')).exec(...TASK);
     await cluster.untilQuiet();
     const output = await cluster.run(ALLOW);
-    expect(output).toContain('at the cost that everybody who can create a pod with that image');
+    expect(output).toContain('The risk is that everybody who can create a pod with that image');
     expect(listOffers(output)).toHaveLength(1);
     await follow(cluster, output, 'policy set');
     const next = await cluster.deploy('web', { namespace: 'pr-3', containers });

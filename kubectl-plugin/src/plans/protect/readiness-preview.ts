@@ -101,7 +101,7 @@ export function previewReadiness(
   }
   if ([...steps].some(([{ waiting }, { kind }]) => kind === 'protect' && waiting.length === 0))
     notes.push(
-      'If you want to use a "policy protect" command from above, run it after this "protect" command has switched the policy to protect mode.',
+      'First switch the whole policy to protect mode, with the command that you are running now. Only then can a "policy protect" command from above protect a single workload.',
     );
   const ready = byCause.get(undefined) ?? [];
   return [...notes, ...describeObservation(ready), ...describePastGaps(ready), ...describeSessions(judged)];
@@ -313,7 +313,7 @@ function adviseOnShell(
     return { text: 'Read a shell command before you allow it.' };
   if (denied.every(({ exec }) => isEnabled(rulesFor(policy, exec).executables, 'violationArguments')))
     return {
-      text: 'These shells started before arguments were recorded, so their shell commands are not known. You can allow a shell command after it has run again.',
+      text: 'These shells started before the policy began to record arguments, so their shell commands are not known. You can allow a shell command after it has run again.',
     };
   const text = `To record the arguments of all violations (${RECORDING_COST}):`;
   return { text, commands: [clusterRecordingCommand(manager, 'Record')] };

@@ -31,7 +31,7 @@ const PROTECT_CAUSES: Readonly<Record<ProtectCause, string>> = {
   noGrant:
     'No narrow rule allows what the workload runs. The command "violations" shows wider rules that would allow it, and what else those rules allow.',
   notRepeated:
-    'The workload started a shell before arguments were recorded, and has not done so again, so the shell command is unknown.',
+    'The workload started a shell before the policy began to record arguments, so the shell command is unknown. You can allow that shell command only after the workload has run it again.',
   unrecordable:
     'A credential in a shell command of the workload was redacted, so it is not known whether the policy allows that shell command.',
   noStart:
@@ -90,7 +90,7 @@ export function describeStep(
       const commands = listRestarts(judged);
       if (commands.length === 0)
         return saying(
-          'The current version of the workload has to start a new pod, so that the policy sees what it runs at startup. The workload cannot become ready for protect mode before that.',
+          'The policy has not yet seen what the current version of the workload runs at startup. The workload can become ready for protect mode only after a new pod has started, so wait for its next pod.',
         );
       return saying(
         'The policy has not yet seen what the workload runs at startup. Wait for its next rollout, or restart it:',
@@ -114,7 +114,7 @@ export function describeStep(
         );
       if (step.awaits === 'command')
         return saying(
-          `The workload started a shell before arguments were recorded. Its shell command can be allowed once the workload has run that shell command again. Wait for that until ${date}.`,
+          `The workload started a shell before the policy began to record arguments. Its shell command can be allowed once the workload has run that shell command again. Wait for that until ${date}.`,
         );
       return saying(`With --ready-after ${readyAfter.text}, the workload can be protected from ${date}.`);
     }
@@ -175,7 +175,7 @@ export function withSteps(facts: AllowFacts, verdicts: readonly NamedReadiness[]
           ...held[1],
           advice: [
             {
-              text: `The workload stays in monitor mode because it shares an image with ${held[0].title}. The following advice is for that other workload.`,
+              text: `The workload stays in monitor mode because it shares an image with ${held[0].title}, and one exception keeps all pods with that image in monitor mode. The following advice is for that other workload.`,
             },
             ...held[1].advice,
           ],

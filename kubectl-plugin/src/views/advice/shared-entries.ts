@@ -18,7 +18,7 @@ export function adviseOnAllNamespaces(
     const scope = { image, isEverywhere: true };
     return settingsCommand(policy, container, settings, scope);
   });
-  const text = `Several namespaces need the same shell commands. To allow them in all namespaces, including future ones, at the cost that ${ALL_NAMESPACES_COST}:`;
+  const text = `Several namespaces need the same shell commands. To allow them in all namespaces, including future ones, run the following command. The risk is that ${ALL_NAMESPACES_COST}:`;
   return commands.length === 0 ? [] : [{ text, commands }];
 }
 

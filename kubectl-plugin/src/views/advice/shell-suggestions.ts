@@ -32,11 +32,11 @@ const STATUS_IS_FULL =
 const SINGLE_OPTIONS: readonly (readonly [OptionKind, string])[] = [
   ['injection', 'If you know that the application itself needs this shell command, allow it:'],
   ['textBesideInjection', 'To allow this shell command, if intended:'],
-  ['wideText', 'To allow these shell commands with the wider placeholder {}{}, at the cost that COST:'],
-  ['lastResort', 'As the last resort, at the cost that COST:'],
+  ['wideText', 'To allow these shell commands with the placeholder {}{}, which matches more values than {}, run the following command. The risk is that COST:'],
+  ['lastResort', 'As the last resort, run the following command. The risk is that COST:'],
 ];
 export const NO_NARROW_RULE = 'No narrow rule can allow this shell command.';
-const ALL_THE_SAME = 'To allow the shell command anyway, at the cost that COST:';
+const ALL_THE_SAME = 'To allow the shell command anyway, run the following command. The risk is that COST:';
 
 /** The shell commands that the plugin suggests allowing, for the containers that one exception would cover. */
 export interface ShellSuggestion {

@@ -150,7 +150,7 @@ describe('findRemedy', () => {
 
   it('names the cost of a pattern for directories', () => {
     expect(describeRemedy(onVolume('/data/a/run'), rulesIn(IMAGE_ONLY), [onVolume('/data/b/run')])).toBe(
-      'the directory of the file varies; if that is intended, add allowedPatterns: /data/*/run, at the cost that any file that ' +
+      'the directory of the file varies; if that is intended, add allowedPatterns: /data/*/run, with the risk that any file that ' +
         'matches /data/*/run may run and /data/*/run is on a volume that the container can write to',
     );
   });

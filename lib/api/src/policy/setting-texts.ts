@@ -44,7 +44,7 @@ export function describeCosts(settings: Settings): string[] {
   ];
 }
 
-/** Describes a suggested change in the form `add SETTINGS, at the cost that COSTS`. */
+/** Describes a suggested change in the form `add SETTINGS, with the risk that COSTS`. */
 export function describeChange(settings: Settings, costs: readonly string[]): string {
-  return `add ${formatSettings(settings)}${costs.length > 0 ? `, at the cost that ${costs.join(' and ')}` : ''}`;
+  return `add ${formatSettings(settings)}${costs.length > 0 ? `, with the risk that ${costs.join(' and ')}` : ''}`;
 }
