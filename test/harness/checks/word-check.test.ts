@@ -1,21 +1,20 @@
 import { expect, it } from 'vitest';
-import { avoidedWords } from './word-check.ts';
+import { findRetiredTerms } from './word-check.ts';
 
-it('finds an avoided word in text and in names, and names what to write instead', () => {
-  const text = 'the agent reports it\nthe agent tells it\nconst journalOf = 1;\nring_size';
-  expect(avoidedWords(text)).toEqual([
-    '2: "tells" (instead: report, return, send, log, print)',
-    '3: "journal" (instead: violation log, log file)',
-    '4: "ring" (instead: ring buffer (BPF), test suite)',
+it('finds a retired term, also across a line break, and names what to write instead', () => {
+  const page = 'Each round protects more.\n\nThe controller writes a managed\npolicy.';
+  expect(findRetiredTerms(page)).toEqual([
+    '1: "Each round" (instead: a run of protect --ready-after)',
+    '3: "managed policy" (instead: the cluster policy\'s copy in a namespace)',
   ]);
 });
 
-it('accepts names that users rely on, and words that only contain one', () => {
-  const text = '--journal-dir\nviolation_ring_full\nhttp: 410 Gone\na string\na ring buffer\ntroubleshooting';
-  expect(avoidedWords(text)).toEqual([]);
+it('accepts the ordinary meanings of the same words', () => {
+  const page = 'It is gone after opening a file, tells you so, offers help, and takes a round trip.';
+  expect(findRetiredTerms(page)).toEqual([]);
 });
 
-it('accepts a phrase that continues on the next line', () => {
-  expect(avoidedWords('a full ring\n  buffer')).toEqual([]);
-  expect(avoidedWords('a full ring\n  of tests')).toHaveLength(1);
+it('accepts released names in code and in the targets of links', () => {
+  const page = '`possible intruder` [status](status.md#verdict)\n```console\nintruder\n```\nA storm.';
+  expect(findRetiredTerms(page)).toEqual(['5: "storm" (instead: a burst of violations)']);
 });

@@ -1,91 +1,58 @@
+// Checks that the pages for users avoid terms that only this project's authors understood. Most of those terms are
+// also ordinary words, so the patterns match only the phrases in which a word can hardly have another meaning.
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { REPOSITORY } from '../../../tools/host/repository.ts';
 import { sourceFiles } from './source-files.ts';
 
-/** A word that code, messages and documents do not use, and its replacement. */
-interface AvoidedWord {
+interface RetiredTerm {
   readonly pattern: RegExp;
   readonly instead: string;
 }
 
-/** Names that users rely on, and names of other projects. */
-const PUBLIC_NAMES = new RegExp(
-  [
-    // The flag, its directory, and the value of a metric label.
-    /journal-dir|journalDir|(['"`])journal\1|runtime-enforcer\/journal|journal: (?='journal_)/,
-    // Metrics, outcomes and benchmark figures.
-    /journal_(bytes|entries|lines|records|recover|write)|(learning|violation)_ring|_RING_FULL|unstored_entr|_settle_(s|ratio)/,
-    // A log field.
-    /gone: removed/,
-    /journald|journalctl|has_journal|ringbuf|410:? '?Gone|isGone/,
-  ]
-    .map(({ source }) => source)
-    .join('|'),
-  'g',
-);
-
-const AVOIDED_WORDS: readonly AvoidedWord[] = [
-  { pattern: /\b(tell|tells|told|telling)\b/i, instead: 'report, return, send, log, print' },
-  { pattern: /\btroubles?\b/i, instead: 'error, failure' },
-  { pattern: /\b(un)?believ(e|es|ed|ing)\b/i, instead: 'accept, validate' },
-  { pattern: /\bpatien(t|ce)\b/i, instead: 'timeout, backoff, time limit' },
-  { pattern: /\bunstored\b/i, instead: 'pending' },
-  { pattern: /\bjournals?\b/i, instead: 'violation log, log file' },
-  { pattern: /\brings?\b(?![ -]buffer)/i, instead: 'ring buffer (BPF), test suite' },
-  { pattern: /\b(nobody|whoever)\b/i, instead: 'name the component' },
-  { pattern: /\blast words\b/i, instead: 'output' },
-  { pattern: /\breckons?\b/i, instead: 'expect, assume' },
-  { pattern: /\bgone\b/i, instead: 'missing, ended, deleted, unavailable' },
-  { pattern: /\b(is|are|was|were) away\b/i, instead: 'unavailable, not running' },
+const RETIRED_TERMS: readonly RetiredTerm[] = [
+  { pattern: /\b(?:an|each|every)\s+opening\b|\bopenings\b/gi, instead: 'temporary monitor mode' },
+  { pattern: /\bexemptions?\b/gi, instead: 'an exception that keeps a workload in monitor mode' },
+  { pattern: /\b(?:an|the|each)\s+offers?\b/gi, instead: 'a suggested rule' },
+  { pattern: /\b(?:a|the|each|bulk)\s+grants?\b/gi, instead: 'an exception' },
   {
-    pattern: /\b(agent|controller|program|one) before\b(?! (it|its|the|that|they|a)\b)/i,
-    instead: 'previous',
+    pattern: /\b(?:a|the|each|next|first)\s+round\b(?![ -]trip)|\brounds\b/gi,
+    instead: 'a run of protect --ready-after',
   },
-  { pattern: /\b(goes|go|went|going) on\b/i, instead: 'continue' },
-  { pattern: /\b(says?|said) so\b/i, instead: 'report it, log it' },
-  { pattern: /\bsettles?\b/i, instead: 'reconcile, acknowledge' },
+  { pattern: /\bwaiting\s+workloads?\b/gi, instead: 'a workload that stays in monitor mode' },
+  { pattern: /\bverdicts?\b/gi, instead: 'readiness' },
+  { pattern: /\blost\s+evidence\b/gi, instead: 'violations that were lost' },
+  { pattern: /\bintruders?\b/gi, instead: 'a suspected attack' },
+  { pattern: /\b(?:wide|plain)\s+placeholders?\b/gi, instead: '{}{} or {}' },
+  { pattern: /\bmanaged\s+polic(?:y|ies)\b/gi, instead: "the cluster policy's copy in a namespace" },
+  { pattern: /\bstorms?\b/gi, instead: 'a burst of violations' },
 ];
 
-const CHECKED_FILES = '{**,.github/**}/*.{ts,tsx,c,h,cc,md,yaml,tpl,sh,proto,txt}';
-const OTHER_FILES = /\/(gen|foreign)\/|^LICENSES\/|^test\/harness\/(released\/stored\/|checks\/word-check)/;
+const PAGES_FOR_USERS =
+  '{README.md,CHANGELOG.md,SECURITY.md,charts/*/README.md,docs/*.md,docs/{start,guides,operate,reference}/*.md}';
+/** Code, link targets and comments. They hold released names such as `possible intruder`, which cannot change. */
+const NOT_PROSE = /```[^]*?```|`[^`]*`|\]\([^)]*\)|<!--[^]*?-->/g;
 
-/** The avoided words of a text, each as `LINE: WORD (instead: …)`. */
-export function avoidedWords(text: string): string[] {
-  return text.split('\n').flatMap((line, index, lines) => {
-    // Words within names count: `journalOf` and `ring_size` are read as words too.
-    const words = line
-      .replaceAll(PUBLIC_NAMES, '')
-      .replaceAll(/([a-z])([A-Z])/g, '$1 $2')
-      .replaceAll('_', ' ');
-    // The formatter can break a line inside an accepted phrase, such as "ring buffer".
-    const continued = `${words} ${lines[index + 1]?.trim() ?? ''}`;
-    return AVOIDED_WORDS.flatMap(({ pattern, instead }) => {
-      const found = pattern.exec(words);
-      if (found === null || !pattern.test(continued)) return [];
-      return [`${index + 1}: "${found[0]}" (instead: ${instead})`];
-    });
-  });
-}
-
-/** @param paths only files below these */
-async function checkWords(paths: readonly string[]): Promise<string[]> {
-  return (await sourceFiles(CHECKED_FILES))
-    .filter(
-      (file) =>
-        !OTHER_FILES.test(file) && (paths.length === 0 || paths.some((path) => file.startsWith(path))),
-    )
-    .flatMap((file) =>
-      avoidedWords(readFileSync(join(REPOSITORY, file), 'utf8')).map((word) => `${file}:${word}`),
-    );
+/** Returns the retired terms in the prose of a Markdown page, each as `LINE: "TERM" (instead: …)`. */
+export function findRetiredTerms(page: string): string[] {
+  // The line breaks stay, so that the line numbers are right.
+  const prose = page.replaceAll(NOT_PROSE, (text) => text.replaceAll(/[^\n]/g, '-'));
+  const found: string[] = [];
+  for (const { pattern, instead } of RETIRED_TERMS) {
+    for (const match of prose.matchAll(pattern)) {
+      const line = prose.slice(0, match.index).split('\n').length;
+      found.push(`${line}: "${match[0].replaceAll(/\s+/g, ' ')}" (instead: ${instead})`);
+    }
+  }
+  return found;
 }
 
 if (import.meta.url === pathToFileURL(process.argv[1] ?? '').href) {
-  const found = await checkWords(process.argv.slice(2));
-  for (const line of found) console.error(line);
-  if (found.length > 0) {
-    console.error(`${found.length} avoided words`);
-    process.exitCode = 1;
+  for (const page of await sourceFiles(PAGES_FOR_USERS)) {
+    for (const term of findRetiredTerms(readFileSync(join(REPOSITORY, page), 'utf8'))) {
+      console.error(`${page}:${term}`);
+      process.exitCode = 1;
+    }
   }
 }
