@@ -22,7 +22,8 @@ import { fromViolationsCommand, adviseNow, optionCommand, policyOperand } from '
 
 /** For each policy, `violations` prints a command for at most this many programs. */
 const MAX_OFFERED_PROGRAMS = 5;
-const NO_COMMAND = 'The plugin cannot suggest a command that allows this program. If the workload needs the program, edit the policy yourself.';
+const NO_COMMAND =
+  'The plugin cannot suggest a command that allows this program. If the workload needs the program, edit the policy yourself.';
 
 const GRAVEST_FIRST = ['injection', 'droppedProgram', 'applicationShell', 'startedBySuspect'] as const;
 

@@ -32,7 +32,10 @@ const STATUS_IS_FULL =
 const SINGLE_OPTIONS: readonly (readonly [OptionKind, string])[] = [
   ['injection', 'If you know that the application itself needs this shell command, allow it:'],
   ['textBesideInjection', 'To allow this shell command, if intended:'],
-  ['wideText', 'To allow these shell commands with the placeholder {}{}, which matches more values than {}, run the following command. The risk is that COST:'],
+  [
+    'wideText',
+    'To allow these shell commands with the placeholder {}{}, which matches more values than {}, run the following command. The risk is that COST:',
+  ],
   ['lastResort', 'As the last resort, run the following command. The risk is that COST:'],
 ];
 export const NO_NARROW_RULE = 'No narrow rule can allow this shell command.';
