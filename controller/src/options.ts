@@ -34,8 +34,8 @@ import {
 import { UNKNOWN_POLICY_ACTIONS, type UnknownPolicyAction } from './admission/policy-label.ts';
 
 /**
- * A generated CA must be valid at least this many times as long as a certificate, so that it outlives the last
- * certificate that it issues.
+ * The lifetime of the built-in CA must be at least this many times the lifetime of a certificate, so that the CA
+ * outlives the last certificate that it issues.
  */
 const MIN_CERTIFICATES_PER_AUTHORITY = 4;
 const MAX_LIFETIME_MS = 100 * 365 * 24 * 3_600_000;

@@ -29,7 +29,8 @@ const RETURN_BACK_OFF: BackOffSettings = { baseMs: 1_000, maxMs: 300_000, jitter
 /** If the taint comes back later than this after its removal, the backoff starts again from its shortest delay. */
 const FORGET_MS = 900_000;
 /**
- * The number of nodes whose last removal is remembered. It is the size of the largest cluster that Kubernetes supports.
+ * The number of nodes for which the last removal of the taint is remembered. It is the size of the largest cluster that
+ * Kubernetes supports.
  */
 const MAX_REMOVALS = 5_000;
 const RETURN_WARNING =
@@ -177,8 +178,9 @@ function staysWithoutAgent(node: TaintedNode, exclusion: ExclusionReason | undef
 }
 
 /**
- * Returns whether a node's agent is ready and has its eBPF program attached. A node whose checks are degraded counts,
- * because waiting would not change that. An agent whose connection has just been lost does not count.
+ * Returns whether a node's agent is ready and has its eBPF program attached. The result is true even if the agent
+ * reports that some checks are degraded, because waiting would not repair them. It is false if the connection to the
+ * agent has just been lost.
  */
 function isEnforcing(agent: AgentStream | undefined): boolean {
   return agent?.isReady() === true && !agent.hasFailed() && agent.node?.attached === true;

@@ -161,7 +161,10 @@ function statusOf({ code, message, field }: Refusal): object {
   return { ...status, details: { causes: [{ reason: 'FieldValueInvalid', field, message }] } };
 }
 
-/** Returns the object of a request. One with `generateName` has no name yet, and gets an empty name. */
+/**
+ * Returns the Kubernetes object in an admission request. An object that uses `generateName` has no name at that point,
+ * so it is given an empty name.
+ */
 function objectOf(json: unknown): KubeObject | undefined {
   if (isKubeObject(json)) return json;
   if (!isJsonObject(json) || !isJsonObject(json['metadata'])) return undefined;

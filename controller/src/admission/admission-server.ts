@@ -19,7 +19,10 @@ import {
 
 /** The largest request body. It has room for an old and a new object of etcd's maximum size. */
 const MAX_BODY_BYTES = 3 * 1024 * 1024;
-/** The number of requests that are handled at once. A further one fails at once, and its `failurePolicy` decides. */
+/**
+ * The maximum number of requests that are handled at the same time. A further request is answered with an error
+ * immediately, and the webhook's `failurePolicy` then decides whether the API server admits it.
+ */
 const MAX_CONCURRENT = 128;
 /** A handler is aborted this long before the API server's timeout, so that the response still arrives in time. */
 const ANSWER_MARGIN_MS = 500;

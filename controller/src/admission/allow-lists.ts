@@ -20,8 +20,8 @@ import {
 } from './admission-review.ts';
 
 /**
- * The lists in a container's rules whose errors refuse a write. `allowed` is left out, because the CRD's schema checks
- * it.
+ * The lists in a container's rules that this webhook validates. An error in one of them makes the webhook refuse the
+ * object. The list `allowed` is left out, because the CRD's schema already checks it.
  */
 const CHECKED_FIELDS = [
   ...LIST_NAMES.filter((name) => name !== 'allowed'),

@@ -50,7 +50,8 @@ export function* recordAuthors(
   const granted = yield* grantedIn(object);
   const before = { exceptions: yield* grantedIn(oldObject), annotation: previous[GRANTED_BY_ANNOTATION] };
   annotations.set(GRANTED_BY_ANNOTATION, recordExceptionAuthors(before, granted, name));
-  // A time is recorded only for an exception that ends and has no `since`, because `since` already says when it began.
+  // The time at which an exception was added is recorded only for temporary exceptions without the field `since`. That
+  // field already says when the exception began.
   const ending = granted.filter(({ since, until }) => until !== undefined && since === undefined);
   const times = { ...before, annotation: previous[GRANTED_AT_ANNOTATION] };
   annotations.set(GRANTED_AT_ANNOTATION, recordExceptionAuthors(times, ending, change.time));
@@ -62,7 +63,8 @@ export function* recordAuthors(
 
 /**
  * Returns the exceptions of a policy whose authors must be recorded. Invalid exceptions are left out, because another
- * webhook refuses them. A cluster policy's copy has none, because the cluster policy records the authors.
+ * webhook refuses them. The result is empty for a cluster policy's copy in a namespace, because the authors are
+ * recorded on the cluster policy itself.
  */
 function* grantedIn(object: KubeObject | undefined): Steps<readonly PolicyException[]> {
   if (object?.metadata.labels?.[CLUSTER_POLICY_LABEL] !== undefined) return [];

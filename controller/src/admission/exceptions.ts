@@ -24,7 +24,8 @@ import {
 } from '@runtime-enforcer/api/policy/changes/temporary-changes';
 
 /**
- * The number of changed temporary exceptions that get a warning each. It leaves room for the write's other warnings.
+ * The maximum number of warnings about changed temporary exceptions. An answer can carry only a few warnings, so this
+ * limit leaves room for warnings about the rules.
  */
 const SHOWN_CHANGES = 5;
 
@@ -42,8 +43,9 @@ export function createExceptionAdmission(reviewSpec: Admit): Admit {
     const stored = storedExceptionsOf(object.metadata);
     const isChanged = !isDeepStrictEqual(stored, oldObject && storedExceptionsOf(oldObject.metadata));
     const { problem } = await runInSlices(readStoredInSteps(object.metadata));
-    // An empty digest means that the label is missing. The annotation then has no effect and is about to be removed, so
-    // it is not refused.
+    // Temporary exceptions are stored in an annotation, and take effect only together with a label that holds their
+    // digest. If that label is missing, the digest is empty and the annotation has no effect, so an error in the
+    // annotation is not refused.
     if (isChanged && problem !== undefined && stored?.digest !== '') return refused(422, problem);
     const isOnlyTemporary = isChanged && isDeepStrictEqual(object['spec'], oldObject?.['spec']);
     const verdict = isOnlyTemporary ? ALLOWED : await reviewSpec(request, signal);
@@ -61,9 +63,9 @@ export function createExceptionAdmission(reviewSpec: Admit): Admit {
 }
 
 /**
- * Returns warnings about the temporary exceptions that a write adds, changes or removes. A file that was exported while
- * such an exception existed changes them by accident. The plugin's writes get no warning, because the plugin describes
- * its changes itself.
+ * Returns warnings about the temporary exceptions that a write adds, changes or removes. Such a change can be an
+ * accident, for example when a user applies a file that was exported while a temporary exception existed. The plugin's
+ * writes get no warning, because the plugin describes its changes itself.
  */
 function* describeTemporaryChanges({
   object,

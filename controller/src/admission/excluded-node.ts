@@ -21,7 +21,10 @@ import { collectionPath, NODES } from '@runtime-enforcer/kube/resource-path';
 import type { Admit } from './admission-review.ts';
 import { type PolicySource, readTemplatePolicies, type ReviewedTemplate } from './template-policies.ts';
 
-/** The time limit for reading the policy and the node. The webhook has other results to return before its deadline. */
+/**
+ * The time limit for reading the policy and the node. It is short so that a slow read does not make the webhook miss
+ * its deadline, which would lose the webhook's other results too.
+ */
 const LOOKUP_MS = 1_000;
 
 interface ExclusionSources {

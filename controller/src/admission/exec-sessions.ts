@@ -34,14 +34,16 @@ export function createSessionAdmission(
       return ALLOWED;
     const common = { namespace, pod, user: toUserName(user.username), firstStart: now, lastStart: now };
     if (await store.record(targets.map((target) => ({ ...common, ...target })))) return ALLOWED;
-    // The error makes the failure visible in the metrics. The webhook's `failurePolicy` still admits the request.
+    // Throwing makes the failed write count as an error in the webhook's metrics. The user's command still runs,
+    // because the webhook's `failurePolicy` is `Ignore`.
     throw new Error('the session is not stored yet');
   };
 }
 
 /**
- * Returns whether the pod or the container of a `kubectl exec` is known not to exist. The API server checks that only
- * after admission, and such requests must not use up the space for records. Returns false if the lookup fails.
+ * Returns whether the pod or the container of a `kubectl exec` is known not to exist, or false if the lookup fails. The
+ * API server rejects such a request only after admission. Recording it would waste the limited space in the ConfigMap
+ * that stores who ran `kubectl exec`.
  */
 async function isMissing(
   client: ApiClient,

@@ -19,8 +19,9 @@ import {
 import { asksToBeImplicit, readAhead, readPolicy, toPolicy } from '../status/known-policy.ts';
 
 /**
- * The cache of policies that the webhooks use on every replica. It knows the names of all policies, but keeps the rules
- * only of cluster policies and of the policies that apply to pods without being named in their label.
+ * The cache of policies that the webhooks use on every replica of the controller. It knows the names of all policies.
+ * It keeps the rules only of cluster policies, and of policies that have `binding.namespaceDefault` or
+ * `binding.allPods`.
  */
 export interface KnownPolicies {
   start(): void;

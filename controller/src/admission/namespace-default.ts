@@ -17,8 +17,9 @@ export interface ImplicitPolicies {
 }
 
 /**
- * Returns the names of the policies that restrict a container of a pod although the pod does not name them. Cluster
- * policies are left out, because they must not satisfy a namespace's requirement that every pod has a policy.
+ * Returns the names of the policies that apply to a container of the pod although the pod's label does not name them,
+ * such as the namespace's default policy. Cluster policies are left out, because they do not count where a namespace
+ * requires that every pod has a policy.
  */
 export function findCoveringPolicies(
   { metadata, spec }: KubeObject,

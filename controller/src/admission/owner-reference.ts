@@ -16,9 +16,11 @@ const REFERENCES = '/metadata/ownerReferences';
 const ONE_OWNER = `${FIELD} must name exactly one owner, the workload that the proposal is for`;
 
 /**
- * Creates the webhook that completes the owner reference of a new proposal, so that the proposal is deleted with its
- * workload. An agent must name a workload that exists. A proposal that is restored from a backup has no reference, or
- * an outdated UID. Its workload is then found by name, provided that the user may create policies.
+ * Creates the webhook that fills in the owner reference of a new proposal, so that Kubernetes deletes the proposal
+ * together with its workload.
+ * - A proposal from an agent must name a workload that exists.
+ * - A proposal that is restored from a backup has no reference, or a reference with an outdated UID. Its workload is
+ *   then found by name, provided that the user may create policies.
  */
 export function createOwnerReferenceAdmission(client: ApiClient, types = BUILT_IN_TYPES): Admit {
   return async (request, signal) => {
@@ -34,7 +36,8 @@ export function createOwnerReferenceAdmission(client: ApiClient, types = BUILT_I
       (given === undefined || hasOtherUid) && (await mayCreatePolicies(client, request, signal));
     if (given === undefined && !isRestored) return invalid(ONE_OWNER);
     if (owner === undefined && isRestored) {
-      // The workload has not been restored. With a reference to it, the garbage collector would delete the proposal.
+      // The proposal is being restored from a backup, but its workload does not exist. The owner reference is removed,
+      // because the garbage collector would delete a proposal whose owner is missing.
       const warnings = [
         `${kind} ${quote(name)} does not exist, so the proposal has no owner. The workload becomes the owner when an agent learns from its pods again`,
       ];

@@ -58,7 +58,7 @@ function* reviewClusterPolicy(
   object: KubeObject,
   oldObject: KubeObject | undefined,
 ): Steps<AdmissionVerdict> {
-  // The labels and annotations are passed on, because they hold the temporary exceptions.
+  // The parser also needs the labels and annotations, because a policy's temporary exceptions are stored in them.
   const toInput = ({ apiVersion, kind, metadata: { labels, annotations }, spec }: KubeObject) => ({
     apiVersion,
     kind,
@@ -87,8 +87,8 @@ function* reviewClusterPolicy(
 }
 
 /**
- * Returns warnings about what pods lose when a policy starts to bind them automatically. The namespace's default
- * policy, which may be stricter, no longer applies where the pod's own policy does.
+ * Returns warnings about the protection that pods lose when `binding.autoBind` is turned on for a policy. The pods then
+ * get this policy instead of the namespace's default policy, which may be stricter.
  */
 async function autoBindLosses(
   policy: WorkloadPolicy,

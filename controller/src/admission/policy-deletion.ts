@@ -25,8 +25,8 @@ const MAX_COUNTED = 1_000;
 /** The field selector that leaves out finished pods. They start no more containers, so they need no policy. */
 const NOT_FINISHED = 'status.phase!=Succeeded,status.phase!=Failed';
 /**
- * The advice at the end of a refusal. It is part of the message instead of a warning, because Argo CD shows no
- * warnings.
+ * The advice that ends the error message when the deletion of a policy is refused. It is not sent as a warning, because
+ * Argo CD shows no warnings.
  */
 const ORDER_REMEDY =
   'Without the policy, their containers could not restart, so delete or unbind the workload first. If one manifest contains the workload and the policy, put the policy last. With Argo CD, add the sync option PruneLast=true';
@@ -166,7 +166,8 @@ function createDeletionCheck(options: {
       owner = await client.request({ path: objectPath({ resource, namespace, name }), signal });
     } catch (error) {
       if (!(error instanceof ApiError) || error.code !== 404) throw error;
-      // A 404 can also mean that the API version is not served. The owner was deleted only if the message names it.
+      // The API server also answers 404 if it does not serve the owner's API version. Only an error message that
+      // contains the owner's name shows that the owner itself was deleted.
       return error.serverMessage.includes(`"${name}"`);
     }
     if (!isKubeObject(owner)) return false;

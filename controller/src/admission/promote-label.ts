@@ -7,9 +7,9 @@ import { mayCreatePolicies } from './access-review.ts';
 import { type AdmissionRequest, type Admit, ALLOWED, refused } from './admission-review.ts';
 
 /**
- * Creates the webhook that guards the promote label. Promotion creates a policy, so a user needs the permission to
- * create policies in order to set or change the label, or to change the spec of a proposal that has it. The agents lack
- * that permission, so a compromised node cannot promote.
+ * Creates the webhook that guards the label with which a user asks to promote a proposal. Promotion creates a policy,
+ * so a user needs the permission to create policies in order to set or change the label, or to change the spec of a
+ * labelled proposal. The agents lack that permission, so a compromised node cannot promote.
  */
 export function createPromoteLabelAdmission(client: ApiClient): Admit {
   return async (request, signal) => {

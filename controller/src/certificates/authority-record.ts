@@ -5,14 +5,17 @@ import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { type CertifiedKey, createAuthority } from '@runtime-enforcer/certs/authority';
 
 const PEM_CERTIFICATE = /-----BEGIN CERTIFICATE-----[^-]*-----END CERTIFICATE-----/g;
-/** The last part of a CA's lifetime, as a fraction. When it begins, the next CA is created. */
+/** The next CA is created when only this fraction of the current CA's lifetime is left. */
 const SUCCESSION = 1 / 4;
 /**
- * The longest time for which a new CA is only trusted, before it starts to sign. It must exceed the two minutes that
- * the kubelet can take to update the files of a mounted Secret.
+ * The longest wait between adding a new CA to the trusted certificates and letting it sign. The wait must exceed the
+ * two minutes that the kubelet can take to update the files of a mounted Secret.
  */
 const MAX_ANNOUNCEMENT_MS = 3_600_000;
-/** The fraction of its lifetime for which a short-lived CA is only trusted, if that is less than the maximum above. */
+/**
+ * The wait between trusting a new CA and letting it sign, as a fraction of the CA's lifetime. It applies to a
+ * short-lived CA, for which it is less than `MAX_ANNOUNCEMENT_MS`.
+ */
 const ANNOUNCEMENT = 1 / 16;
 
 /** The state of the built-in CA, as it is stored in a Secret. */

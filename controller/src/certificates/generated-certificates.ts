@@ -23,8 +23,8 @@ import { renewedCertificate } from './renewed-certificate.ts';
 /** The usual interval at which the certificates are checked for renewal. */
 const MAX_INTERVAL_MS = 30_000;
 /**
- * The fraction of its lifetime after which a short-lived certificate is checked, if that is less than the usual
- * interval.
+ * The interval between checks for renewal, as a fraction of a certificate's lifetime. It applies to short-lived
+ * certificates, for which it is less than `MAX_INTERVAL_MS`.
  */
 const INTERVAL = 1 / 20;
 const ATTEMPTS = 5;
@@ -141,8 +141,8 @@ export function createGeneratedCertificates(options: GeneratedCertificatesOption
 }
 
 /**
- * Gives a Secret the data that `wanted` computes from its current data, unless they are equal. Retries after a
- * conflict.
+ * Reads a Secret, passes its data to `wanted`, and writes the result back if it differs. After a conflict with another
+ * writer, these steps are repeated.
  */
 async function updateSecret<Value>(
   client: ApiClient,

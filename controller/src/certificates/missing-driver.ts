@@ -10,7 +10,10 @@ import type { Logger } from '@runtime-enforcer/telemetry/logger';
 import type { LeaderTask } from '../leadership/leadership.ts';
 
 const INTERVAL_MS = 30_000;
-/** A younger agent pod is not reported, because on a new node the agent and the CSI driver start at the same time. */
+/**
+ * The age that an agent's pod must have before a missing CSI driver is reported for it. On a new node the agent and the
+ * driver start at the same time, so the driver can be missing for a short while.
+ */
 const MIN_AGE_MS = 30_000;
 
 /**

@@ -3,7 +3,7 @@ import { issueCertificate } from '@runtime-enforcer/certs/authority';
 import { type KeyPair, parseKeyPair } from '@runtime-enforcer/certs/key-pair';
 import type { AuthorityRecord, SecretFields } from './authority-record.ts';
 
-/** The last part of a certificate's lifetime, as a fraction. When it begins, the certificate is renewed. */
+/** A certificate is renewed when only this fraction of its lifetime is left. */
 const RENEWAL = 1 / 3;
 
 /**

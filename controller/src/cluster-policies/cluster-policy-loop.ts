@@ -1,7 +1,6 @@
 // Copies each cluster policy into the namespaces that it selects, as a WorkloadPolicy, and adds a second copy while the
-// cluster policy has a trial. It also sums up the statuses of the copies in the status of the cluster policy. The code
-// calls such a copy a managed policy.
-//
+// cluster policy has a trial. It also sums up the statuses of the copies in the status of the cluster policy. Some
+// identifiers and log messages call such a copy a managed policy.
 // The copies have no owner reference. When their cluster policy is deleted, the garbage collector would otherwise
 // delete a copy that another cluster policy is about to take over.
 
@@ -223,8 +222,8 @@ export class ClusterPolicyLoop implements LeaderTask {
     if (winner === undefined && copy !== undefined && (await this.#isSelectedNow(name, call)))
       return STALE_CACHE_MS;
 
-    // Copies are deleted only after these writes. When a trial is adopted, its copy thus remains until the enforced
-    // copy has the trial's rules.
+    // The wanted copies are written before any copy is deleted. So when a user adopts a trial, the trial's copy stays
+    // in the namespace until the enforced copy has received the trial's rules.
     const isCopyWanted =
       winner !== undefined && (await writeCopy(call, namespace, winner, copy, toPolicyCopy));
     const isTrialWanted =
@@ -246,8 +245,9 @@ export class ClusterPolicyLoop implements LeaderTask {
   }
 
   /**
-   * Asks the API server whether a cluster policy selects the namespace. A copy must not be deleted on the word of the
-   * cache alone, because another replica's webhook may have created it from newer objects.
+   * Asks the API server whether any cluster policy selects the namespace. This is checked before a cluster policy's
+   * copy is deleted, because the cache can be behind: another replica's webhook may just have created the copy for a
+   * cluster policy or a namespace label that this cache has not seen yet.
    */
   async #isSelectedNow(name: string, call: Call): Promise<boolean> {
     const request = { path: collectionPath(CLUSTER_WORKLOAD_POLICIES), query: {}, signal: call.signal };
@@ -331,7 +331,10 @@ export class ClusterPolicyLoop implements LeaderTask {
   }
 }
 
-/** Creates or updates one copy of a cluster policy. Returns false if no such copy is needed, as without a trial. */
+/**
+ * Creates or updates a cluster policy's copy in one namespace. Returns false if `toWanted` says that no copy is needed,
+ * which happens when the trial's copy is requested and the cluster policy has no trial.
+ */
 async function writeCopy(
   call: Call,
   namespace: KnownNamespace,

@@ -38,7 +38,10 @@ type Reading =
   | { readonly policy: ClusterWorkloadPolicy; readonly problem?: undefined }
   | { readonly policy?: undefined; readonly problem: string };
 
-/** The results of {@link readClusterAhead}, kept under the object from the watch event until a cache stores it. */
+/**
+ * The cluster policies that {@link readClusterAhead} has already parsed, by the object of the watch event.
+ * {@link toKnownClusterPolicy} looks here first, so that it need not parse the object again.
+ */
 const readings = new WeakMap<KubeObject, Reading>();
 
 /**
@@ -157,8 +160,8 @@ export function toCachedCopy(object: KubeObject, previous?: CachedCopy): CachedC
 type WantedHashes = Readonly<Record<'enforced' | 'trial', string | undefined>>;
 
 /**
- * For each cluster policy, the hashes that its copies should have, by namespace. Each is computed when it is first
- * needed. All namespaces without exceptions of their own get the same rules, so they share one entry.
+ * For each cluster policy, the hash of the rules that its copy in each namespace should have. A hash is computed when
+ * it is first needed. All namespaces that no exception names get the same rules, so they share one entry.
  */
 const wantedHashes = new WeakMap<ClusterWorkloadPolicy, Map<string, WantedHashes | undefined>>();
 

@@ -127,7 +127,8 @@ function patchAnnotation(
     path: '/metadata/annotations',
     value: { [TEMPORARY_EXCEPTIONS_KEY]: text },
   };
-  // A tenant could block every change by filling the space for annotations, so the other annotations are then dropped.
+  // A tenant could fill the copy's annotations up to their size limit, so that this patch would be refused and the
+  // rules could never be updated. If they are that full, all other annotations are therefore dropped.
   if (isCrowded) return [replacement];
   const path = `/metadata/annotations/${TEMPORARY_EXCEPTIONS_KEY.replace('/', '~1')}`;
   if (text === undefined)

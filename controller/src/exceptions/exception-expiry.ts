@@ -51,8 +51,8 @@ export interface ExpiryOptions {
   /** A client that refuses to write once this process is no longer the leader. */
   readonly client: ApiClient;
   /**
-   * The recorder of Events. It must not be the one for violations, because a recorder limits the rate of Events for
-   * each object, and a burst of violations would use up that limit.
+   * The recorder of Events about exceptions. It must not be shared with the Events about violations: a recorder limits
+   * the rate of Events for each object, and a burst of violations would use up that limit.
    */
   readonly events: Pick<EventRecorder, 'record'>;
   readonly log: Logger;
@@ -151,8 +151,8 @@ export function createExceptionExpiry({ client, events, log }: ExpiryOptions): L
   const common = {
     client,
     onChange,
-    // The copies of cluster policies are not watched. Their exceptions are removed when those of the cluster policy
-    // are.
+    // The copies of cluster policies are not watched. An ended exception is removed from the cluster policy, and the
+    // copies are then updated from it.
     labelSelector: `${TEMPORARY_EXCEPTIONS_KEY},!${CLUSTER_POLICY_LABEL}`,
     onError: (err: unknown, waitMs: number) =>
       log.warn({ err, waitMs }, 'watching temporary exceptions failed; will retry'),

@@ -34,7 +34,8 @@ export interface Leadership {
 export function createLeadership(options: LeadershipOptions): Leadership {
   const { client, namespace, identity, timings, tasks, log } = options;
   /**
-   * The last step in a chain of starts and stops. The chain ensures that old tasks have ended before new ones start.
+   * The end of a chain of promises that runs each start and stop of the leader's tasks in turn. The chain ensures that
+   * the old tasks have ended before new tasks start.
    */
   let tail: Promise<void> = Promise.resolve();
   let running: readonly LeaderTask[] = [];

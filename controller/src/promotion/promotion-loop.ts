@@ -65,7 +65,8 @@ export function createPromotion(options: PromotionOptions): Promotion {
     },
   });
   /**
-   * The proposals whose policy the API server has refused. Each is retried after a delay, or when a user changes it.
+   * The proposals that could not be promoted because the API server refused to create their policy. Each is retried
+   * after a delay, or when a user changes the proposal.
    */
   const refusals = new Map<string, Refusal>();
   const context = {
@@ -173,7 +174,8 @@ export function createPromotion(options: PromotionOptions): Promotion {
     start() {
       proposalWatch.start();
       policyWatch.start();
-      // The queue must wait for both caches, because only the policies show which proposals are already promoted.
+      // The queue starts only when the caches of both proposals and policies are synced. Whether a proposal was already
+      // promoted can be seen only from a label on its policy.
       void synced.then(() => {
         if (!isStopped) queue.start();
       });

@@ -67,8 +67,9 @@ export interface FailedPromotion {
 const NOTHING: PromotionResult = { outcome: 'nothing' };
 
 /**
- * Promotes one proposal if its label asks for that: creates the policy, and then deletes the proposal. The process may
- * die between the two writes. The policy's label names the proposal, so the next attempt only deletes the proposal.
+ * Promotes one proposal if it has the promote label: creates the policy, and then deletes the proposal. If the process
+ * dies between these two writes, the next attempt recognizes the policy by its label `PROMOTED_FROM_LABEL`, and only
+ * deletes the proposal.
  * @throws ApiError or ConnectionError if the attempt should be repeated
  */
 export async function promotionStep(
@@ -81,7 +82,8 @@ export async function promotionStep(
   const { promote, namespace, policyName: wantedName } = proposal;
   const source = shortName(proposal.name);
   for (const { name } of context.madeFrom(`${namespace}/${source}`)) {
-    // The API server is asked because the cached policy may have been deleted, and the proposal must then be kept.
+    // The cache shows a policy that was promoted from this proposal, so the proposal should be deleted. The API server
+    // is asked first, because the policy may have been deleted meanwhile, and the proposal must then stay.
     if (await isMadeFrom(client, proposal, name, signal)) return await removeLeftover(name);
   }
   if (promote === undefined) {

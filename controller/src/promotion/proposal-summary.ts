@@ -54,8 +54,8 @@ export function summarizePolicy({ metadata }: KubeObject): PolicySummary {
 }
 
 /**
- * Returns the keys under which a proposal is indexed, so that a change of a policy finds the proposals that it affects.
- * They overlap with the {@link policyKeys} of a policy that was promoted from the proposal or has the wanted name.
+ * Returns the `namespace/name` keys under which a proposal is indexed: its own name, and the name that its policy will
+ * get. When a policy changes, its {@link policyKeys} are looked up in this index to find the affected proposals.
  */
 export function proposalKeys({ namespace, name, policyName }: ProposalSummary): string[] {
   return policyKeys({ namespace, name: policyName, promotedFrom: shortName(name) });

@@ -50,9 +50,9 @@ export interface KnownPolicy {
    */
   readonly previous: { readonly spec: WorkloadPolicySpec; readonly digest: string } | undefined;
   /**
-   * The entries for `status.lostEvidence` that say where and when edits made the rules stricter. Monitoring before such
-   * an edit did not report what the stricter rules deny. Every write of the status includes all these entries, so a
-   * failed write loses none.
+   * The entries for `status.lostEvidence` that say where and when edits made the rules stricter. They matter for
+   * readiness for protect mode, because an exec that only the stricter rules deny was not reported before the edit.
+   * Every write of the status includes all these entries, so a failed write loses none.
    */
   readonly narrowings: readonly LostEvidence[];
   readonly requests: readonly AcknowledgementRequest[];
@@ -62,7 +62,10 @@ export interface KnownPolicy {
 
 type ReadSpec = Pick<KnownPolicy, 'reading' | 'policy' | 'digest' | 'narrowings'>;
 
-/** The specs that {@link readAhead} has parsed, kept under the object from the watch event until a cache stores it. */
+/**
+ * The specs that {@link readAhead} has already parsed, by the object of the watch event. {@link toKnownPolicy} and
+ * {@link toPolicy} look here first, so that they need not parse the spec again.
+ */
 const readSpecs = new WeakMap<KubeObject, ReadSpec>();
 
 /**
@@ -137,8 +140,9 @@ function* findNarrowings(
   const now = new Date().toISOString();
   if (previous !== undefined && previous.object.metadata.uid === object.metadata.uid)
     return addLosses(previous.narrowings, yield* findLossesOfEdit(previous.policy?.spec, policy.spec, now));
-  // The previous version of the policy is unknown, so the status must show whether an edit was missed. The webhooks'
-  // cache runs this code after every write of a status, so only the two fields that are needed are parsed.
+  // The cache has no previous version of this policy to compare with. If the status describes an older spec, the policy
+  // was edited unseen, and the edit may have made it stricter. Only the two fields that show this are parsed, because
+  // the webhooks' cache runs this code after every write of a status.
   const { observedGeneration, observedTemporaryExceptions } = isJsonObject(object['status'])
     ? object['status']
     : {};
@@ -194,7 +198,8 @@ function specOf({ apiVersion, kind, metadata, spec }: KubeObject): object {
 
 /**
  * Returns whether a policy asks to apply to pods that do not name it in their label, through `binding.namespaceDefault`
- * or `binding.allPods`. The rest of the spec may be invalid, because agents then keep enforcing the previous version.
+ * or `binding.allPods`. The rest of the spec is not validated, because agents keep enforcing the previous version of a
+ * policy that has become invalid.
  */
 export function asksToBeImplicit({ spec }: KubeObject): boolean {
   const binding = isJsonObject(spec) ? spec['binding'] : undefined;

@@ -1,6 +1,6 @@
-// The status loop's cache of WorkloadPolicies. For each namespace it also keeps the "selection": the policies that
-// apply to pods without being named in a pod's label. If several policies ask to be the namespace's default, for
-// example, only the oldest is selected. The agents select in the same way.
+// The status loop's cache of WorkloadPolicies. For each namespace it also remembers which policies apply to pods
+// without being named in a pod's label, which the code calls the "selection". If several policies ask to be the
+// namespace's default, for example, only the oldest is selected. The agents select in the same way.
 
 import {
   isImplicit,
@@ -55,8 +55,8 @@ export class PolicyCache {
   }
 
   /**
-   * Returns the policies of a namespace that may have applied to all pods in an earlier version. Only `status.pods` is
-   * considered, so the caller must still check whether a node has such an earlier version.
+   * Returns the policies of a namespace that may have had `binding.allPods` before an edit. The states of the nodes are
+   * not considered, so the caller must still check whether a node enforces the version from before the edit.
    */
   formerIn(namespace: string): WorkloadPolicy[] {
     return this.store.byIndex('namespace', namespace).flatMap(({ policy, object }) => {
@@ -120,8 +120,9 @@ export class PolicyCache {
   }
 
   /**
-   * Returns the policies that apply to pods without being named, in the namespace of `policy`. After a write conflict,
-   * `policy` can be newer than the cache, and then it takes the place of the cached version.
+   * Returns the policies in the namespace of `policy` that apply to pods without being named in their label. `policy`
+   * can be newer than the cache if it was read again after a write conflict. It is then used instead of its cached
+   * version.
    */
   #selectionWith(policy: WorkloadPolicy): NamespacePolicies {
     const { namespace, name } = policy.metadata;

@@ -70,7 +70,7 @@ export class StatusLoop implements LeaderTask {
   readonly #nodeChangeQueue: WorkQueue;
   readonly #rejectionRepeats = new RepeatFilter({ intervalMs: LOG_INTERVAL_MS });
   readonly #timers: NodeJS.Timeout[] = [];
-  /** The nodes that became excluded, or ceased to be, since `#nodeChangeQueue` last ran. */
+  /** The nodes that became unable to have an agent, or able again, since `#nodeChangeQueue` last ran. */
   readonly #changedExclusions = new Set<string>();
   /** Whether a change since `#nodeChangeQueue` last ran can affect every status, such as an agent that went down. */
   #areAllPoliciesAffected = false;
@@ -219,7 +219,8 @@ export class StatusLoop implements LeaderTask {
     await this.#policies.writer.watch.synced;
     if (this.#state !== 'stopped') fleet.start();
     await Promise.all([...this.#watches(), fleet].map(({ synced }) => synced));
-    // A status that is written too early would list a node as missing only because its agent or labels are not read yet.
+    // The loop waits until every agent has reported once and the nodes are listed. A status that is written earlier
+    // would list a node as lacking an agent, only because the node's agent or labels have not been read yet.
     const deadlineMs = performance.now() + FIRST_REPORTS_MS;
     const isReading = () => this.#state === 'starting' && (fleet.isConnecting() || exclusions.isLoading());
     while (isReading() && performance.now() < deadlineMs) await sleep(FIRST_REPORTS_POLL_MS);
@@ -242,7 +243,8 @@ export class StatusLoop implements LeaderTask {
   #onExclusionChange(nodeName: string): void {
     if (this.#state !== 'running') return;
     this.#changedExclusions.add(nodeName);
-    // Once the cluster has an excluded node, every status needs the field `podNodes`, so all of them are written.
+    // Statuses have the field `podNodes` only in a cluster with a node that cannot have an agent. So when the first
+    // such node appears, the statuses of all policies are written.
     this.#onNodeChange(this.#hasHadExclusion ? 'policies' : 'all');
     this.#hasHadExclusion = true;
   }
@@ -302,7 +304,10 @@ export class StatusLoop implements LeaderTask {
   }
 }
 
-/** Undefined without certificates. The clients share one pool, because most agents report the same policy states. */
+/**
+ * Returns a function that creates the gRPC client for an agent, or undefined if there are no client certificates. The
+ * clients share one pool of parsed policy states, because most agents report the same states.
+ */
 function createConnector(options: StatusLoopOptions): StatusLoopOptions['connect'] {
   const { namespace, certificates, agentPort: port, agentServerName: serverName } = options;
   if (certificates === undefined) return undefined;

@@ -30,7 +30,10 @@ export interface Analysis extends Starts {
 export interface ContainerDraft {
   /** The paths to allow, each with a note on where it was found, such as `entrypoint, /start.sh:4`. */
   readonly paths: ReadonlyMap<ExecutablePath, string>;
-  /** The points that the analysis could not follow. The allow-list may lack programs that are started there. */
+  /**
+   * The commands that the analysis of the image could not follow, such as a program whose name is known only at run
+   * time. The allow-list may lack programs that these commands start.
+   */
   readonly gaps: readonly Gap[];
   /** The warnings to show to the user, which include one sentence for each item of `gaps`. */
   readonly warnings: readonly string[];
@@ -81,18 +84,21 @@ export function draftContainer({ view, starts, failures, gaps }: Analysis, exten
 }
 
 /**
- * Returns whether a point that the analysis could not follow is harmless under `rules`, because they allow whatever may
- * be started there. For example, `imageFiles: All` covers the unknown programs of a process supervisor.
+ * Returns whether a warning from the analysis of an image can be dropped, because `rules` allow every program that the
+ * analysis may have missed there. For example, the analysis cannot determine which programs a process supervisor
+ * starts, but `imageFiles: All` allows them all.
  */
 export function isClosed({ closedBy }: Gap, rules: Partial<ExecutableRules>, view: ContainerView): boolean {
   const isUnchecked = rules.otherMountNamespaces === 'unchecked';
   if (closedBy === 'otherMountNamespaces') return isUnchecked;
   if (closedBy === 'foreignRoot') return isUnchecked || rules.foreignRoot === 'Allow';
-  // The manifests do not show which files an init container leaves on a volume. Assume that such a program starts only
-  // other files of that volume, which needs `initFiles: Allow`, or files of the image, which are checked below.
+  // The container starts a program that an init container has left on a volume, and the manifests do not show that
+  // program's content. Assume that it starts only other files of that volume, which needs `initFiles: Allow`, or files
+  // of the image, which are checked below.
   if (closedBy === 'initFiles' && rules.initFiles !== 'Allow') return false;
   if (closedBy === undefined || hasProgramsOnVolumes(view)) return false;
-  // The unknown program might start a program of `allowedInScripts`, which the rules on callers would deny.
+  // A program in `allowedInScripts` may be started only by certain callers. The analysis may have missed such a start,
+  // so the warning stays.
   if (isEnabled(rules, 'allowedInScripts')) return false;
   const allowed = new Set(rules.allowed);
   return (

@@ -36,9 +36,9 @@ export interface DraftedRules {
 }
 
 /**
- * Returns a copy of a generated policy with a container's rules added. Paths are merged with those of an earlier
- * container of the same name. `conditions` are replaced instead, so the caller must compute them for all containers of
- * that name.
+ * Returns a copy of a generated policy with a container's rules added. If the policy already has a container of that
+ * name, the paths of both are merged. The rules on callers and arguments (`conditions`) are replaced instead, so the
+ * caller must compute them for all containers of that name together.
  */
 export function addContainer(draft: Draft, name: string, { paths, gaps, conditions }: DraftedRules): Draft {
   const known = draft.containers.get(name);

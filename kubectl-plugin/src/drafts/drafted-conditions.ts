@@ -33,10 +33,11 @@ export interface DraftedConditions {
 }
 
 /**
- * Generates rules on callers and arguments. It divides the programs that containers start into the application, which
- * stays on the plain allow-list, and restricted programs that only scripts, probes and hooks need.
- * Every program of an entrypoint that is not a known helper counts as the application. If the application were
- * restricted by mistake, it could start every other restricted program.
+ * Generates rules on callers and arguments. It divides the programs that containers start into two groups:
+ * - The application, which stays on the plain allow-list.
+ * - The restricted programs, which only scripts, probes and hooks need, and which go into `allowedInScripts`.
+ * Every program of an entrypoint counts as the application, unless it is a known helper such as a shell or `mkdir`.
+ * That is the safe guess, because an application that is restricted by mistake could start every restricted program.
  * @param containers the containers that share one allow-list
  */
 export function draftConditions(containers: readonly Analysis[]): DraftedConditions {
@@ -48,8 +49,9 @@ export function draftConditions(containers: readonly Analysis[]): DraftedConditi
   );
   const open = new Map(application.map((call) => [call.path, call]));
   const texts: Call[] = [];
-  // Whatever the application starts must stay available to it: as an exact command if possible, and otherwise as a
-  // further program of the application. The loop also visits the programs that it adds to `open`.
+  // The application must still be able to start the programs that it needs. If the exact arguments of such an exec are
+  // known, it becomes an allowed command. Otherwise the program is added to `open`, the unrestricted programs, and the
+  // loop later visits it too.
   for (const caller of open.keys()) {
     for (const call of byCaller.get(caller) ?? []) {
       if (call.isExact && findCommandProblem(call) === undefined) texts.push(call);
@@ -100,8 +102,8 @@ function describeDrift(path: string, place: string): string {
 }
 
 /**
- * Generates the allow-list for each container of a pod, and lists the execs in which one restricted program starts
- * another. Throws the errors of {@link analyzeContainer}.
+ * Generates the allow-list for each container of a pod. It also lists the execs in which both the caller and the
+ * program would go into `allowedInScripts`. Throws the errors of {@link analyzeContainer}.
  */
 export async function draftPod(spec: PodSpec, reader: ImageReader) {
   const drafts = [];

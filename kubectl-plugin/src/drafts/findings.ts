@@ -18,8 +18,8 @@ export interface Finding {
   readonly container?: string;
   readonly path?: string;
   /**
-   * The location that the analysis could not follow. Listing it in the annotation `acknowledged-gaps` accepts the
-   * warning.
+   * The location in the image, such as `/start.sh:12`, at which the analysis could not determine which programs are
+   * started. A user accepts the warning by listing that location in the policy's annotation `acknowledged-gaps`.
    */
   readonly place?: string;
   readonly message: string;
@@ -84,8 +84,8 @@ export function checkLinks(
 }
 
 /**
- * Turns the admission warnings of a policy into findings, except those that only suspect a path of being a symbolic
- * link.
+ * Turns the warnings that the admission webhook would give for a policy into findings. Warnings that a path may be a
+ * symbolic link are left out, because links are checked against the images themselves.
  */
 export function checkRules(warnings: Iterable<string>): readonly Finding[] {
   return [...warnings]
@@ -127,8 +127,8 @@ function judgePath(allowed: ExecutablePath, views: readonly ContainerView[]): Ve
 }
 
 /**
- * Finds programs that a missing path may have meant: those with the same file name, or else with another version, such
- * as `python3.13` for `python3.12`.
+ * Finds the programs that the user may have meant by a path that is not in the image. These are programs with the same
+ * file name in another directory or, if there are none, other versions, such as `python3.13` for `python3.12`.
  */
 function findNamesakes(path: string, views: readonly ContainerView[]): readonly string[] {
   const stemOf = (file: string) => basename(file).replace(/[-.\d]{1,32}$/, '');

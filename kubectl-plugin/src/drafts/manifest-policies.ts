@@ -43,7 +43,10 @@ export interface PoliciesOfNamespace {
    */
   readonly policies: readonly ManifestPolicy[];
   readonly implicit: NamespacePolicies<ManifestPolicy>;
-  /** A warning for each cluster policy of which the manifests do not show whether it selects this namespace. */
+  /**
+   * A warning for each cluster policy that may or may not select this namespace, because the manifests do not give the
+   * namespace's name or labels.
+   */
   readonly doubts: readonly string[];
 }
 

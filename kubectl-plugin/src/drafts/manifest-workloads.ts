@@ -92,8 +92,9 @@ export function findTemplates(object: unknown, field = ''): readonly FoundTempla
 }
 
 /**
- * Returns whether a value is a pod template. Rules of policy engines look like pods too, but have patterns as images.
- * So the value must have a key that ends in `template` or `templateSpec`, or a valid image reference.
+ * Returns whether a value is a pod template. The rules of policy engines can look like pods too, but have patterns in
+ * place of images. So a value with containers counts only if it is stored under a key that ends in `template` or
+ * `templateSpec`, or if a container has a valid image reference.
  */
 function isTemplate(key: string, { spec }: PodTemplate): boolean {
   return listOf(spec?.containers).some(

@@ -86,7 +86,8 @@ function judgeStart(subject: Subject, start: Start): Verdict {
   const { policies } = subject;
   const { path, sources, isCertain, isInterpreter, mount, change } = start;
   const factsOf = (fileState: FileState): AttemptFacts => ({
-    // No rule on callers applies to the first program, so this checks only the path. `judgeCalls` checks the callers.
+    // `decidePath` needs a caller. The container's first program is given, because no rule on callers applies to it, so
+    // only the path is checked here. `judgeCalls` checks the real callers.
     caller: FIRST_PROGRAM,
     fileState,
     loadedAs: isInterpreter ? 'Interpreter' : 'Program',
@@ -121,7 +122,9 @@ function judgeStart(subject: Subject, start: Start): Verdict {
 }
 
 /**
- * Returns the first time at which an exception ends and `objects` becomes true for a policy, or undefined if none does.
+ * Returns the earliest time at which the end of a temporary exception makes a policy deny something, or undefined if
+ * that never happens.
+ * @param objects returns whether the given rules deny the program in question
  */
 function findEnd(subject: Subject, objects: (rules: EffectiveRules) => boolean): string | undefined {
   const { policies } = subject;
@@ -167,9 +170,9 @@ function judgeCalls(
 }
 
 /**
- * Returns a "skipped" result for a missing program that `--ignore` covers, for example because the runtime mounts it. A
- * name that was searched in `PATH` is covered by an ignored directory only if a policy lists the path. Otherwise,
- * ignoring a directory of `PATH` would hide every mistyped name.
+ * Returns a "skipped" result if the user's `--ignore` covers a program that is missing from the image, such as one that
+ * the runtime mounts. A program that is called by its bare name could be in any directory of `PATH`. An ignored
+ * directory covers it only if a policy lists its path there, or every mistyped name would be ignored too.
  */
 function judgeIgnored({ policies, ignored }: Subject, { paths = [] }: Gap): Verdict | undefined {
   const isListed = (path: string) => {

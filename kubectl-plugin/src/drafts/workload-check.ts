@@ -39,7 +39,10 @@ export interface CheckOptions {
   readonly nowMs: number;
 }
 
-/** Maps the rules in a policy to the analyses of the containers that use them. An unreadable image gives undefined. */
+/**
+ * For each set of container rules in a policy, the analyses of the containers that use those rules. An analysis is
+ * undefined if the container's image could not be read.
+ */
 type Users = Map<ContainerRules, (Analysis | undefined)[]>;
 
 /**

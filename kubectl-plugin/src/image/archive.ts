@@ -186,7 +186,8 @@ function listOciImages(index: unknown, files: ArchiveFiles): readonly ArchivedIm
         { manifests },
         (digest) => files(blobPath(digest)) !== undefined,
       );
-      // If nothing was found, list again without skipping missing files, so that the error names the missing file.
+      // No platform's manifest is in the archive. List them again without skipping missing files, so that the user gets
+      // an error that names a missing file.
       return await storedOf(listed.length > 0 ? listed : await listVariants(store, { manifests }), files);
     };
     images.set(key, { names, digests, variants });

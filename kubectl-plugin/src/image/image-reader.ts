@@ -180,7 +180,8 @@ async function findInRegistry(name: string, { options, warn }: Search, use: UseI
 
 function createUnpacker(scratch: ScratchFile) {
   /**
-   * The file trees that were already built. The key is the digests of all layers in a tree, so base layers are shared.
+   * The file trees that were already built, keyed by the concatenated digests of their layers. Images with the same
+   * base layers therefore reuse the tree of those layers.
    */
   const trees = new Map<string, Tree>();
   return async (variant: ImageVariant, reference: string | undefined): Promise<Image> => {

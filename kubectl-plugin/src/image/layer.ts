@@ -206,8 +206,8 @@ function formatOf(path: string, start: Buffer): FileFormat {
   const [is64Bit, isBigEndian] = [start[4] === 2, start[5] === 2];
   const type = isBigEndian ? start.readUInt16BE(16) : start.readUInt16LE(16);
   if (type !== ELF.sharedObject) return type === ELF.executable ? 'program' : 'unknown';
-  // Both libraries and position-independent programs are ELF shared objects. Programs have an entry point, but so do
-  // libc and the dynamic loader, so the file name is checked too.
+  // Both libraries and position-independent programs are ELF shared objects. A program has an entry point, but libc and
+  // the dynamic loader have one too, so a file with a name like `*.so.6` still counts as a library.
   const hasEntryPoint = start.subarray(24, is64Bit ? 32 : 28).some((byte) => byte !== 0);
   return hasEntryPoint && !/\.(?:so(?:\.\d[^/]*)?|node)$/.test(path) ? 'program' : 'library';
 }

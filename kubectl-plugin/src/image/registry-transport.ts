@@ -25,7 +25,10 @@ const NOT_TLS = /WRONG_VERSION_NUMBER|PACKET_LENGTH_TOO_LONG|EPROTO/;
 export interface RegistryRequest {
   readonly accept?: string;
   readonly range?: string | undefined;
-  /** The `Authorization` header for each origin, so that a redirect to another origin does not get the wrong one. */
+  /**
+   * The `Authorization` header to send to each origin. After a redirect, the new origin gets only its own header, and
+   * never the credentials for the previous origin.
+   */
   readonly authorizations?: ReadonlyMap<string, string | undefined>;
   /** The HTTP method, which is GET by default. */
   readonly method?: 'GET' | 'POST' | 'DELETE';

@@ -23,7 +23,7 @@ export async function* splitZstdFrames(bytes: AsyncIterable<Buffer>): AsyncGener
   for await (const chunk of bytes) {
     let start = 0;
     let at = 0;
-    // Continue at the end of the chunk if the field needs no more bytes, as is the case for the end of a frame.
+    // The end of a frame is a field of zero bytes. The second condition handles it even if the chunk is used up.
     while (at < chunk.length || readBytes === length) {
       const count = Math.min(length - readBytes, chunk.length - at);
       if (kind === 'number') value += chunk.readUIntLE(at, count) * 256 ** readBytes;

@@ -138,7 +138,8 @@ function planWorkload(
   if (policy === undefined || hasEnded(object)) return undefined;
   const owner = controllerOf(object);
   if (owner !== undefined) {
-    // Skip an owned ReplicaSet or Job silently. Its owner replaces it after relabelling, and keeps it only as history.
+    // Skip a ReplicaSet or a Job that has an owner, without a warning. The owner is relabelled instead, and then
+    // creates new ReplicaSets or Jobs with the new label.
     if (resource.kind === 'ReplicaSet' || resource.kind === 'Job') return undefined;
     return skip(
       object,
@@ -160,7 +161,10 @@ function planWorkload(
   return { action: 'relabel', object, text, policy, write };
 }
 
-/** Returns a warning step for each unfinished pod with the old policy label whose workload has no step of its own. */
+/**
+ * Returns a warning for each unfinished pod that has only the old policy label, unless the migration already relabels
+ * the pod's workload or warns about that workload.
+ */
 function planPods(
   { pods, workloads }: MigrationFacts,
   workloadSteps: readonly MigrationStep[],

@@ -47,14 +47,16 @@ export function toCurrentGroup(old: Stored): KubeObject {
       name,
       namespace,
       labels: { ...promotion, ...Object.fromEntries(renamed(labels)) },
-      // Drop acknowledgements. Violation IDs restart in the new status, so an old one would hide another violation.
+      // Drop the annotations that acknowledge violations. They name a violation by its ID, and the new policy numbers
+      // its violations anew, so an old annotation would acknowledge an unrelated violation.
       annotations: Object.fromEntries(
         renamed(annotations).filter(
           ([key]) => key !== LAST_APPLIED && !key.startsWith(ACKNOWLEDGE_ANNOTATION_PREFIX),
         ),
       ),
       ownerReferences: (old.metadata.ownerReferences ?? [])
-        // Drop owners of the old API group, or deleting them would make Kubernetes delete the copy too.
+        // Drop references to owners in the old API group. Otherwise Kubernetes would delete the migrated object when
+        // the user deletes such an owner.
         .filter((owner) => !owner.apiVersion.startsWith(`${OLD_GROUP}/`))
         .map((owner) => ({ ...owner, blockOwnerDeletion: false })),
     },

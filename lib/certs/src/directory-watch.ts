@@ -45,8 +45,9 @@ export function createDirectoryWatch(
         const identity = `${dev}:${ino}`;
         if (watched?.identity === identity || isClosed) return !isClosed;
         end();
-        // When the directory itself is deleted, the event carries the directory's own name. Drop the watch then: a new
-        // directory can reuse the inode number, so `follow` would not notice the replacement.
+        // An event with the directory's own name means that the directory itself was deleted, and the watch is then
+        // dropped. `follow` recognizes a replaced directory by its inode number, which is not enough here, because a
+        // new directory can reuse that number.
         const watcher = watch(directory, { persistent: false }, (_kind, name) =>
           name === null || name === ownName ? lose() : onChange(name),
         );

@@ -32,8 +32,8 @@ export type EventDecision =
   | { readonly action: 'drop' };
 
 /**
- * A note counts as similar to an earlier note only within this time. This limit and the next two are those of
- * client-go's event correlator.
+ * Occurrences are counted in an existing Event only if they follow the previous one within this time. This limit and
+ * the next two are those of client-go's event correlator.
  */
 const SIMILAR_WINDOW_MS = 600_000;
 const MAX_DIFFERENT_MESSAGES = 10;
@@ -45,7 +45,9 @@ const COMBINED_PREFIX = '(combined from similar events): ';
 
 export interface EventSeries {
   decide(note: EventNote, nowMs: number): EventDecision;
-  /** Forgets a series whose Event could not be created, so that the next similar note creates the Event. */
+  /**
+   * Forgets an Event that could not be created, so that its next occurrence creates it instead of increasing its count.
+   */
   forget(series: string): void;
 }
 
@@ -60,8 +62,9 @@ export function createEventSeries(): EventSeries {
   const bucketOf = createTokenBuckets(RATE, MAX_REMEMBERED);
 
   /**
-   * Returns the series and the message for a note. Once an object has had 10 different messages with the same type and
-   * reason, all further new messages go into one series, marked "(combined from similar events)".
+   * Decides in which Event an occurrence is counted, and returns that Event's key and message. Once an object has had
+   * 10 different messages with the same type and reason, all further new messages are counted in one Event, which is
+   * marked "(combined from similar events)".
    */
   function combine(kindKey: string, message: string, nowMs: number): { key: string; message: string } {
     const kind = recall<Kind>(kinds, kindKey, () => ({ messages: new Set(), lastMs: nowMs }));

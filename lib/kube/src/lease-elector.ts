@@ -84,8 +84,9 @@ export function createLeaseElector(options: LeaseElectorOptions): LeaseElector {
   /** The time at which the last successful renewal was sent. */
   let renewedAtMs = Number.NEGATIVE_INFINITY;
   /**
-   * Whether the Lease may name this process as its holder, so that `stop` must release it. That is possible without
-   * leading: the response to a successful write can be lost, and the lease lasts longer than the renew deadline.
+   * Whether the Lease may name this process as its holder, so that `stop` must release it. That can be so even when
+   * this process is not leading: the response to a successful write can be lost, and a leader steps down before its
+   * Lease expires.
    */
   let mayHoldLease = false;
   let watchdog: NodeJS.Timeout | undefined;
@@ -110,7 +111,8 @@ export function createLeaseElector(options: LeaseElectorOptions): LeaseElector {
 
   function lead(sentAtMs: number): void {
     renewedAtMs = sentAtMs;
-    // If the response took longer than the renew deadline, the renewal is already too old to lead on.
+    // If the response took longer than the renew deadline, this renewal has already run out, so the process must not
+    // lead.
     if (!isFresh()) return;
     clearTimeout(watchdog);
     watchdog = setTimeout(isLeader, timings.renewDeadlineMs - (monotonicMs() - sentAtMs) + 1);
@@ -196,7 +198,8 @@ export function createLeaseElector(options: LeaseElectorOptions): LeaseElector {
         return;
       } catch (error) {
         onError?.(error);
-        // An uninstallation deletes the service account and its role before the pod ends, so retries would fail too.
+        // When the chart is uninstalled, the service account and its role are deleted before the pod ends. A retry
+        // after 401 or 403 would therefore fail too.
         if (error instanceof ApiError && [401, 403].includes(error.code)) return;
         const askedMs = error instanceof ApiError ? error.retryAfterMs : 0;
         const waitMs = backOffMs(RELEASE_BACKOFF, failures, Math.random(), askedMs);

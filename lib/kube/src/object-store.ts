@@ -136,7 +136,8 @@ export function createObjectStore<Value, IndexName extends string = never>(
     if (outcome.kind === 'refused') {
       const { object, error } = outcome;
       onRefused?.(object, error);
-      // Keep the previous value only if it belongs to the same object. A recreated object must not inherit it.
+      // `transform` threw for this object. The store keeps the previous value, unless the uid shows that the value
+      // belongs to a deleted object of the same name.
       return known?.uid === object.metadata.uid ? [] : drop(key);
     }
     const { entry: next } = outcome;

@@ -15,8 +15,9 @@ import { SilentWatchError, watch } from './watch.ts';
 
 const INITIAL_EVENTS_END = 'k8s.io/initial-events-end';
 /**
- * Restoring etcd from a backup takes longer than this. If the reflector waits longer between two attempts, it could
- * miss a whole restore, so it then lists the objects again instead of resuming its watch.
+ * A lower bound for the time that it takes to restore etcd from a backup. If the reflector waits longer than this
+ * between two attempts, a restore could happen unnoticed, so the reflector then lists the objects again instead of
+ * resuming its watch.
  */
 const SHORTEST_RESTORE_MS = 4_000;
 
@@ -120,7 +121,9 @@ export function createReflector<Value, IndexName extends string = never>(
   const firstSync = Promise.withResolvers<undefined>();
   /** The resource version up to which the store is current, or undefined if the objects must be listed again. */
   let resourceVersion: string | undefined;
-  /** The resource version that the store had when a new list became necessary. */
+  /**
+   * The resource version that the store had when a new list became necessary. It shows whether the new list is older.
+   */
   let previousVersion: string | undefined;
   let listsAsWatch = options.initial !== 'list';
   /** Converts the Table in a watch event to an object. It is set only while the reflector reads printer columns. */
@@ -185,8 +188,9 @@ export function createReflector<Value, IndexName extends string = never>(
     };
     let collecting = streamed?.objects;
     /**
-     * Whether all events so far were ADDED, as those of the initial list are. Later events must not restart the list's
-     * timer, or they would hide that the bookmark which ends the list never arrives.
+     * Whether all events so far were ADDED, as those of the initial list are. Only such events restart the timer that
+     * detects a stalled list. Otherwise ordinary changes would keep restarting it, even if the bookmark that ends the
+     * list never arrives.
      */
     let isInitial = true;
     const signal =

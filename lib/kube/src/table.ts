@@ -20,9 +20,9 @@ export interface TableView {
 export type RowReader = (table: Readonly<Record<string, unknown>>) => KubeObject;
 
 /**
- * The query parameters that make a watch send only the cells of each Table. `-` is the API server's name for the option
- * NoHeaders. Without it, the server repeats the column definitions in each event, until it has encoded an event for
- * this watch alone.
+ * The query parameters that make a watch send only the cells of each Table, without the object and the column
+ * definitions. `-` is the API server's name for the option NoHeaders. Without it, the server can repeat the column
+ * definitions in many events.
  */
 export const ROWS_ONLY = { includeObject: 'None', '-': true } as const;
 

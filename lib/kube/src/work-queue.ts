@@ -123,7 +123,8 @@ export function createWorkQueue(options: WorkQueueOptions): WorkQueue {
     const now = performance.now();
     const previous = delays.get(key);
     const latestMs = Math.min(now + maxMs, previous?.latestMs ?? Infinity);
-    // Only a debounce (`quietMs < maxMs`) may postpone a key that is already delayed. Otherwise the earlier time wins.
+    // If the key is already delayed, the earlier of the two times normally wins. Only a call of `addDebounced`, where
+    // `quietMs < maxMs`, may move the key to a later time.
     const limitMs = quietMs < maxMs ? latestMs : Math.min(latestMs, previous?.dueMs ?? Infinity);
     const dueMs = Math.min(now + quietMs, limitMs);
     if (previous?.dueMs === dueMs && previous.latestMs === latestMs) return;

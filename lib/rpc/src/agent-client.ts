@@ -24,14 +24,14 @@ const CALL_MS = 10_000;
 /** The most pages that the client reads of one list. No node has this many, so an agent that sends more is faulty. */
 const MAX_PAGES = 1_000;
 /**
- * If the connection is older than this, a new watch opens a new connection. An agent ends a watch after at most 27.5
- * minutes, and closes a connection with all its calls after 31.5 minutes at the earliest. This limit therefore lets a
- * watch end normally before its connection is closed.
+ * The greatest age of a connection on which a new Watch call is started. An older connection is replaced first. The
+ * agent ends a watch after at most 27.5 minutes, and closes a connection with all its calls after 31.5 minutes at the
+ * earliest. With this limit, a watch therefore ends normally before its connection is closed.
  */
 const MAX_AGE_FOR_WATCH_MS = 120_000;
 /**
- * The time for which agents' reports may occupy the event loop before other work runs. Computing one policy status in a
- * large cluster takes about as long, so reports and statuses get similar shares.
+ * The time for which processing the agents' reports may occupy the event loop before other work runs. Computing one
+ * policy's status in a large cluster takes about as long, so reports and statuses get similar shares of the processor.
  */
 const REPORT_SLICE_MS = 50;
 
@@ -89,7 +89,8 @@ const CHANNEL_OPTIONS = {
   'grpc.keepalive_timeout_ms': 5_000,
   // Ignore the proxy variables of the environment, because a proxy for external traffic cannot reach the agents.
   'grpc.enable_http_proxy': 0,
-  // Between two attempts to connect, every call fails at once. So wait at most 10 seconds, not the default 2 minutes.
+  // While grpc-js waits for its next attempt to connect, every call fails at once. So limit that wait to 10 seconds,
+  // instead of the default 2 minutes.
   'grpc.max_reconnect_backoff_ms': 10_000,
   'grpc.enable_channelz': 0,
   'grpc.use_local_subchannel_pool': 1,

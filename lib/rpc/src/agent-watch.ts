@@ -88,8 +88,9 @@ export async function* watchAgent<Message>(
   let failures = 0;
   let pagesFirst = false;
   /**
-   * Whether the next call must queue behind other attempts to connect. After a call that ended normally, it need not,
-   * because the agent's last report still counts as current.
+   * Whether the next Watch call must wait in the queue that limits concurrent attempts to connect. After a call that
+   * ended normally, the next call skips the queue, because the controller still treats the agent's last report as
+   * current.
    */
   let needsTurn = true;
   const isOver = (): boolean => signal.aborted;
@@ -123,7 +124,8 @@ export async function* watchAgent<Message>(
         const wasCancelled = yield* handOver(report, cancel);
         cursors = advance(cursors, report);
         if (wasCancelled) {
-          // The watches of many agents can resume at the same moment, each with a new connection, so queue this one.
+          // The call was cancelled because the caller took too long over a report. That can happen to the watches of
+          // many agents at once, and each then opens a new connection, so the next attempt must wait in the queue.
           needsTurn = true;
           waitMs = 0;
           break;

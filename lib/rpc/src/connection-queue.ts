@@ -10,7 +10,10 @@
 import { performance } from 'node:perf_hooks';
 
 const MAX_OPEN_TURNS = 64;
-/** An attempt to connect stops counting towards the limit once the event loop has been idle for this long in total. */
+/**
+ * An attempt to connect stops counting towards `MAX_OPEN_TURNS` once the event loop has been idle for this long in
+ * total since the attempt began. Such an attempt is only waiting for its agent, which costs no CPU time.
+ */
 const SPARE_MS = 250;
 
 /**

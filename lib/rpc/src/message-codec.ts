@@ -63,7 +63,8 @@ export function createMessageCodec<T extends object>(
  */
 function written(write: (writer: protobuf.Writer) => void): Uint8Array {
   const writer = spareWriter ?? protobuf.Writer.create();
-  // Take the writer out of reuse until it has finished, because an error would leave half a message in it.
+  // Clear `spareWriter` while the writer is in use. If `write` throws, the writer holds half a message, and must not be
+  // reused for the next message.
   spareWriter = undefined;
   write(writer);
   const bytes = writer.finish();

@@ -27,13 +27,16 @@ export const OBSERVER_SERVICE = 'runtimeenforcer.agent.v1.AgentObserver';
 export interface Acknowledgement {
   readonly violations?: Cursor;
   readonly observations?: Cursor;
-  /** The number of further reports that the agent may send. It replaces what is left of {@link WatchRequest.credit}. */
+  /**
+   * The number of further reports with violations or learned programs that the agent may send. It replaces the agent's
+   * remaining allowance, which {@link WatchRequest.credit} set at the start.
+   */
   readonly credit?: number;
 }
 
 /**
- * Says whether the agent accepted each cursor of an {@link Acknowledgement}. The agent ignores a cursor that is
- * missing, or that was issued before the agent restarted its numbering.
+ * Says whether the agent accepted each log position in an {@link Acknowledgement}. The agent does not accept a position
+ * that is missing, or that refers to a log which it has since replaced with a new one.
  */
 export interface AcknowledgeResult {
   readonly violationsAccepted: boolean;

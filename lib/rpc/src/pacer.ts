@@ -24,8 +24,8 @@ export function createPacer(sliceMs: number, nextTurn: () => Promise<void> = nex
       await nextTurn();
     }
     sliceEndMs = performance.now() + sliceMs;
-    // End the slice at the next iteration of the event loop. Other work has run by then, so a later caller need not
-    // wait.
+    // Reset the time limit in the next iteration of the event loop. Other work has had its chance to run by then, so a
+    // caller that comes later can start at once.
     void nextLoopTurn().then(() => (sliceEndMs = undefined));
   };
   return () => (lastCaller = lastCaller.then(admit));

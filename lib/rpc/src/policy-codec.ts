@@ -31,8 +31,9 @@ function policyToWire(policy: ReportedPolicy): WirePolicyStatus {
 }
 
 /**
- * Returns an upper bound for the encoded size of a policy's state, or of only its key if the policy was removed. A node
- * reports all its policies at once, so they get this function, which is faster and tighter than `encodedBytesAtMost`.
+ * Returns an upper bound for the encoded size of a policy's state, or of only its key if the policy was removed. It is
+ * faster and more exact than the general `encodedBytesAtMost`, which matters because a node reports all its policies at
+ * once.
  */
 export function policyBytesAtMost(key: string, policy: ReportedPolicy | undefined): number {
   const texts =

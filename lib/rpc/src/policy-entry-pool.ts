@@ -18,7 +18,10 @@ const MAX_PAGE_BYTES = 65_536;
 /** A policy's `namespace/name`, together with the policy's state on one node. */
 export type PolicyEntry = readonly [key: string, policy: ReportedPolicy];
 
-/** The part of a page of policies that can be equal on many nodes, which is everything after the page's cursor. */
+/**
+ * The part of an agent's page of policy states that can be equal on many nodes. That is everything except the cursor at
+ * the start of the page.
+ */
 export interface PolicyPageEntries {
   readonly policies: ReadonlyMap<string, ReportedPolicy>;
   /** The remaining fields of the page, still encoded. */

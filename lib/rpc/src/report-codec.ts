@@ -69,9 +69,9 @@ const ENTRY_FIELD = 3;
 /** The protobuf field numbers of `violations`, `observations` and `summary` in a Report. */
 const OTHER_PAGE_FIELDS: ReadonlySet<number> = new Set([3, 4, 5]);
 /**
- * The most protobuf fields that the pages of one report may have in total. Without this limit, a small message could
- * use up much memory, because two encoded bytes can decode to an entry of hundreds of bytes. A page from a correct
- * agent has about a tenth as many fields.
+ * The most protobuf fields that the lists in one report may have in total. Without this limit, a small message could
+ * use up much memory, because two encoded bytes can decode to an entry of hundreds of bytes. One page of a list from a
+ * correct agent has about a tenth as many fields.
  */
 const MAX_PAGE_FIELDS = 10_000;
 
@@ -130,7 +130,8 @@ function countFields(page: Uint8Array, count: number): number {
 }
 
 function readPolicies(page: Buffer, pool: PolicyEntryPool, before: number): ReportedPolicies {
-  // The page starts with a cursor, which differs between nodes. Split it off, so that the rest can be cached.
+  // The page of policy states starts with a cursor, which differs between nodes. The rest is often equal on many nodes,
+  // so it is split off and looked up in the cache.
   const at = startOfField(page, ENTRY_FIELD);
   const [head, entries] = [page.subarray(0, at), page.subarray(at)];
   const fields = countFields(head, before);
@@ -142,8 +143,8 @@ function readPolicies(page: Buffer, pool: PolicyEntryPool, before: number): Repo
 }
 
 /**
- * Decodes the policies of a page one by one, so that each can come from the cache. This works because the bytes of a
- * single protobuf field are themselves a valid page with one entry.
+ * Decodes the policy states of a page one by one, so that each can come from the cache. `policiesCodec` can decode a
+ * single entry, because the bytes of one protobuf field are themselves a valid message.
  */
 function readEntries(page: Buffer, pool: PolicyEntryPool): PolicyPageEntries {
   const others: Uint8Array[] = [];

@@ -27,8 +27,8 @@ export interface WatchRequest extends WatchCursors {
    */
   readonly summaries?: { readonly salt: string; readonly pagesFirst: boolean };
   /**
-   * Asks for policy digests that also cover how a policy applies to pods that do not name it, for example through
-   * `binding.allPods`.
+   * Asks the agent to include in each policy's digest whether the policy applies to pods that do not name it, for
+   * example through `binding.allPods`.
    */
   readonly withRoles?: true;
   /**
@@ -115,7 +115,10 @@ export interface ReportedEntry<T> {
 export interface ReportedPage<T> {
   /** The position of the last entry of this page in the agent's sequence. */
   readonly cursor: Cursor;
-  /** True if the client's cursor did not apply, because the agent has restarted its numbering since it issued it. */
+  /**
+   * True if the agent could not resume at the position that the client asked for. That happens when the agent has
+   * started a new log since it sent that position.
+   */
   readonly resync: boolean;
   readonly entries: readonly ReportedEntry<T>[];
   readonly more: boolean;
@@ -140,7 +143,8 @@ export interface ReportedPolicies {
 
 /**
  * A short form of the state of all policies on a node. The policies that are ready are represented only by one hash,
- * `version`. All other policies are listed in `exceptions`, which has nothing to do with the exceptions of a policy.
+ * `version`. All other policies are listed in the field `exceptions`, which has nothing to do with a policy's
+ * `spec.exceptions`.
  */
 export interface PolicySummary {
   readonly cursor: Cursor;
@@ -189,7 +193,8 @@ export interface ReportedContainer {
   readonly pid: number;
   /**
    * The index of the entry that the agent wrote for this container into the kernel's `containers` map, or 0 if there is
-   * none. The next three fields are values of that entry. See {@link ReportedBinding}.
+   * none. `generation`, `mountNamespace` and `policyId` are the values that the agent wrote into that entry.
+   * {@link ReportedBinding} has the values that are read back from the kernel.
    */
   readonly slot: number;
   readonly generation: number;

@@ -47,8 +47,8 @@ export function createGrpcTransport(address: string, options: TransportOptions):
     {
       'grpc.default_compression_algorithm':
         compressionAlgorithms[compression === 'gzip' ? 'gzip' : 'identity'],
-      // Do not use the global pool of connections, which would pass a broken connection or its backoff on to the next
-      // transport.
+      // Do not use grpc-js's global pool of connections. After a failure the exporter creates a new transport in order
+      // to reconnect, and the global pool would give it the same broken connection or its backoff.
       'grpc.use_local_subchannel_pool': 1,
       'grpc.enable_http_proxy': 0,
       ...tunnel,

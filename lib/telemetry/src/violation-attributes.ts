@@ -40,7 +40,8 @@ export function toImageAttributes(image: string): ExportedEvent['attributes'] {
   const attributes: Record<string, string | string[]> = { image, 'container.image.name': tagged };
   const colon = tagged.lastIndexOf(':');
   let name = tagged;
-  // For an image without a repository, the runtime reports its id, `sha256:...`. That colon does not start a tag.
+  // For an image without a repository, the runtime reports the image's ID, such as `sha256:1a2b`. The colon in such an
+  // ID must not be taken for the start of a tag.
   if (colon > tagged.lastIndexOf('/') && !tagged.startsWith('sha256:')) {
     name = tagged.slice(0, colon);
     attributes['container.image.name'] = name;

@@ -22,8 +22,9 @@ const MAX_CONNECTING = 64;
  */
 const FIRST_REPORT_MS = 2_000;
 /**
- * The number of agents to which an acknowledgement is sent at the same time. Each call can open a connection and makes
- * the agent send another report, so thousands of calls at once would block the event loop.
+ * The number of agents that the controller calls at the same time to confirm that their reports are stored. Each call
+ * can open a connection and makes the agent send another report, so thousands of calls at once would block the event
+ * loop.
  */
 const MAX_ACKNOWLEDGING = 64;
 /**
@@ -46,17 +47,23 @@ export interface AgentFleet {
    */
   isOverdue(nodeName: string): boolean;
   /**
-   * Forgets the grace periods of nodes that have neither an agent nor other pods, and so have probably left the
-   * cluster. `selectWithPods` must return those of the given nodes that still have pods.
+   * Forgets for how long a node has been without a ready agent, if the node has no pods at all and so has probably left
+   * the cluster. `selectWithPods` must return those of the given nodes that still have pods.
    */
   forgetDeparted(selectWithPods: (nodeNames: ReadonlySet<string>) => readonly string[]): void;
   /** Returns whether the node's agent pod is new or is being deleted, as on a node that joins or leaves the cluster. */
   isPassing(nodeName: string): boolean;
   /** Returns whether the controller is still waiting for the first report of some agent. */
   isConnecting(): boolean;
-  /** Returns whether every agent that has reported supports a feature. It is false while a first report is awaited. */
+  /**
+   * Returns whether every agent that has reported supports a feature. The result is false while the controller is still
+   * waiting for the first report of some agent.
+   */
   allSupport(feature: string): boolean;
-  /** Returns whether some agent may send no more violations or observations until its earlier ones are stored. */
+  /**
+   * Returns whether the controller is holding back the violations or observations of some agent, because too many
+   * earlier ones are still waiting to be stored.
+   */
   hasHeldBack(): boolean;
   /** Reports to every agent which of its violations and observations are stored, and allows it to send further ones. */
   acknowledge(): void;
@@ -67,7 +74,10 @@ export interface AgentFleet {
 export interface FleetNodes {
   readonly byName: ReadonlyMap<string, AgentStream | undefined>;
   readonly pods: ReadonlyMap<string, AgentPod>;
-  /** The nodes whose agent is ready and reports no problem with the node. Only a policy's own state can fail there. */
+  /**
+   * The nodes whose agent is ready and reports no problem with the node itself. A single policy can still have failed
+   * to load on such a node.
+   */
   readonly healthy: readonly { readonly nodeName: string; readonly agent: AgentStream }[];
   readonly others: readonly { readonly nodeName: string; readonly agent: AgentStream | undefined }[];
 }
@@ -122,7 +132,8 @@ export function createAgentFleet(options: AgentFleetOptions): AgentFleet {
       const isReplaced = 'previous' in change && change.previous.address !== value.address;
       if (type === 'deleted' || isReplaced) end(value.uid);
       if (type !== 'deleted') begin(value);
-      // When an agent's pod is added or deleted, the grace period starts anew, because a new node can reuse the name.
+      // A node may lack a ready agent for `AGENT_GRACE_MS` before statuses list it as `Missing`. That time starts anew
+      // when an agent's pod is added or deleted, because a new node can reuse the name of an old node.
       if (type !== 'updated') unreadySinceMs.delete(value.nodeName);
       changed('all');
     },
@@ -184,8 +195,8 @@ export function createAgentFleet(options: AgentFleetOptions): AgentFleet {
   }
 
   /**
-   * Chooses the agent that speaks for each node. During an upgrade a node can have two agents. An agent that reports is
-   * preferred, then one that is not being deleted, and then the newer one.
+   * Chooses, for each node, the agent whose reports are used. During an upgrade a node can have two agents. An agent
+   * that reports is preferred, then an agent that is not being deleted, and then the newer agent.
    */
   function findNodes(): FleetNodes {
     const found = new Map<string, Candidate>();
@@ -276,7 +287,10 @@ export function createAgentFleet(options: AgentFleetOptions): AgentFleet {
 }
 
 interface Candidate {
-  /** The latest version of the agent's pod. `stream.pod` can be outdated, because a stream keeps its first version. */
+  /**
+   * The agent's pod as the watch last delivered it. `stream.pod` can be outdated, because it is never updated after the
+   * stream was created.
+   */
   readonly pod: AgentPod;
   readonly stream: AgentStream | undefined;
 }

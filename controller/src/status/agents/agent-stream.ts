@@ -27,12 +27,15 @@ import type { NodeReports, PolicyReports } from './policy-reports.ts';
 /** The time for which a node's last report stays valid after the connection to its agent is lost. */
 const HOLD_MS = 5_000;
 /**
- * The time to wait when an agent reports a hash of its policies that the controller does not recognize. The agent may
- * have seen a change that is about to reach the controller's cache.
+ * An agent summarizes the policies that it has loaded in one hash. If the controller does not recognize that hash, it
+ * waits this long and checks again, because the agent may have seen an edit before the controller's cache did.
  */
 const CATCH_UP_MS = 500;
 const PAUSE_POLL_MS = 200;
-/** If reading from an agent stays paused for this long, the node's last report is no longer treated as valid. */
+/**
+ * The controller pauses reading from an agent while too many of its reports wait to be stored. If a pause lasts this
+ * long, the node's last report is no longer treated as valid.
+ */
 const MAX_PAUSE_MS = 120_000;
 
 /** Receives the violations and observations that are read from agents. */
@@ -51,8 +54,8 @@ export interface AgentStreamOptions {
   /** Returns the number of agents, among which the controller divides its capacity for reports. */
   readonly agents: () => number;
   /**
-   * Called when the agent has more to send than it may, and the controller has room. The handler must call
-   * `acknowledge`, which allows the agent to send more.
+   * Called when the agent has more to send, has used at least half of the reports that it was allowed, and the
+   * controller has room for more. The handler must call `acknowledge`, which allows the agent to send further reports.
    */
   readonly onCreditDue: () => void;
   /**
@@ -74,7 +77,10 @@ const PROBLEMS: Readonly<Record<AgentCallProblem, string>> = {
   failed: 'answered with an error',
 };
 
-/** How far one log of the agent has been stored and acknowledged. When the agent starts a new log, this starts anew. */
+/**
+ * How far the controller has stored one of the agent's two logs, of violations or of observations, and how far it has
+ * confirmed that to the agent. The progress is reset when the agent starts a new log.
+ */
 interface LogProgress {
   readonly stored: ReturnType<typeof createStoredCursor>;
   acknowledgedSequence: number;
@@ -105,11 +111,14 @@ export class AgentStream {
     observations: createLogProgress(''),
   };
   /**
-   * The number of this agent's violations and observations that are not stored yet. It includes those of earlier logs,
-   * so that a faulty agent cannot escape the limit by starting new logs.
+   * The number of this agent's violations and observations that are not stored yet. The count is kept when the agent
+   * starts a new log, so that a faulty agent cannot escape the limit on this number by starting new logs.
    */
   #pendingEntries = 0;
-  /** The number of reports with violations or observations that the agent has sent since it was last allowed more. */
+  /**
+   * The number of reports with violations or observations that the agent has sent since the controller last allowed it
+   * to send more reports.
+   */
   #spentCredit = 0;
   #isAcknowledging = false;
 
@@ -306,8 +315,8 @@ export class AgentStream {
       const release = this.#countPending(stored.read(sequence));
       add({ nodeName, incarnation, sequence, value, previousCount, readAtMs, release });
     }
-    // A page can end after its last valid entry, for example if malformed entries were dropped. Those positions have
-    // nothing to store, so they count as stored at once.
+    // The agent's page of entries can end at a higher sequence number than its last valid entry, for example if
+    // malformed entries were dropped. Nothing has to be stored for those numbers, so they count as stored at once.
     const markEndStored = stored.read(pageEnd);
     markEndStored();
   }
@@ -357,7 +366,8 @@ export class AgentStream {
       log.warn({ err: error, node: this.pod.nodeName, pod: this.pod.name }, 'the agent does not report');
     const isNewProblem = this.#lastError?.problem !== error.problem;
     this.#lastError = error;
-    // An agent that has not yet reported all its policies has no valid report that could bridge the interruption.
+    // After a lost connection, the agent's last report normally stays valid for `HOLD_MS`. An agent that has not yet
+    // reported all its policies has no such report, so it counts as lost at once.
     if (!this.policies.isComplete) this.#isLost = true;
     if (!this.#isLost) this.#lostTimer ??= setTimeout(() => this.#markLost(), HOLD_MS).unref();
     else if (isNewProblem) onChange('all');

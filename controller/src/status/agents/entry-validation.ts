@@ -24,16 +24,18 @@ export interface ViolationContext {
    * Whether the policy can apply to pods that do not name it, as the namespace's default or as a policy for all pods.
    */
   readonly mayBeImplicit?: boolean;
-  /** The nodes whose reports the status has counted before. */
+  /** The nodes from which the policy's status has already stored violations in the past. */
   readonly knownNodes: Pick<ReadonlySet<string>, 'has'>;
   /** The `performance.now()` time up to which the cache of pods is known to have received every change. */
   readonly completeUntilMs: number;
 }
 
 /**
- * Decides whether a node may report this violation. The pod must have run on that node. A pod that the controller does
- * not know is accepted if the node runs other pods of the policy, if the status has counted reports of the node before,
- * or if the pod may have been deleted before this controller became the leader.
+ * Decides whether a node may report this violation. The violation's pod must have run on that node. If the controller
+ * does not know the pod, the violation is still accepted in these cases:
+ * - The node runs other pods of the policy.
+ * - The policy's status has stored violations from the node before.
+ * - The pod may have been deleted before this controller became the leader.
  */
 export function validateViolation(
   { value, readAtMs, nodeName }: PendingEntry<ReportedViolation>,
@@ -42,8 +44,9 @@ export function validateViolation(
   if (value.nodeName !== nodeName) return 'OtherNode';
   const pod = `${value.namespace}/${value.podName}`;
   const isEarlier = Date.parse(value.lastObservedTimestamp) < policyCreatedAt - CLOCK_SKEW_MS;
-  // A violation from before the policy's creation belongs to a deleted policy with the same name. The exception is a
-  // pod that is younger than this policy: it never had the deleted policy, so its node's clock must be behind.
+  // A violation that is older than the policy belongs to a deleted policy with the same name, and is rejected. But a
+  // pod that was created after this policy never had the deleted policy. For such a pod, the early time only means that
+  // its node's clock is behind.
   if (isEarlier && (pods.createdAt(pod) ?? 0) < policyCreatedAt) return 'UnknownObject';
   const answer = pods.wasOn(pod, nodeName, value.lastObservedTimestamp, mayBeImplicit ? undefined : policy);
   if (answer === 'yes') return 'accepted';
@@ -110,8 +113,8 @@ function withoutPolicy(value: ReportedViolation): ViolationLogEntry['violation']
 const ATTEMPT_MS = REFLECTOR_TIMINGS.silenceMs + 10_000;
 
 /**
- * Tracks up to which time a cache has received every change. Only for earlier times does a missing object prove
- * anything.
+ * Tracks up to which time a cache has received every change. If an object is missing from the cache, that proves only
+ * that the object did not exist at that time.
  */
 export interface CacheCompleteness {
   /** Notes that a watch has failed, and will try again after `retryMs`. */
@@ -130,7 +133,8 @@ export function createCacheCompleteness(now = () => performance.now()): CacheCom
     watchFailed(retryMs) {
       const at = now();
       if (at >= interruptedUntilMs) interruptedAtMs = at;
-      // Several watches share this state, so an earlier failure with a longer delay must not be cut short.
+      // Several watches call this function. If an earlier failure of another watch has a longer retry delay, the later
+      // end is kept.
       interruptedUntilMs = Math.max(interruptedUntilMs, at + retryMs + ATTEMPT_MS);
     },
     completeUntilMs(watch) {

@@ -3,23 +3,26 @@
 // further entries in its own log. If an agent sends more, as older agents do, the controller pauses reading from it.
 
 /**
- * The number of reports that all agents together, and one agent at most, may send before they need new permission.
- * Every agent may send at least one. A report has at most 64 violations and 64 observations.
+ * The number of reports that the agents may send before they need the controller's permission for more. `ofAll` is
+ * divided among the agents, and each agent gets at least one and at most `mostOfOne`. A report has at most 64
+ * violations and 64 observations.
  */
 const CREDIT = { ofAll: 160, mostOfOne: 32 };
 /**
- * The numbers of pending violations and observations, of one agent and of all, at which an agent is no longer allowed
- * further reports. An agent with nothing pending is always allowed more.
+ * The controller allows an agent no further reports once this many violations and observations wait to be stored,
+ * either from that agent (`ofOne`) or from all agents (`ofAll`). An agent with nothing waiting is always allowed more.
  */
 const CREDIT_LIMIT = { ofOne: 2_500, ofAll: 20_000 };
 const PAUSE_LIMIT_OF_ONE = 5_000;
 /**
- * An agent with fewer pending violations and observations than this is never paused, however many other agents have.
+ * The controller never stops reading from an agent that has fewer violations and observations than this waiting to be
+ * stored, however many are waiting from other agents.
  */
 const FAIR_SHARE = 16;
 /**
- * The margin above `CREDIT_LIMIT.ofAll` before an agent that respects its limit is paused. It leaves room for the
- * reports that were already allowed, and for urgent violations, which an agent may send without permission.
+ * By how many the violations and observations that wait to be stored may exceed `CREDIT_LIMIT.ofAll`, before the
+ * controller also stops reading from agents that send only what they were allowed. The margin leaves room for reports
+ * that were already allowed, and for urgent violations, which an agent may send without permission.
  */
 const OVERDRAFT = { ofAll: 20_000, perAgent: 128 };
 /**
@@ -50,9 +53,9 @@ export function hasRoomForCredit({ own, all }: IntakeLoad): boolean {
 }
 
 /**
- * Returns whether the controller must stop reading an agent, because too many violations and observations wait to be
- * stored. An agent that respects the limit on its reports is paused later, so that the states of its policies and its
- * urgent violations keep arriving.
+ * Returns whether the controller must stop reading from an agent, because too many violations and observations wait to
+ * be stored. The limit is higher for an agent with `takesCredit`, which sends only as many reports as it was allowed,
+ * so that the states of its policies and its urgent violations keep arriving.
  */
 export function needsPause(
   { own, all, agents }: IntakeLoad,

@@ -19,7 +19,7 @@ interface NodeExclusionsOptions {
   /** The node selector and affinity of the agents. Without it, nodes are not watched, and every node needs an agent. */
   readonly placement: AgentPlacement | undefined;
   readonly hasAgentPod: (nodeName: string) => boolean;
-  /** Called when it changes whether, or why, a node cannot have an agent. */
+  /** Called when a node becomes unable to have an agent, becomes able again, or is unable for another reason. */
   readonly onChange: (nodeName: string) => void;
   /** Called when a node has become unreachable, or reachable again. */
   readonly onReachabilityChange: () => void;

@@ -73,8 +73,8 @@ export function judgeNodes(
   const stateOn = context.policyReports.of(policy.key);
 
   let readyNodes = 0;
-  // Nearly all nodes share the same state object. Once that object has been found ready on one node, the other nodes
-  // with it only need to be counted.
+  // Nearly all nodes report the same state for a policy, and share one object for it. Once that object has been found
+  // `Ready` on one node, the other nodes that share it are only counted, and not checked again.
   let readyState: PolicyFacts | undefined;
   for (const { nodeName, agent } of healthy) {
     const state = confirmsRoles(agent.node) ? stateOn(agent.policies) : undefined;
@@ -112,8 +112,8 @@ export function judgeNodes(
     if (reason === undefined) verdicts.push(verdictOn(nodeName, undefined));
     else excluded.set(nodeName, reason);
   }
-  // Joining or leaving nodes without pods of the policy are listed only if there is no other node. Otherwise every step
-  // of a cluster autoscaler would change the policy's phase.
+  // `passing` has the nodes that are joining or leaving the cluster and run no pod of the policy. They are listed only
+  // if there is no other node. Otherwise every step of a cluster autoscaler would change the policy's phase.
   return {
     verdicts: verdicts.length + readyNodes > 0 ? verdicts : passing,
     readyNodes,
@@ -152,7 +152,10 @@ class NodeJudge {
   readonly #storedStatus: () => WorkloadPolicyStatus;
   /** The mode and the hash that an agent must report for the policy to be `Ready` on its node. */
   readonly #wanted: WantedPolicy;
-  /** The same for an older agent, whose hash does not cover whether the policy is a default or applies to all pods. */
+  /**
+   * The mode and the hash that an older agent must report. Such an agent's hash does not cover whether the policy is
+   * the namespace's default or applies to all pods.
+   */
   readonly #wantedWithoutRoles: WantedPolicy;
   /** Whether the policy, or any of its rules for containers, is in protect mode. */
   readonly #denies: boolean;
@@ -202,8 +205,8 @@ class NodeJudge {
     }
     const verdict = nodeVerdict(this.#wantedWithoutRoles, facts);
     this.#rolesChangedMs ??= findRolesChange(this.#storedStatus(), this.#roles);
-    // An older agent does not report whether it treats the policy as a default or as a policy for all pods. It is known
-    // to do so correctly only if it started after that last changed.
+    // An older agent does not report whether it treats the policy as the namespace's default or as a policy for all
+    // pods. So it confirms the policy only if it started after the policy last gained or lost one of these roles.
     const isBehind = Date.parse(node.startedAt) < this.#rolesChangedMs;
     return isBehind && verdict.code !== 'Failed' ? ROLES_UNCONFIRMED : verdict;
   }
@@ -216,8 +219,8 @@ class NodeJudge {
     const { nodesWithIssues, nodesTransitioning } = this.#storedStatus();
     const stored =
       nodesWithIssues.get(nodeName) ?? nodesTransitioning.find((each) => each.nodeName === nodeName);
-    // A node that the status already lists as `Missing` stays so. A new leader would otherwise restart its grace
-    // period.
+    // A node that the status already lists as `Missing` stays `Missing` until its agent is ready. A new leader would
+    // otherwise list the node as `Transitioning` again, for another `AGENT_GRACE_MS`.
     const isOverdue = this.#fleet.isOverdue(nodeName) || stored?.code === 'Missing';
     const why = this.#fleet.notReadyReason(nodeName, stored?.message);
     return nodeVerdict(this.#wanted, { kind: 'unconfirmed', why, isOverdue });
@@ -229,10 +232,11 @@ function confirmsRoles(node: NodeState | undefined): boolean {
 }
 
 /**
- * Returns the time, in milliseconds since 1970, at which the policy became or ceased to be a default or a policy for
- * all pods. An older agent must have started after that time to confirm the policy. The result is `Infinity` if the
- * change is not in the status yet, and `-Infinity` if no agent is behind. It is derived from the stored status, so that
- * a new leader gets the same result.
+ * Returns when the policy last became, or ceased to be, the namespace's default or a policy for all pods, in
+ * milliseconds since 1970. An older agent confirms the policy only if it started after that time. The time is read from
+ * the stored status, so that a new leader gets the same result.
+ * @returns `Infinity` if the status does not show the change yet, and `-Infinity` if it lists no node that has yet to
+ *   confirm the change
  */
 function findRolesChange(stored: WorkloadPolicyStatus, roles: readonly ImplicitRole[]): number {
   if (stored.phase === undefined) return -Infinity;

@@ -8,7 +8,8 @@ import { MAX_INCARNATIONS } from '@runtime-enforcer/api/resources/merge-position
 import type { Cursor, ReportedEntry } from '@runtime-enforcer/rpc/reported';
 
 /**
- * A write stops taking the entries of further nodes when it has this many, because merging them blocks the event loop.
+ * Once a status update contains this many violations or observations, those of further nodes are left for the next
+ * update, because merging them into the status blocks the event loop.
  */
 const ENTRIES_PER_WRITE = 2_000;
 
@@ -52,7 +53,8 @@ export interface ValidatedBatch<T> extends EntrySource {
 }
 
 /**
- * Returns whether a write has reached its maximum size, so that entries of other nodes may have been left for later.
+ * Returns whether a status update has as many violations or observations as it may take. Those of other nodes may then
+ * have been left for the next update.
  */
 export function isFullWrite(batches: readonly ValidatedBatch<unknown>[]): boolean {
   return batches.reduce((sum, batch) => sum + sizeOf(batch), 0) >= ENTRIES_PER_WRITE;
@@ -78,13 +80,16 @@ export interface PendingEntries<T> {
    * Adds an entry. If it is read again after a reconnect, it is kept once, but the `release` of both reads is called.
    */
   add(key: string, entry: PendingEntry<T>): void;
-  /** Puts the entries of one agent's log first in the next write of the object. */
+  /**
+   * Moves the entries from one agent's log to the front, so that the next status update of the object includes them.
+   */
   prefer(key: string, source: EntrySource): void;
   has(key: string): boolean;
   values(key: string): T[];
   /**
-   * Selects and validates the entries for the next write. Each log is validated in order, and only up to its first
-   * undecided entry. The status remembers only the last number that it has counted, so a skipped entry would be lost.
+   * Selects and validates the entries for the next status update. Each agent's log is validated in order, and only up
+   * to the first entry whose result is `undecided`. The status remembers only the highest sequence number that it has
+   * counted, so an entry that was skipped would be lost.
    */
   validate(key: string, validateEntry: (entry: PendingEntry<T>) => Validation): ValidatedBatch<T>[];
   /** Removes the entries of `batches` after a successful write, and reports the rejected ones. */
@@ -101,15 +106,18 @@ interface SourceQueue<T> extends EntrySource {
   readonly entries: Map<number, PendingEntry<T>>;
   /** The priority of this log in the next write, where the highest goes first. It is 0 unless `prefer` was called. */
   rank: number;
-  /** Whether entries were given to a write that has not succeeded. The status may have counted them nevertheless. */
+  /**
+   * Whether entries of this log were part of a status update that is not known to have succeeded. The status may have
+   * counted them nevertheless, for example if only the response was lost.
+   */
   isUnconfirmed: boolean;
 }
 
 /**
- * Returns the logs whose entries the next write may store. A status remembers how far it has counted only for the two
- * latest logs of a node. If the response to a write is lost and a third log then displaces one of those positions, the
- * retry counts the entries of the displaced log again. So a write takes at most two logs of a node, and takes no
- * further log of that node until the write is known to have succeeded.
+ * Returns the agents' logs whose entries may go into the next status update. To avoid counting an entry twice, a status
+ * remembers the last sequence number that it has counted, but only for the two latest logs of each node. If the
+ * response to an update were lost and the retry added a third log, the oldest log would be counted again. So an update
+ * takes at most two logs of a node, and no further log of that node until it is known to have succeeded.
  */
 function selectWritable<T>(queues: readonly SourceQueue<T>[]): SourceQueue<T>[] {
   const writable = new Set<SourceQueue<T>>();

@@ -13,14 +13,21 @@ import type { PolicyFacts, WantedPolicy } from '@runtime-enforcer/api/status/nod
 import { policyHash } from '@runtime-enforcer/rpc/policy-version';
 import type { PolicySummary, ReportedPolicies, ReportedPolicy } from '@runtime-enforcer/rpc/reported';
 
-/** The number of policies that are kept for one agent although the controller does not know them. It bounds memory. */
+/**
+ * The number of policy states that are kept for one agent, beyond which policies that the controller does not know are
+ * ignored. It keeps a faulty agent from using up the controller's memory.
+ */
 export const MAX_POLICIES_OF_AGENT = 50_000;
 /**
- * The number of recent policy changes that are always kept, so that the hash of an agent that is behind by that many is
- * still recognized. The history is trimmed to this length when it has grown to twice as much.
+ * The number of recent policy changes that are always kept. They let the controller recognize the hash over all
+ * policies from an agent that has not yet loaded the latest changes. The history is trimmed to this length when it has
+ * grown to twice as much.
  */
 const HISTORY = 4_096;
-/** The time after which a policy change is forgotten. An agent that is further behind must list its policies. */
+/**
+ * The time after which a policy change is forgotten. If an agent has still not loaded such a change, the controller no
+ * longer recognizes the agent's hash over all policies, and the agent must list its policies one by one.
+ */
 const HISTORY_MS = 3_600_000;
 
 export interface PolicyReports {
@@ -37,8 +44,8 @@ export interface PolicyReports {
   /** Applies one page of the policy states that an agent reports. Returns true if the page completes a full list. */
   applyPage(node: NodeReports, page: ReportedPolicies): boolean;
   /**
-   * Replaces a node's policy states with those that the agent's hash stands for. Returns false, and changes nothing, if
-   * the hash matches no recent state of the cluster's policies.
+   * Sets the states of all policies on a node from a summary, in which the agent reports one hash over all its ready
+   * policies. Returns false, and changes nothing, if the hash matches no recent state of the cluster's policies.
    */
   applySummary(node: NodeReports, summary: PolicySummary): boolean;
   /**
@@ -55,8 +62,9 @@ export interface PolicyReports {
 type WantedVersion = Pick<WantedPolicy, 'mode' | 'digest'> & { readonly revision?: string };
 
 /**
- * What an agent's hash, and the absence of a difference, say about a policy on a node. With `loaded`, the policy is in
- * the kernel. With `listed`, the agent only knows its revision, and has not loaded it because no pod needs it.
+ * How an agent reports the policies that are up to date on its node. With `loaded`, it reports the hash of the rules
+ * that are in the kernel. With `listed`, it reports only the revision of the object that it has seen, because it loads
+ * a policy only when a pod on the node needs it.
  */
 type Basis = (typeof BASES)[number];
 const BASES = ['loaded', 'listed'] as const;
@@ -66,7 +74,8 @@ export interface NodeReports {
   position: number;
   basis: Basis;
   /**
-   * The policies whose state on the node differs from the expected one. The value is undefined if the node lacks one.
+   * The policies whose state on the node differs from what the cluster's policies were at `position` in the history of
+   * changes. The value is undefined if the node does not have the policy at all.
    */
   readonly differences: Map<string, PolicyFacts | undefined>;
   /** The policies received so far, while the agent is sending a full list in several pages. */
@@ -159,11 +168,12 @@ class ReportHistory implements PolicyReports {
   applyPage(node: NodeReports, { resync, policies, removed, more }: ReportedPolicies): boolean {
     if (resync) {
       node.listed = new Set();
-      // Nothing reads a node's state before its first list is complete, so the basis can still be switched safely.
+      // An agent that reports revisions loads only the policies that its pods need, which is the basis `listed`. The
+      // basis can still be switched here, because nothing reads a node's state until its first list is complete.
       if (!node.isComplete && policies.values().some(({ revision }) => revision !== undefined))
         node.basis = 'listed';
-      // The agent lists its policies in another order than they were changed, so the list is compared with the latest
-      // state instead of a position in the history.
+      // The agent does not list its policies in the order in which they were changed. So the node is moved to the end
+      // of the history of changes, and the list is compared with the current version of every policy.
       this.#advance(node, this.#position);
     }
     const { listed } = node;
@@ -188,8 +198,8 @@ class ReportHistory implements PolicyReports {
     const previous: NodeReports = { ...node, differences: new Map(node.differences) };
     node.differences.clear();
     for (const [policy, reported] of summary.exceptions) {
-      // Most nodes have the wanted version of these policies. Reusing the name and the state object from the history
-      // avoids a copy of both for each node.
+      // Most nodes report the current version of these policies. The policy's name and state object are then taken from
+      // the history of changes, so that the nodes share them instead of each keeping a copy.
       const change = this.#latest.get(policy);
       const facts = toFacts(reported);
       const wanted = change?.facts?.loaded;
@@ -228,7 +238,10 @@ class ReportHistory implements PolicyReports {
     return this.#history.slice(start - forgotten, end - forgotten);
   }
 
-  /** Moves a node to a later position in the history. Its differences are adjusted, so no policy's state changes. */
+  /**
+   * Moves a node to a later position in the history of policy changes. The node's `differences` are adjusted to the new
+   * position, so that every policy keeps the state that the node has reported.
+   */
   #advance(node: NodeReports, end: number): void {
     for (const { policy, facts, previous } of this.#changesAfter(node.position, end)) {
       const actual = node.differences.has(policy)
@@ -324,8 +337,9 @@ function toFacts(policy: ReportedPolicy): PolicyFacts {
 }
 
 /**
- * Returns the state of a loaded policy if the node knows the policy's current revision, and otherwise `facts`. Such a
- * node has not loaded the policy only because none of its pods needs it.
+ * Returns the state of a policy on a node for use in the status. A node that knows the policy's current revision, but
+ * has not loaded it because none of its pods needs it, is treated as if it had loaded the policy. Any other state is
+ * returned unchanged.
  */
 function asLoaded(facts: PolicyFacts | undefined, latest: Change | undefined): PolicyFacts | undefined {
   const wanted = latest?.facts;
@@ -333,8 +347,8 @@ function asLoaded(facts: PolicyFacts | undefined, latest: Change | undefined): P
 }
 
 /**
- * Stores the state of a policy on a node if it differs from the wanted state. Once a node has too many differences, a
- * policy that the controller does not know is not stored, and so counts as missing there.
+ * Stores the `actual` state of a policy on a node if it differs from the `wanted` state. Once the node has
+ * `MAX_POLICIES_OF_AGENT` differences, policies that the controller does not know are no longer stored.
  */
 function storeDifference(
   { differences }: NodeReports,

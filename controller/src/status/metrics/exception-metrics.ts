@@ -88,8 +88,9 @@ export function observeExceptions(registry: Registry, sources: ExceptionSources)
 }
 
 /**
- * Yields the exceptions in force, under the policies in which users wrote them. A cluster policy's copy in a namespace
- * is skipped, because it only repeats exceptions, and merges some of them into its rules.
+ * Yields the exceptions that are in force, grouped by the policy or cluster policy in which users wrote them. A cluster
+ * policy's copy in a namespace is skipped, because it only repeats the cluster policy's exceptions, and has some of
+ * them merged into its rules.
  */
 function* writtenGroups(
   { policies, clusterPolicies }: ExceptionSources,

@@ -17,8 +17,9 @@ const MAX_WORKLOADS_WITH_SERIES = 100;
 /** Limits the memory for a namespace in which many pods with new names come and go. */
 const MAX_REMEMBERED_WORKLOADS = 10_000;
 /**
- * A protection counts as lost if it was last seen between five minutes and an hour ago. The chart's rule
- * `runtime_enforcer:workload_lost_protection:bool` uses the same two durations.
+ * A workload counts as having lost a protection, such as a policy that denies programs, if it last had that protection
+ * between five minutes and an hour ago. The chart's rule `runtime_enforcer:workload_lost_protection:bool` uses the same
+ * two durations.
  */
 const MISSING_FOR_MS = 300_000;
 const REMEMBERED_FOR_MS = 3_600_000;
@@ -97,7 +98,10 @@ function keyOf({ kind, name }: WorkloadProtection): string {
 
 /** Remembers when each workload of one namespace was last protected, as a whole and by each policy. */
 class ProtectionHistory {
-  /** The time at which each protection was last seen, by workload and then by the name of the policy. */
+  /**
+   * For each workload, the time at which each policy was last seen to protect it. The key `WHOLE_WORKLOAD` has the time
+   * at which the workload last had the state `protected`.
+   */
   readonly #lastSeenMs = new Map<string, Map<string, number>>();
 
   get isEmpty(): boolean {

@@ -31,7 +31,9 @@ interface KnownMonitor {
 export class TemporaryMonitors {
   readonly #readClusterPolicies: () => readonly ClusterWorkloadPolicy[];
   readonly #grants = new WeakMap<object, Authorships>();
-  /** The answers of the previous scrape, by the namespace and the key of the alert. */
+  /**
+   * The temporary monitor mode that the previous scrape found for each alert, by the namespace and key of the alert.
+   */
   #previous = new Map<string, KnownMonitor>();
   #current = new Map<string, KnownMonitor>();
 
@@ -39,7 +41,10 @@ export class TemporaryMonitors {
     this.#readClusterPolicies = readClusterPolicies;
   }
 
-  /** Must be called at the start of each scrape. It forgets the alerts for which the previous scrape did not ask. */
+  /**
+   * Must be called at the start of each scrape. It forgets every alert that was not passed to `find` during the
+   * previous scrape.
+   */
   beginScrape(): void {
     this.#previous = this.#current;
     this.#current = new Map();

@@ -125,9 +125,9 @@ class ViolationReader {
         if (violations === undefined) continue;
         finder.add(violations);
         violated.set(policy, violations);
-        // A full status counts the violations that it had to drop, but does not keep their mode. A policy in monitor
-        // mode can still protect single containers, so `monitor` is assumed only if all remaining records have that
-        // mode.
+        // When a status is full, it only counts the violations that it drops, and does not record whether they were
+        // denied. A policy in monitor mode can still have single containers in protect mode. So the dropped violations
+        // get the mode `monitor` only if the policy and all records in the status have that mode.
         const isMonitored =
           policy.policy?.spec.mode === 'monitor' &&
           violations.violations.every((record) => modeOf(record, violations) === 'monitor');

@@ -17,8 +17,8 @@ import { type Candidate, selectKept } from '@runtime-enforcer/api/status/violati
  */
 export const SERIES_LIMITS = { workload: 10, namespace: 50, cluster: 1_000 } as const;
 /**
- * The number of new series that a workload can begin within an hour for each value of the label `cause`, even if the
- * hourly limits are used up. Including these series, at most twice as many as the limits begin within an hour.
+ * The number of new series that a workload may start within an hour for each value of the label `cause`, even when
+ * `SERIES_LIMITS` is used up for that hour. These extra series are refused too once twice the limit is reached.
  */
 const FIRST_SERIES = 3;
 const MAX_LABEL_CHARACTERS = 200;
@@ -69,7 +69,10 @@ export interface SeriesSelection {
   readonly omitted: readonly NamespacedAlert[];
 }
 
-/** The keys of the counters to which one series adds: those of its workload, namespace, cluster and cause. */
+/**
+ * The keys under which one Prometheus series is counted against the limits: those of its workload, its namespace, the
+ * cluster, and the cause of its alert.
+ */
 type Scopes = Readonly<Record<keyof typeof SERIES_LIMITS | 'cause', string>>;
 
 interface Reservation {
@@ -82,8 +85,9 @@ export class ViolationSeries {
   /** The series of the previous scrape. A series keeps its labels, because new labels would fire a new alert. */
   #previous = new Map<string, Series>();
   /**
-   * The series that began within the last hour, including those that have ended. They count against the hourly limits,
-   * and a newer alert of equal importance does not displace them.
+   * The Prometheus series that were first exported within the last hour, even if they have ended since. They count
+   * against the limit on new series per hour. An alert that has such a series keeps it when a newer alert of equal
+   * importance appears.
    */
   readonly #reservations = new Map<string, Reservation>();
 
@@ -100,8 +104,8 @@ export class ViolationSeries {
     const take = (each: NamespacedAlert): boolean => {
       const scopes = scopesOf(each);
       counts.add(scopes);
-      // An alert that already has a series is kept even beyond the limit. The alerts before it may be refused a new
-      // series by the hourly limit, and the workload would then have none.
+      // An alert that already has a series is kept even if its workload is over the limit. The alerts that rank higher
+      // may be refused by the limit on new series per hour, and the workload would then have no series at all.
       const hasBegun = this.#reservations.has(reservationKeyOf(each)) || this.#previous.has(keyOf(each));
       return hasBegun || counts.of(scopes.workload) <= SERIES_LIMITS.workload;
     };
@@ -177,8 +181,9 @@ function keyOf({ namespace, alert, opening }: NamespacedAlert): string {
 }
 
 /**
- * Returns the key under which a series is remembered for an hour. It includes the exact path, because programs with
- * generated names share one alert, and an alert that ends and returns must not show the previous name.
+ * Returns the key under which a series and its labels are remembered for an hour. Programs with generated names share
+ * one alert, so the key includes the exact path. Otherwise an alert that ends and fires again for another such program
+ * would show the path of the earlier program.
  */
 function reservationKeyOf(each: NamespacedAlert): string {
   return keyOf(each) + each.alert.record.executablePath;

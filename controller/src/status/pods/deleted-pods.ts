@@ -12,7 +12,10 @@ const MAX_PER_NAME = 4;
 
 interface DeletedPod<Pod> {
   readonly pod: Pod;
-  /** The `performance.now()` time of the deletion, or the last time at which the node's agent could not be read. */
+  /**
+   * The `performance.now()` time from which `LATE_REPORT_MS` is counted. It is the time of the pod's deletion, and is
+   * moved forward for as long as the controller cannot read the reports of the node's agent.
+   */
   dueSinceMs: number;
 }
 
@@ -43,7 +46,10 @@ export class DeletedPods<Pod extends { readonly nodeName: string }> {
     for (const all of this.#byKey.values()) for (const { pod } of all) yield pod;
   }
 
-  /** Forgets the deleted pods about which no report can arrive, or wait for validation, any more. */
+  /**
+   * Forgets a deleted pod once its node's agent has had `LATE_REPORT_MS` to report the pod's last execs, and no report
+   * from that period still waits to be validated.
+   */
   expire({ oldestPendingMs, isUnread }: OutstandingReports): void {
     const nowMs = performance.now();
     const limitMs = Math.min(nowMs, oldestPendingMs) - LATE_REPORT_MS;

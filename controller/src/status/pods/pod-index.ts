@@ -31,8 +31,9 @@ import { PodOwners, type WantedOwner } from './pod-owners.ts';
 const MAX_SHARED_TRAITS = 4_096;
 
 /**
- * A node that has had no pod for this long, not even an agent's, is assumed to have left the cluster for good. It can
- * then send no violation again, so statuses may forget how far they have counted its log.
+ * A node that has had no pod for this long, not even an agent's, is assumed to have left the cluster for good. A status
+ * remembers which of a node's violations it has counted, in case the node sends them again. For such a node, the status
+ * may forget that.
  */
 export const DEPARTED_AFTER_MS = 86_400_000;
 

@@ -71,7 +71,8 @@ export function createWorkloadIndex(
   onEvent: (namespace: string) => void,
 ): WorkloadIndex {
   /**
-   * The cached counts of each namespace. They expire at `untilMs`, when temporary monitor mode or an exception ends.
+   * The cached numbers of workloads in each state, by namespace. An entry expires at `untilMs`, because a workload's
+   * state can change then, when temporary monitor mode or an exception ends.
    */
   const cache = new Map<string, { readonly counts: Promise<StateCounts>; readonly untilMs: number }>();
   let isStarted = false;

@@ -35,17 +35,20 @@ interface EarlyWriteOptions {
   readonly writes: Pick<WorkQueue, 'add' | 'flush'>;
 }
 
-/** The early writes to which a policy is still entitled after a change of its spec. */
+/** The status writes that a policy may still make before the regular interval, because its spec has changed. */
 interface Reservation {
   /** Whether the status is still to be written when all ready agents have loaded the change. */
   finalWrite: boolean;
   /** Whether the status is still to be written once while agents are loading the change. */
   interimWrite: boolean;
-  /** Whether the repeat of a violation may still request an early write. See {@link EarlyWrites.requestForRepeat}. */
+  /**
+   * Whether a violation that recurs, but has no record in the status, may still cause a status write before the regular
+   * interval. See {@link EarlyWrites.requestForRepeat}.
+   */
   repeatRequest: boolean;
   /**
-   * Whether one write may still exceed the budget of a workload or a namespace, so that the first violation under the
-   * new rules appears at once.
+   * Whether one status write may still exceed the rate limit of a workload or a namespace, so that the first violation
+   * under the new rules appears at once.
    */
   extraWrite: boolean;
 }
@@ -53,9 +56,12 @@ interface Reservation {
 export class EarlyWrites {
   readonly #options: EarlyWriteOptions;
   readonly #budget: WriteBudget;
-  /** The policies that have an early write scheduled. Further requests share that write, and cost no budget. */
+  /**
+   * The policies whose status is about to be written before the regular interval. Further requests for such a policy
+   * share that write, and do not count against the rate limit.
+   */
   readonly #batches = new Set<string>();
-  /** The early writes that changes of a spec have reserved, by the policy's `namespace/name`. */
+  /** For each policy whose spec has changed, by `namespace/name`, the extra status writes that it may still make. */
   readonly #reservations = new Map<string, Reservation>();
   readonly #requests: WorkQueue;
   readonly #rollouts: WorkQueue;
@@ -83,9 +89,11 @@ export class EarlyWrites {
   }
 
   /**
-   * Asks for an early write of a policy's status. If the budget is used up, the change waits for the regular write.
-   * @param workload the workload whose violation causes the request. Requests without one share a budget per policy.
-   * @returns whether an early write follows and the workload is within its budget
+   * Asks to write a policy's status before the regular interval has passed. Such writes are rate-limited, and beyond
+   * the limit the change waits for the regular write.
+   * @param workload the workload whose violation causes the request. Each workload has its own limit, and the requests
+   *   without a workload share one limit per policy.
+   * @returns whether the status will be written early and the workload is within its limit
    */
   request(policy: string, workload = ''): boolean {
     if (this.#options.intervalMs <= BATCH_MS) return false;
@@ -102,9 +110,10 @@ export class EarlyWrites {
   }
 
   /**
-   * Asks for an early write because a violation has occurred again, but the status has no record of it. Only the first
-   * such request after a change of the spec has an effect, because it shows what the change has caused. At other times
-   * the record is usually missing because a user has acknowledged the violation.
+   * Asks to write a policy's status before the regular interval, because a violation has occurred again and the status
+   * has no record of it. Usually the record is missing because a user has acknowledged the violation, and the request
+   * is ignored. Only the first request after a change of the spec is followed, so that the user sees the effect of the
+   * change.
    */
   requestForRepeat(policy: string, workload: string): void {
     const reserved = this.#reservations.get(policy);

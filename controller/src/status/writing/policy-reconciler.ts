@@ -121,7 +121,10 @@ export class PolicyReconciler {
     });
   }
 
-  /** Queues a violation that an agent has reported. If the status does not show it yet, an early write is requested. */
+  /**
+   * Queues a violation that an agent has reported. If the status does not show the violation yet, it also asks to write
+   * the status before the regular interval.
+   */
   add(entry: PendingEntry<ReportedViolation>): void {
     this.writer.add(entry);
     const key = policyKeyOf(entry.value);
@@ -144,8 +147,9 @@ export class PolicyReconciler {
     { namespace, policy, nodeName }: Pick<IndexedPod, 'namespace' | 'policy' | 'nodeName'>,
     phase: 'starting' | 'running' | 'stopped',
   ): void {
-    // On a node with a ready agent, a pod changes only the count of pods, whose writes are rate-limited. A node without
-    // one may be listed in the status only because of this pod, so the whole status must be reconciled.
+    // If the pod's node has a ready agent, the pod affects only the number of pods in the status, and updates of that
+    // number are rate-limited. A node without a ready agent may be listed in the status only because of this pod, so
+    // the whole status must be reconciled.
     const hasAgent = this.#context.fleet.nodes().byName.get(nodeName)?.isReady() === true;
     for (const key of [...this.cache.implicitKeys(namespace), policy]) {
       const known = this.cache.store.get(key);
@@ -204,7 +208,10 @@ export class PolicyReconciler {
     for (const key of this.cache.implicitKeys(namespace)) this.writer.enqueue(key);
   }
 
-  /** Records the version of a policy that the nodes must report, and reserves early writes if that version is new. */
+  /**
+   * Records the version of a policy that the nodes must report. If that version is new, the status is written as soon
+   * as the nodes have loaded it, without waiting for the regular interval.
+   */
   #updateWanted(key: string): void {
     const known = this.cache.store.get(key);
     const wanted = known?.policy && {
@@ -333,7 +340,8 @@ export class PolicyReconciler {
     const podNodes = new Set(using.map(({ nodeName }) => nodeName));
     const judged: JudgedPolicy = { key, known, roles: this.cache.rolesOf(known), isNew };
     const nodes = judgeNodes(this.#context, judged, { pods: using, podNodes, before });
-    // The controller of 0.2.0 discards a status with a new field, so only a cluster that needs this field gets it.
+    // The controller of release 0.2.0 discards a status that has an unknown field. So `podNodes` is written only where
+    // it is needed, which is in a cluster that has had a node that cannot have an agent.
     const namesPodNodes = exclusions.hasAny() || before.podNodes !== undefined;
     const outcome = policyStatus({
       reading: known.reading,

@@ -36,8 +36,8 @@ export function createProposalReconciler(context: StatusContext): ProposalWriter
     keyOf: ({ namespace, proposal }) => `${namespace}/${proposal}`,
     isIncomplete: (key) => hasHostFiles(writer.store.get(key)?.object),
     async reconcile(key, { object }, signal) {
-      // This patch must come before the status update. It requires the cached resource version, which that update
-      // changes.
+      // `allowHostFiles` patches the proposal's spec on condition that it still has the cached resource version. The
+      // status update below changes that version, so the patch must come first.
       const isWaiting = await allowHostFiles(context, object, signal);
       const replacedUids = await findReplacedUids(context, object, writer.pending.values(key), signal);
       const now = new Date().toISOString();
@@ -52,9 +52,9 @@ export function createProposalReconciler(context: StatusContext): ProposalWriter
           replacedUids,
         }),
       );
-      // The write drops the counting positions of nodes without an agent, so the agents are looked up at the same
-      // moment as the observations. Before a retry after a conflict, an agent could deliver further observations and
-      // then end.
+      // The status remembers how far it has counted each node's observations, and the update forgets that for nodes
+      // without an agent. The agents are therefore looked up now, together with the observations, and not again for a
+      // retry after a conflict. By then an agent could have delivered further observations and ended.
       const { byName: agents } = context.fleet.nodes();
       const batches = validated.map((batch) => ({
         ...batch,
@@ -76,8 +76,9 @@ export function createProposalReconciler(context: StatusContext): ProposalWriter
 }
 
 /**
- * Returns the UIDs of deleted proposals of the same name to which some pending observations belong. A UID that differs
- * from the cached one can also belong to a newer proposal, so the API server is asked for the current UID.
+ * Returns the UIDs that pending observations name and that belong to deleted proposals with this name. A UID that
+ * differs from the cached proposal's can also belong to a newer proposal that the cache has not seen yet, so the API
+ * server is asked for the current UID.
  */
 async function findReplacedUids(
   { client }: StatusContext,

@@ -40,8 +40,9 @@ const MAX_BATCH_MS = 1_000;
 /** If the writes of one status keep failing for this long, the violations or observations for it are discarded. */
 const PERMANENT_AFTER_MS = 300_000;
 /**
- * The number of failed writes of one status after which the violations or observations for it are discarded early. It
- * applies while some agent may send nothing more, because too many of its reports are waiting to be stored.
+ * After this many failed writes of one status, the violations or observations for it are discarded without waiting for
+ * `PERMANENT_AFTER_MS`. This applies only while the controller accepts no further reports from some agent, because too
+ * many are waiting to be stored.
  */
 const MAX_FAILURES_WHILE_HELD_BACK = 3;
 /** Matches the error for an object that exceeds etcd's size limit. The API server returns that error with code 500. */
@@ -81,7 +82,10 @@ export interface StatusWriter<Cached, Value> {
   readonly queue: WorkQueue;
   readonly pending: PendingEntries<Value>;
   enqueue(key: string): void;
-  /** Reconciles a queued object without waiting for the interval, and stores everything that is pending for it. */
+  /**
+   * Reconciles a queued object without waiting for the regular interval, and writes all violations or observations that
+   * are waiting for it into its status.
+   */
   readonly flush: WorkQueue['flush'];
   /** Keeps a reported violation or observation until it is stored, and schedules a reconcile of its object. */
   readonly add: (entry: PendingEntry<Value>) => void;
@@ -138,11 +142,15 @@ export function createStatusWriter<Cached extends { readonly object: KubeObject 
   const needsReconcile = (key: string): boolean => kind === 'policy' || pending.has(key) || isIncomplete(key);
   let roundStartMs: number | undefined;
   /**
-   * For each object that is being written, the time at which its series of writes began. Entries that were read before
-   * that time get further writes at once, and later entries wait for the next interval.
+   * For each object whose status is being written, the time at which the first write began. One write takes a limited
+   * number of violations or observations. Those that were read before this time get further writes at once, and later
+   * ones wait for the next interval.
    */
   const dueUntilMs = new Map<string, number>();
-  /** The objects whose current write took the maximum number of entries, so that more may be left. */
+  /**
+   * The objects whose current status write took the maximum number of violations or observations, so that more may be
+   * waiting.
+   */
   const fullWrites = new Set<string>();
   let lastTurn = Promise.resolve();
   /**
@@ -220,8 +228,9 @@ export function createStatusWriter<Cached extends { readonly object: KubeObject 
     onChange({ type, key, value }) {
       onChange?.(type, key);
       if (type === 'added') {
-        // Entries that were read well before this object was created belong to a deleted object of the same name. Later
-        // entries can belong to that object too, but only their validation shows that.
+        // Violations or observations that were read well before this object was created belong to a deleted object of
+        // the same name, and are discarded. Those that were read later are validated one by one when the status is
+        // written.
         pending.rejectAll(key, 'UnknownObject', createdAtMs(value.object) - CACHE_DELAY_MS);
         enqueue(key);
       } else if (type === 'updated') selfWrites.observe(key, value.object.metadata.resourceVersion);
@@ -304,8 +313,8 @@ export function createStatusWriteFailures(now = () => performance.now()): Status
 }
 
 /**
- * Returns whether an error would hit a write to any object, as an outage of the API server or a missing permission
- * does.
+ * Returns whether an error would make the write of any object fail, such as an outage of the API server or a missing
+ * permission.
  */
 function isGeneral(error: unknown): boolean {
   if (!(error instanceof ApiError))
@@ -339,8 +348,8 @@ export function createSelfWriteFilter(onForeign: (key: string) => void): SelfWri
 
   return {
     begin(key) {
-      // If the watch has not delivered the previous write yet, this reconcile works with an outdated status. The event
-      // of that write must then trigger another reconcile, so it is no longer treated as our own.
+      // If the watch has not delivered our previous write yet, this reconcile starts from an outdated status. The watch
+      // event for that write must then trigger another reconcile, so the filter stops ignoring that event.
       awaited.delete(key);
       reconciling.set(key, undefined);
     },

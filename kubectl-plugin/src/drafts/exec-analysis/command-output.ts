@@ -55,7 +55,8 @@ export function predictFind(scope: Scope, args: readonly string[]): readonly str
   const directory = args.find((word) => !/^-[HLP]$/.test(word)) ?? '.';
   const isPlain = args.includes('-name') && !args.some((word) => ['!', '-not', '-o', '-or'].includes(word));
   const pattern = (isPlain ? args[args.indexOf('-name') + 1] : undefined) ?? '*';
-  // Do not search the root directory. With an unset variable, `find "$DIR/"` would list every program of the image.
+  // Do not list files if the search starts at the root directory. That usually comes from an unset variable, as in
+  // `find "$DIR/"`, and the result would be every file of the image.
   const places = directory === '' ? [] : locate(scope, directory).filter(({ path }) => path !== '/');
   if (places.length === 0) return [UNKNOWN];
   return places.flatMap(({ path, node }) => {

@@ -61,8 +61,8 @@ interface Call extends Caller {
    */
   readonly isGuess?: boolean;
   /**
-   * Whether the command is the interpreter of a script whose arguments were already analyzed. No further programs are
-   * guessed from those arguments.
+   * Whether the command is a script's interpreter, and the script's own arguments were already searched for program
+   * names. The interpreter gets the same arguments, so no programs are guessed from them again.
    */
   readonly isExplained?: boolean;
   /** If the command is an interpreter, the path of its script as it appears in the arguments. */
@@ -79,8 +79,8 @@ export class CommandTrace implements Tracer {
    */
   readonly execs = new Map<string, Exec>();
   /**
-   * The execs that differ in path, caller or arguments. Of equal execs, the first that is certain to happen is
-   * preferred.
+   * The distinct execs, keyed by path, caller and arguments. If the same exec is found several times, the first
+   * occurrence that is certain to happen is preferred.
    */
   readonly calls = new Map<string, TracedCall>();
   readonly gaps: Gap[] = [];
@@ -211,8 +211,9 @@ export class CommandTrace implements Tracer {
     );
     if (found.length > 0) return [...this.#files.withReplaced(found), ...original];
     const reach = name.includes('/') && call.isCertain && this.#counts.depth > 0 ? 'near' : 'written';
-    // Without a match, look for a file that an earlier command may have created. An archive that was unpacked into a
-    // directory of `PATH` could contain any name, so that explains a bare name only if the exec is certain.
+    // No known file has this name, so look for a file that an earlier command may have created. An archive that was
+    // unpacked into a directory of `PATH` could contain any name. So a name without a slash is attributed to such an
+    // archive only if the exec is certain to happen.
     const created = listCandidates(this.#scopeOf(call), name)
       .filter(({ path, node }) => node === undefined && this.#files.creationOf(path, reach) !== undefined)
       .filter(({ path }) => name.includes('/') || call.isCertain || this.#files.isMentioned(path))
@@ -228,7 +229,8 @@ export class CommandTrace implements Tracer {
     { command: words, isExact }: Pick<TracedCall, 'command' | 'isExact'>,
   ): void {
     const caller = this.#caller;
-    // Cut off a long argument list. One argument more than `allowedCommands` can hold is enough to rule out a match.
+    // Cut off a long argument list, but keep one argument more than an entry of `allowedCommands` can have. The
+    // shortened command is then still too long to match any entry.
     const command = caller === RUNTIME ? words : words.slice(0, MAX_COMMAND_ARGUMENTS + 1);
     const key = JSON.stringify([path, caller, command, exec.isInterpreter]);
     const isScript = node?.kind === 'file' && node.format === 'script';
@@ -298,11 +300,13 @@ export class CommandTrace implements Tracer {
     }
     const known =
       findKnownEffects(invocation) ?? findKnownEffects({ ...invocation, name: basename(file.path) });
-    // Guess from the arguments only for an unknown binary. A shell script is analyzed line by line whatever its name,
-    // and other scripts are handled with their interpreter, unless the name is that of a supervisor or similar tool.
+    // Decide whether to guess further programs from the arguments. That is done for an unknown binary, and for a script
+    // that is not a shell script and is named like a supervisor or a similar tool. A shell script is analyzed line by
+    // line instead, and any other script is handled together with its interpreter.
     const guesses =
       known === undefined && (script === undefined || (isOpenEnded(name) && !SHELL_SCRIPT.test(script)));
-    // Remove the script from the arguments of an unknown interpreter, or the script would be guessed as a new exec.
+    // An unknown interpreter has its script among its arguments. Remove the script, or it would be guessed to be
+    // another program that the interpreter starts.
     const own = args.findIndex((word) => !word.startsWith('-'));
     const rest = { ...invocation, args: args.filter((word, index) => index !== own || word !== call.script) };
     for (const effect of known ?? (guesses ? guessEffects(rest) : [])) this.#apply(effect, call);

@@ -46,8 +46,8 @@ export class Workspace {
    */
   readonly #mentions = new Map<string, string>();
   /**
-   * The earlier versions of files that a copy overwrote. They are kept because the copy may be in a branch that does
-   * not run.
+   * For each file that a command such as `cp` has overwritten, its earlier versions. They are kept because that command
+   * may be in a branch of the script that does not run.
    */
   readonly #replaced = new Map<string, readonly RegularFile[]>();
   #copies = 0;
@@ -65,8 +65,9 @@ export class Workspace {
   }
 
   /**
-   * Finds an earlier command that may have created a file that the image lacks. With `near`, it is enough that the
-   * command named one of the file's parent directories.
+   * Finds an earlier command that may have created `path`, a file that is not in the image. By default, the command
+   * must have named the file, or have written into a directory above it, as `tar` does. With `near`, it is enough that
+   * the command had such a directory as an argument.
    */
   creationOf(path: string, reach: 'written' | 'near' = 'written'): Change | undefined {
     const parents = ancestorsOf(path);
@@ -79,7 +80,7 @@ export class Workspace {
     return this.#mentions.has(path);
   }
 
-  /** Returns the given files together with their earlier versions that a copy has overwritten. */
+  /** Returns the given files, together with their earlier versions if a command such as `cp` has overwritten them. */
   withReplaced(files: readonly FoundFile[]): readonly FoundFile[] {
     return files.flatMap((file) => [
       file,

@@ -43,7 +43,10 @@ export interface Starts {
   readonly calls: readonly Call[];
   /** Commands of the container that cannot start with this image. */
   readonly failures: readonly Gap[];
-  /** The points that the analysis could not follow, because of which `starts` may be incomplete. */
+  /**
+   * The commands that the analysis could not follow, such as a program whose name is known only at run time. `starts`
+   * may lack the programs that these commands start.
+   */
   readonly gaps: readonly Gap[];
   /**
    * The absolute paths that the container tries to execute, but that are not in the image. It may create them first.
@@ -58,8 +61,9 @@ export interface Starts {
  */
 export function findStarts(view: ContainerView): Starts {
   const all = traceCommands(view, 'all');
-  // Programs are collected from all branches, so that a wrongly predicted condition cannot drop one. Warnings come from
-  // a second pass over only the reachable branches, so that code which never runs causes none.
+  // The scripts are analyzed twice. Programs are collected from all branches, so that a wrongly predicted condition
+  // cannot drop a program from the allow-list. Warnings come from a second pass over only the reachable branches, so
+  // that code which never runs causes no warning.
   const reachable = all.some(([, { gaps }]) => gaps.length > 0) ? traceCommands(view, 'reachable') : [];
   const gaps = reachable.flatMap(([, trace]) => trace.gaps);
   const starts = new Map<ExecutablePath, Start>();

@@ -6,7 +6,10 @@ export interface Gap {
   /** Where the analysis stopped: `FILE:LINE`, a file, or a command of the container such as `livenessProbe`. */
   readonly place: string;
   readonly message: string;
-  /** The policy setting that would allow whatever is started at this point, which makes the warning unnecessary. */
+  /**
+   * The policy setting that would allow every program that the analysis may have missed here. If a policy has that
+   * setting, the warning is unnecessary.
+   */
   readonly closedBy?: 'imageFiles' | 'initFiles' | 'foreignRoot' | 'otherMountNamespaces';
   /** The paths at which a program was searched, if the problem is that the image lacks this program. */
   readonly paths?: readonly string[];

@@ -81,7 +81,8 @@ function findPossibleCommands(invocation: Invocation): readonly (readonly string
     return args
       .filter((word) => /^[^-]/.test(word))
       .flatMap((directory) => expandGlob(invocation, `${directory}/*`).map((path) => [path]));
-  // `tar` starts a program such as `gzip`. Busybox's `tar` decompresses by itself, so skip a link to busybox.
+  // `tar` starts a compressor such as `gzip`. Busybox's `tar` decompresses by itself, so this does not apply if `tar`
+  // is a link to busybox.
   if (name === 'tar' && basename(file.path) === name) {
     const flags = args.filter((word, index) => (index === 0 ? /^-?\w+$/ : /^-\w+$/).test(word)).join('');
     // GNU tar starts its compressor through the shell when it creates an archive.

@@ -36,8 +36,8 @@ export function guessEffects(invocation: Invocation): readonly Effect[] {
   const values = args.map((word) => word.replace(/^-[\w.-]+=/, '')).filter((word) => /^[^-]/.test(word));
   const files = name === 'supervisord' && values.length === 0 ? DEFAULT_CONFIGURATIONS : values;
   const guesses = guessFromArguments(invocation);
-  // If the arguments name a program, this one is probably a wrapper. The files among the arguments then belong to the
-  // wrapped program, so do not read them as this program's configuration.
+  // If the arguments name another program, the unknown program is probably a wrapper. The files among the arguments
+  // then belong to the wrapped program, so they are not read as the wrapper's configuration.
   const configured = guesses.length > 0 ? [] : guessFromConfiguration(invocation, files);
   const ending = (message: string): Effect => ({ place: file.path, message, closedBy: 'imageFiles' });
   if (SUPERVISORS.has(name)) {

@@ -40,7 +40,8 @@ const PYTHON_CALLS = {
 const NODE_CALLS = {
   module: /child_process/,
   direct: /(?:^|\.)(?:spawn|execFile)(?:Sync)?$/,
-  // Regular expressions and databases have a method `exec` too, so accept only the usual names of the module.
+  // Regular expressions and database clients have a method `exec` too. So `exec` matches only on its own, or on the
+  // names under which `child_process` is usually imported.
   inShell: /(?:^|\.)execSync$|^(?:(?:child_process|childProcess|cp)\.)?exec$/,
 };
 /** Matches a call that starts a program in Ruby, Perl or PHP. */

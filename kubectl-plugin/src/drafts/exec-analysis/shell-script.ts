@@ -72,8 +72,8 @@ class Shell implements ExpansionScope {
   /** The number of enclosing loops in the current function. */
   #loops = 0;
   /**
-   * Whether conditions are predicted in order to skip branches. It is false inside a loop, because later iterations are
-   * not simulated and could take another branch.
+   * Whether the analysis predicts the result of conditions in order to skip branches that cannot run. It is false
+   * inside a loop, because later iterations are not simulated and could take another branch.
    */
   #decides: boolean;
 
@@ -237,7 +237,8 @@ class Shell implements ExpansionScope {
 
   #visitAndOr({ commands, operators }: AndOr): Outcome {
     let outcome: Outcome;
-    // Assume that a command such as `cd` succeeds in `cd /app && ./server`, because scripts rarely continue otherwise.
+    // In `cd /app && ./server`, assume that a command such as `cd` succeeds, so that `./server` counts as certain to
+    // run. Scripts rarely continue after such a command has failed.
     let isLikely = true;
     for (const [index, command] of commands.entries()) {
       const needed = operators[index - 1] !== '||';
@@ -271,7 +272,8 @@ class Shell implements ExpansionScope {
     this.#loops++;
     this.#decides = false;
     this.#oneOf([[body], []]);
-    // If the body changed `$@`, the loop probably parses options with `shift`. A second pass sees the remaining ones.
+    // If the loop's body changed `$@`, the loop probably parses options with `shift`. Follow the body a second time, so
+    // that it also sees the options after the first.
     if (this.variables.get('@') !== args) this.#oneOf([[body], []]);
     this.#decides = decides;
     this.#loops--;

@@ -65,7 +65,8 @@ export class ShellState {
   }
 
   /**
-   * Merges in the variables from earlier `return`, `break` and `continue` statements, at the end of a function or loop.
+   * Called at the end of a function or a loop. The script can also get there through an earlier `return`, `break` or
+   * `continue`, so the values that the variables had at those statements are merged in.
    */
   land(): void {
     this.variables = mergeVariables([this.variables, ...this.jumps]);

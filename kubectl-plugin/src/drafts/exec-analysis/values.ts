@@ -35,8 +35,9 @@ export function toValue(texts: Iterable<string>): Value {
 }
 
 /**
- * Joins values in all combinations of their alternatives. If there are too many combinations, the later values become
- * unknown. The first values are kept because a command starts with the name of its program.
+ * Joins values in all combinations of their alternatives. For example, `['a', 'b']` and `['x']` give `['ax', 'bx']`. If
+ * there are too many combinations, the later values become {@link UNKNOWN}. The first values are kept because a command
+ * starts with the name of its program.
  */
 export function concatenate(values: readonly Value[], separator = ''): Value {
   // First join neighbouring values that have only one alternative, so that a command with many words takes linear time.

@@ -41,7 +41,8 @@ export interface Mount {
   /** Whether the pod's spec shows that init containers fill this volume, so that `initFiles` can allow its files. */
   readonly hasInitFiles?: boolean;
   /**
-   * The warning for a program on this volume, if it is an unreadable image volume or exceeds the limit of `initFiles`.
+   * The warning to show if the container starts a program on this volume. It is set for an image volume that could not
+   * be read, and for a volume beyond the number of mounts that `initFiles` supports.
    */
   readonly whyUnknown?: string | undefined;
 }

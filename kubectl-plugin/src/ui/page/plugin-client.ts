@@ -130,7 +130,10 @@ export function useFrame(route: Route): LiveFrame {
   return live;
 }
 
-/** The fields of an action that decide which permissions it needs. They form the key of the cache below. */
+/**
+ * The fields of a requested change (an `Action`) that decide which permissions it needs. They form the key under which
+ * `permissions` caches the plugin's answer.
+ */
 const REVIEWED_FIELDS = ['kind', 'namespace', 'name', 'workload', 'workloads', 'mode', 'policies'];
 
 const permissions = new Map<string, Promise<Permission>>();

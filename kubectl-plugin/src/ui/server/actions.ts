@@ -41,7 +41,8 @@ const allowingPolicy = object(
   {
     name: objectName(),
     /**
-     * The IDs of the violations to allow. The path is not enough, as its violations can differ in caller or command.
+     * The IDs of the violations to allow. The program's path is not enough, because violations with the same path can
+     * differ in their caller or their shell command.
      */
     ids,
     addContainer: flag,
@@ -135,7 +136,10 @@ export interface Outcome {
    */
   readonly warnings: readonly (readonly string[])[];
   readonly diff: readonly DiffLine[];
-  /** A digest of each write. The page sends the preview's digests to `/api/apply`, which refuses any other write. */
+  /**
+   * A hash of each write to the API server. When the user confirms a preview, the page sends these hashes to
+   * `/api/apply`, which refuses any write that the preview did not show.
+   */
   readonly changes: readonly string[];
   /** The lines of the error message, or an empty array if the action succeeded. */
   readonly error: readonly string[];

@@ -29,8 +29,8 @@ import { createResourceWatch } from './resource-watch.ts';
 /** Changes that arrive within this time are combined into one update of the page. */
 const DEBOUNCE_MS = 150;
 /**
- * How long a computed NamespaceModel is reused. Some states change without a watch event, for example when the time for
- * which canary pods run in monitor mode expires.
+ * The time for which the states of a namespace's workloads are reused before they are computed again. Some states
+ * change without a watch event, for example when the time for which canary pods run in monitor mode expires.
  */
 const MODEL_LIFETIME_MS = 10_000;
 
@@ -67,8 +67,8 @@ export class ClusterCache {
   readonly #models = new Map<string, NamespaceModel | undefined>();
   #modelsExpireAtMs = 0;
   /**
-   * What was known about the agents when the namespaces' data was computed. If that changes, all the data is computed
-   * again.
+   * What was known about the agents when the cached `NamespaceModel`s were computed. If that changes, the models of all
+   * namespaces are computed again.
    */
   #agents = toAgentFacts(undefined);
 
@@ -154,7 +154,8 @@ export class ClusterCache {
     };
     return toNamespaceModel(contents, {
       clusterPolicies: clusterPolicies.values().filter(isParsed),
-      // Readiness for protect mode can be checked without Events, so ignore that permission, as the commands do.
+      // A missing permission to watch Events is not passed on, because readiness for protect mode can be checked
+      // without them. The plugin's commands ignore it too.
       forbidden: this.#listForbidden().filter((plural) => plural !== EVENTS.plural),
     });
   }

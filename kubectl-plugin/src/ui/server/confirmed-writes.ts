@@ -53,7 +53,10 @@ export class WriteGuard {
   readonly #diffs = new Map<string, { readonly path: string; readonly lines: readonly DiffLine[] }>();
   /** The object that was last read from each API path. A write to that path is compared with this object. */
   readonly #lastRead = new Map<string, unknown>();
-  /** The result of each dry-run update, by API path. Later reads in the same preview get it, as if it were stored. */
+  /**
+   * The object that each dry-run update returned, by API path. A later read of that path in the same preview returns
+   * this object, as if the update had been stored.
+   */
   readonly #previewResults = new Map<string, unknown>();
   readonly #confirmedPaths = new Set<string>();
 
@@ -78,8 +81,9 @@ export class WriteGuard {
     if (this.#signal.aborted)
       throw new PluginError('the action was stopped on request', 'take the same action again to continue');
     if (method === 'GET') return await this.#read(request);
-    // `unprotect` first updates a policy and then deletes it. Admission refuses a dry run of that deletion, so no
-    // preview contains it. Accept the deletion if the user confirmed the update of the same object.
+    // `unprotect` first updates a policy and then deletes it. The deletion can succeed only after the update is stored,
+    // so a preview does not send it, and the user cannot have confirmed it. The deletion is therefore accepted if the
+    // user confirmed the update of the same object.
     if (method === 'DELETE' && this.#confirmedPaths.has(path)) return await this.#inner.request(request);
     if (this.#isHandover(request))
       return this.#phase.kind === 'preview' ? request.body : await this.#inner.request(request);

@@ -64,7 +64,8 @@ export interface NamespaceContents extends WorkloadFacts {
 export type NamespaceModel = Readonly<ReturnType<typeof toNamespaceModel>>;
 
 export function toNamespaceModel(stored: NamespaceContents, context: ReadinessContext) {
-  // The check of readiness for protect mode needs finished pods too. Everything after it ignores those pods.
+  // Readiness for protect mode is checked first, because that check also needs the pods that have finished. The rest of
+  // this function uses only the unfinished pods.
   const verdicts = withSteps(stored, listReadiness(stored, context));
   const contents = { ...stored, pods: stored.pods?.filter((pod) => !isFinished(pod)) };
   const { policies, pods = [], agentNodes } = contents;
@@ -94,7 +95,10 @@ export function toNamespaceModel(stored: NamespaceContents, context: ReadinessCo
     rows,
     absentWaiting: describeAbsentWorkloads(verdicts, rows),
     counts: countStates(rows),
-    /** The policies that apply to pods without a label: the cluster's, the namespace's, and the namespace's default. */
+    /**
+     * The policies that apply to pods whose label does not name them: the cluster policy, the namespace's policy for
+     * all pods, and the namespace's default policy.
+     */
     implicit: [clusterWide, namespaceWide, namespaceDefault].filter((each) => each !== undefined),
     /** The number of pods that use each policy, or undefined if the user may not see pods. */
     podCounts: contents.pods && countPodsByPolicy(judged),

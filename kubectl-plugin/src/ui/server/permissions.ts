@@ -10,11 +10,14 @@ interface Write {
   readonly verb: 'create' | 'update' | 'patch' | 'delete';
   readonly resource: Resource;
   readonly name?: string;
-  /** The namespace of the written object. It is needed only for actions that have no `namespace` field themselves. */
+  /**
+   * The namespace of the object that is written. It is needed only if the requested change (the `Action`) has no field
+   * `namespace` of its own.
+   */
   readonly namespace?: string;
 }
 
-/** Asks the API server whether the user may make the writes of an action. */
+/** Asks the API server whether the user has the permissions for a change that the page offers, such as a promotion. */
 export async function reviewPermission(client: ApiClient, action: Action): Promise<Permission> {
   for (const { verb, resource, name, ...write } of writesOf(action)) {
     const namespace =
@@ -53,8 +56,8 @@ function writesOf(action: Action): readonly Write[] {
     case 'acknowledge':
       return action.policies.map((place) => ({ verb: 'update', resource: POLICIES, ...place }));
     case 'protectWorkloads': {
-      // The user may have selected many workloads, so check only the first. The preview of the action reveals
-      // permissions that are missing for the others.
+      // The user may have selected many workloads, so check the permission only for the first workload. If a permission
+      // for another workload is missing, the dry run in the confirmation dialog shows that.
       const [first] = action.workloads;
       if (first === undefined) return [];
       if (action.mode === 'protect')

@@ -209,8 +209,9 @@ export function foldCopies(
     const source = sources.find(({ metadata }) => metadata.name === name);
     const managed = rows.filter(({ managedBy, role }) => managedBy === name && role !== 'trial');
     const ready = managed.filter(({ rollout }) => rollout === 'ready').length;
-    // After an edit of the cluster policy, its copies still report that they are ready, but with the previous rules.
-    // Their state counts only once the controller has copied the edit.
+    // After an edit of the cluster policy, its copies in the namespaces still report that they are ready, but with the
+    // previous rules. So they count as ready only once the cluster policy's status shows that the controller has seen
+    // the edit.
     const isCopied = source?.status?.observedGeneration === source?.metadata.generation;
     const failed = source?.status?.failedNamespaces ?? 0;
     const hasFailed = managed.some(({ rollout }) => rollout === 'failed');
@@ -279,7 +280,8 @@ function toTrialView(name: string, added: Settings, models: readonly NamespaceMo
   return {
     rules: { ...rules, effects: describeSwitches(added) },
     /**
-     * The first page of violations. There is no paging, because the URL's page number is for the list of namespaces.
+     * The first page of the trial's violations. Further pages are not offered, because the page number in the URL
+     * already belongs to the table of namespaces in the same view.
      */
     violations: { ...toViolationPage(groups, { ...route, page: 0 }), pages: 1 },
     /** Says whether the list of violations is complete. It is undefined while no namespace has the trial. */

@@ -71,8 +71,9 @@ export function toProposalView(proposal: WorkloadPolicyProposal, { workloads }: 
         coverage: describeCoverage(coverage),
         gaps: describeGaps(coverage),
         /**
-         * Warnings that learning may be incomplete because of a persistent volume. They are kept apart from `gaps`,
-         * which the dialog for promotion adds to its preview, because that preview already has these warnings.
+         * Warnings that learning may be incomplete because the container has a persistent volume. They are kept apart
+         * from the other warnings in `gaps`, because the dialog for promotion shows `gaps` beside the preview, and the
+         * preview already includes the warnings about volumes.
          */
         volumeGaps: volumeGaps([coverage]).map(
           (gap) =>
@@ -158,8 +159,9 @@ export function toProposalsView(models: readonly NamespaceModel[], route: Route)
 }
 
 /**
- * Returns the first proposal of the filtered list that sorts after the route's namespace and name. The route need not
- * name a listed proposal, so this also works after that proposal was promoted.
+ * Returns the proposal that the link "Next proposal" leads to: the first in the filtered list that sorts after the
+ * namespace and name in the page's URL. The URL need not name a listed proposal, so this also works after the current
+ * proposal was promoted.
  */
 export function findNextProposal(models: readonly NamespaceModel[], route: Route): ObjectRef | undefined {
   const next = findProposals(models, route.search).find(

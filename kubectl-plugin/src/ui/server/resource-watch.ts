@@ -81,7 +81,10 @@ export function createResourceWatch<Value>(options: ResourceWatchOptions<Value>)
     /** Returns true until the initial list has been read, or has turned out to be forbidden or not served. */
     isLoading: () => phase === 'loading',
     isForbidden: () => phase === 'forbidden',
-    /** Returns the error because of which the cache is out of date, or undefined while the watch works. */
+    /**
+     * Returns the message of the error that interrupted the watch, or undefined while the watch works. After such an
+     * error, the cached objects may be out of date.
+     */
     failure: () => failure,
     values: (namespace?: string): Value[] =>
       Array.from(

@@ -25,8 +25,11 @@ export interface Route {
   readonly search: string;
   readonly state: WorkloadState | '';
   /**
-   * The filter button that is pressed. It selects violations (`denied`, `reported`), proposals (`review`), or workloads
-   * by their readiness for protect mode (such as `ready`) or the stage of their allow-list (such as `learning`).
+   * The filter button that is pressed. Its meaning depends on the view:
+   * - Violations are filtered by `denied` or `reported`.
+   * - Proposals are filtered by `review`.
+   * - Workloads are filtered by their readiness for protect mode, such as `ready`, or by how far they are from having
+   *   their own allow-list, such as `learning`.
    */
   readonly only: (typeof PARTS)[number] | '';
   /** The column by which violations are sorted. If it is empty, the most serious violations come first. */

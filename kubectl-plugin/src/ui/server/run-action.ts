@@ -53,7 +53,8 @@ interface ActionTarget {
 }
 
 /**
- * A plan with an optional `table` of the affected workloads, which the page shows instead of the plan's text summary.
+ * The planned steps of a change. If `table` is set, the page shows that table of the affected workloads instead of the
+ * summary that the command would print.
  */
 type PagePlan = Plan & { readonly table?: Outcome['plan'] };
 
@@ -100,8 +101,8 @@ export async function runAction(
   try {
     for await (const plan of makePlans(connection, action, terminal)) {
       ({ table } = plan);
-      // An action can consist of several plans. Drop the notes of earlier plans, so that a failure is shown only with
-      // the notes of the plan that failed.
+      // A change to several policies has one plan for each policy. Drop the notes of the earlier plans, so that a
+      // failure is shown only with the notes of the plan that failed.
       if (phase.kind === 'apply') notes.length = 0;
       // In a preview with a table, suppress the printed lines, because they would repeat the table.
       const isSilent = table !== undefined && phase.kind === 'preview';
@@ -114,8 +115,8 @@ export async function runAction(
 }
 
 /**
- * Yields the plans of an action, one for each policy if the action changes several policies. Each plan is made only
- * after the caller has applied the previous plan.
+ * Yields the plans, which are lists of writes, for a change that the page requests. A change to several policies gets
+ * one plan for each policy. Each plan is made only after the caller has applied the previous plan.
  */
 async function* makePlans(
   connection: Connection,
@@ -187,8 +188,8 @@ async function makePlan(
 }
 
 /**
- * Plans the end of a temporary monitor mode, like `unprotect --for 0`. Unlike that command, it leaves the update of a
- * cluster policy's copy in the namespace to the controller, because a preview cannot show that write.
+ * Plans the end of a temporary monitor mode, like `unprotect --for 0`. That command also updates the cluster policy's
+ * copy in the namespace. This plan leaves that update to the controller, because the page's preview cannot show it.
  */
 async function planClosing(
   connection: Connection,

@@ -142,8 +142,8 @@ function notFound(subject: string) {
 }
 
 /**
- * Returns the policies that apply to a namespace's pods without a label, and the cluster policy's exceptions for that
- * namespace. Both lists are empty if `model` is undefined.
+ * Returns the policies that apply to a namespace's pods although their label does not name them, and the cluster
+ * policy's exceptions for that namespace. Both lists are empty if `model` is undefined.
  */
 function toCommonPolicies(
   model: NamespaceModel | undefined,
@@ -233,8 +233,9 @@ function toOverview(models: readonly NamespaceModel[], route: Route) {
     kind: 'overview' as const,
     counts: countStates(rows),
     /**
-     * The number of workloads at each stage of getting their own allow-list. It is undefined if there is no policy for
-     * a whole namespace or the cluster, because `counts` then gives the same information.
+     * The number of workloads at each stage of getting their own allow-list, such as `learning`. It is undefined if
+     * there is no policy for a whole namespace or the cluster, because the workloads' states in `counts` then give the
+     * same information.
      */
     allowLists: models.some(({ implicit }) => implicit.length > 0)
       ? countKeys(

@@ -95,8 +95,8 @@ function toGroup(
     .filter(({ isAllowed }) => !isAllowed);
   const evidence = stored.find(rows.map(({ record }) => record));
   const need = adviseOnNeed(open, 'page', listAllowCommands(open, 'page'));
-  // The page does not watch the earlier revisions of workloads, so it cannot know whether a new release caused the
-  // denials. It refers to the command `explain` instead.
+  // A new release of a workload can run shell commands that the policy denies. The page does not watch the rollout
+  // history of workloads, so it cannot determine whether that happened, and refers the user to the command `explain`.
   const blocked = open.find((step) => findBlockedWorkload(step) !== undefined);
   if (blocked !== undefined)
     need.push({
@@ -158,7 +158,7 @@ function toGroup(
     /** For a violation by a shell, explains why its command matches nothing in `allowedShellCommands`. */
     shellMismatch: open.map(({ policy, record }) => findShellMismatch(policy, record)).find(Boolean),
     allow: { kind: 'allow', namespace, container, executable, policies: allowing } satisfies Action,
-    /** One sentence for each policy that says which containers the action `allow` would affect. */
+    /** One sentence for each policy that says which containers are affected if the user clicks Allow. */
     reach: open.map(describeReach),
     /** The reason why the Allow button is disabled, or undefined if the page can allow the exec. */
     notAllowable:
@@ -180,7 +180,7 @@ export function compareGroups(one: ViolationGroup, other: ViolationGroup): numbe
 
 /**
  * Selects up to `count` of the most serious violations for the overview, at most one for each executable of a workload.
- * A workload gets a second violation in the list only if every workload with violations has one.
+ * Every workload with violations gets one entry in the list before any workload gets a second entry.
  */
 export function selectWorst(groups: readonly ViolationGroup[], count: number): Paged<ViolationGroup> {
   const sorted = groups.toSorted(compareGroups);
@@ -199,9 +199,9 @@ export function selectWorst(groups: readonly ViolationGroup[], count: number): P
 }
 
 /**
- * Returns a sentence that says which containers are affected if the user allows a violation. If that adds an exception,
- * the sentence refers the user to the dialog's preview, because the exception's workload or image is chosen only when
- * the change is planned.
+ * Returns a sentence that says which containers are affected if the user allows a violation. If allowing adds an
+ * exception, the sentence only points to the preview in the confirmation dialog, because the workload or image that the
+ * exception covers is not chosen until that preview is computed.
  */
 function describeReach({ policy, exec, scope }: Advice): string {
   const manager = managerOf(policy);

@@ -7,14 +7,15 @@ export const Actions = createContext<{
   readonly open?: (intent: Intent) => void;
   readonly isOffline: boolean;
   /**
-   * The number of actions that were applied since the page was loaded. Tables clear their selection when it changes.
+   * The number of changes, such as allowing a program, that the user has applied since the page was loaded. Tables
+   * clear their selection when this number increases.
    */
   readonly applied: number;
 }>({ isOffline: true, applied: 0 });
 
 interface ActionButtonProps extends Intent {
   readonly look?: 'primary' | 'quiet';
-  /** A sentence that says why the action is not possible here. If it is set, the button is disabled. */
+  /** A sentence that says why the button cannot be used for this object. If it is set, the button is disabled. */
   readonly obstacle?: string | undefined;
 }
 
@@ -25,8 +26,8 @@ interface ActionButtonProps extends Intent {
 export function ActionButton({ look, obstacle, ...intent }: ActionButtonProps) {
   const { open, isOffline } = useContext(Actions);
   const denial = useDenial(intent.action);
-  // If the user lacks a permission and the action also has an obstacle, show both reasons. A command that the obstacle
-  // suggests would need the missing permission too.
+  // If the user lacks a permission and the button is also disabled for another reason, show both reasons. The other
+  // reason may suggest a command, which would need the missing permission too.
   const reasons = [denial, obstacle].filter((each) => each !== undefined);
   if (reasons.length === 0 && isOffline)
     reasons.push('This action is unavailable until the connection is restored.');

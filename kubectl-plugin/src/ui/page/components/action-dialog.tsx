@@ -8,7 +8,7 @@ import { counted } from '../../../output/named.ts';
 const UNFOLDED_NOTES = 2;
 const DEBOUNCE_MS = 250;
 
-/** An action that the user is about to confirm. */
+/** Describes a change that the user has clicked, such as allowing a program, for the dialog that confirms it. */
 export interface Intent {
   /** The name of the action on its buttons, such as "Allow". */
   readonly label: string;
@@ -19,13 +19,18 @@ export interface Intent {
   readonly action: Action;
   /** Whether the dialog collapses the YAML diff, because `explanation` already says what the action does. */
   readonly isPreviewFolded?: boolean;
-  /** A text box in the dialog. What the user types there becomes the value of the action's field `field`. */
+  /**
+   * An optional text box in the dialog. What the user types is sent to the plugin as the property of `action` that
+   * `field` names.
+   */
   readonly input?: {
     readonly field: 'executable' | 'reason';
     readonly label: string;
     readonly initial?: string;
   };
-  /** A checkbox in the dialog. Its state becomes the value of the action's field `field`. */
+  /**
+   * An optional checkbox in the dialog. Its state is sent to the plugin as the property of `action` that `field` names.
+   */
   readonly option?: { readonly field: 'restrict'; readonly label: string } | undefined;
 }
 
@@ -67,7 +72,10 @@ export function ActionDialog({ intent, onClose }: { intent: Intent; onClose: (ou
     }
   }
 
-  /** Handles the closing of the dialog. While the action still runs, reopens the dialog so that the outcome is seen. */
+  /**
+   * Called when the dialog has closed. If the confirmed change is still being applied, the dialog is opened again, so
+   * that the user sees the outcome.
+   */
   function closed(): void {
     if (isApplying && applied.current === undefined) dialog.current?.showModal();
     else onClose(applied.current);
@@ -154,8 +162,9 @@ function isApplicable({ error, plan }: Outcome): boolean {
 }
 
 /**
- * Returns the lines to show for a failed action: what the action printed, and then the error. If the action has a plan,
- * its notes replace its output, because the output only repeats the tables that the dialog shows.
+ * Returns the lines to show when applying a change has failed: what the plugin printed, and then the error. If the
+ * outcome has a `plan`, only the notes are shown instead of the standard output, which would repeat the plan's tables
+ * that the dialog already shows.
  */
 function failureLines({ plan, notes, output, error }: Outcome): readonly string[] {
   const context = plan ? notes : output;

@@ -176,8 +176,8 @@ export function capitalize(text: string): string {
 }
 
 /**
- * Capitalizes the first word of a message, because the plugin's messages start in lower case. A leading path is left as
- * it is, which CSS could not do.
+ * Capitalizes the first word of a message, because the plugin's messages start in lower case. A message that starts
+ * with a path stays unchanged. CSS's `::first-letter` would capitalize the path too.
  */
 export function toSentence(text: string): string {
   return text.replace(/^[a-z]+ /, capitalize);

@@ -84,8 +84,8 @@ export function NodeProblems({
 }
 
 /**
- * Shows how many pods use a policy. Only a policy that pods must name in a label is marked as unused when it has no
- * pod, because other policies apply to future pods automatically.
+ * Shows how many pods use a policy. A policy without pods is marked as unused only if pods have to name it in their
+ * label. Other policies, such as the namespace's default, apply to future pods automatically.
  */
 function Usage({ pods, role }: PolicyRow) {
   if (pods === undefined) return <span class="muted">Unknown</span>;
@@ -119,8 +119,8 @@ export function ModeSwitch({ namespace, name, mode: current, managedBy }: Policy
 }
 
 /**
- * Renders the card of a policy that applies to a namespace's pods without a label. The card of a cluster policy has no
- * buttons, because a cluster policy is changed only in its own view.
+ * Renders the card of a policy that applies to a namespace's pods although their label does not name it. The card of a
+ * cluster policy has no buttons, because a cluster policy is changed only in its own view.
  */
 export function CommonPolicy(policy: PolicyRow) {
   const { namespace, name, role } = policy;

@@ -91,7 +91,8 @@ export function ActionBadge({ action, count }: { action: ViolationRecord['action
 
 /**
  * Renders the badges of a violation: the signs of an attack (such as "shell"), the reason for the violation, and how
- * the file was loaded. The usual values, `Unlisted` and `Program`, get no badge.
+ * the file was loaded. The reasons `Unlisted` and `Changed` get no badge of their own, and neither does a file that was
+ * loaded as a `Program`.
  */
 export function Signs({ group: { signs, record } }: { group: ViolationGroup }) {
   const { reason = 'Unlisted', loadedAs = 'Program' } = record;

@@ -169,7 +169,9 @@ export function EndMonitorButton({ namespace, workload, isManaged }: TemporaryMo
   );
 }
 
-/** Lists the policies that apply to a workload without a label, which are those of its namespace and of the cluster. */
+/**
+ * Lists the namespace's policies and the cluster policy that apply to a workload although its pods do not name them.
+ */
 export function CommonPolicies({ namespace, policies, managedBy }: ShownWorkload) {
   return policies
     .filter(({ role }) => role !== 'named')
