@@ -1,7 +1,7 @@
 import { POLICY_MODES } from '@runtime-enforcer/api/resources/container-rules';
 import type { ExecOrigin } from '@runtime-enforcer/api/resources/exec-origin';
 import type { ExecutablePath } from '@runtime-enforcer/api/paths/executable-path';
-import type { LearnedPath, ExecTraits } from '@runtime-enforcer/api/learning/learned-paths';
+import type { ExecTraits } from '@runtime-enforcer/api/learning/learned-paths';
 import type { BoundContainer } from '../base/bound-container.ts';
 
 /** A summary of one or more execs of the same path in one container. */
@@ -35,8 +35,4 @@ export interface LearningOutput {
 /** Returns whether the value of a proposal's promote label asks for promotion, which ends learning. */
 export function isMarkedForPromotion(label: string | undefined): boolean {
   return POLICY_MODES.some((mode) => mode === label);
-}
-
-export function pathKey({ containerName, executablePath }: LearnedPath): string {
-  return `${containerName} ${executablePath}`;
 }

@@ -7,7 +7,7 @@
 
 import { describeError } from '@runtime-enforcer/api/base/errors';
 import type { RulesByContainer } from '@runtime-enforcer/api/resources/container-rules';
-import type { LearnedPath } from '@runtime-enforcer/api/learning/learned-paths';
+import { type LearnedPath, pathKey } from '@runtime-enforcer/api/learning/learned-paths';
 import { MAX_LEARNED_PATHS } from '@runtime-enforcer/api/resources/limits';
 import { isCovered } from '@runtime-enforcer/api/policy/matcher';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
@@ -16,7 +16,6 @@ import type { BackOffSettings } from '@runtime-enforcer/kube/back-off';
 import { createWorkQueue, type WorkQueue } from '@runtime-enforcer/kube/work-queue';
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
 import type { AgentCounters } from '../base/metrics.ts';
-import { pathKey } from './learning-output.ts';
 import type { OwnedWorkload } from '../pods/owner-chain.ts';
 import {
   TerminatingProposalError,

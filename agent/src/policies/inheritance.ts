@@ -12,19 +12,18 @@ import { POSIX_SHELL_NAMES, SHELL_NAMES } from '@runtime-enforcer/api/shell/know
 import { COMMAND_MARKS } from '@runtime-enforcer/api/resources/allowed-command';
 import { LISTS, withMark } from '@runtime-enforcer/api/resources/rule-settings';
 import type { ShellTable } from '@runtime-enforcer/api/shell/shell-table';
-import type { Logger } from '@runtime-enforcer/telemetry/logger';
 import { pairsOf, readU32, viewOf } from '../kernel/bytes.ts';
-import type { CountFailure } from '../kernel/failures.ts';
 import type { GracePeriod } from '../kernel/grace-period.ts';
 import { type AllowedTable, entryText, type KernelMaps } from '../kernel/maps.ts';
 import { fromBlockEntries, isPairKey } from '../kernel/shell-tables.ts';
 import { isShortenedEntry } from '../kernel/shortened-entries.ts';
-import type { AllowList, AllowLists } from './allow-list.ts';
+import type { AllowList } from './allow-list.ts';
 import type { AllowedTables } from './allowed-tables.ts';
 import { isShapeEntry, parsePatternEntry } from './pattern-entries.ts';
 import type { PatternHints } from './pattern-hints.ts';
+import type { PolicyEntriesParts } from './policy-entry.ts';
 import type { PolicyRule } from './policy-rule.ts';
-import type { PolicyValue, PolicyValues } from './policy-values.ts';
+import type { PolicyValue } from './policy-values.ts';
 
 export interface Inheritance {
   claim(policyId: number): InheritedPolicy | undefined;
@@ -43,15 +42,10 @@ export type InheritedPolicy =
   | { readonly kind: 'free'; readonly word: PolicyValue; readonly list: AllowList }
   | { readonly kind: 'claimed'; readonly rule: PolicyRule };
 
-interface Parts {
+interface Parts extends PolicyEntriesParts {
   readonly maps: Pick<KernelMaps, 'allowed' | 'shellTables'>;
   readonly writer: Pick<AllowedTables, 'restorePatterns'>;
   readonly hints: PatternHints;
-  readonly lists: AllowLists;
-  readonly words: PolicyValues;
-  readonly grace: GracePeriod;
-  readonly log: Logger;
-  readonly countFailure: CountFailure;
 }
 
 /**

@@ -71,7 +71,7 @@ export interface WantedRule {
   readonly version: RuleVersion;
 }
 
-interface PolicyEntriesParts {
+export interface PolicyEntriesParts {
   readonly lists: AllowLists;
   readonly words: PolicyValues;
   readonly grace: GracePeriod;

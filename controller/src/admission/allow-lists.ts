@@ -5,10 +5,11 @@ import { LIST_NAMES, SETTINGS } from '@runtime-enforcer/api/resources/rule-setti
 import { type FieldError, formatFieldError } from '@runtime-enforcer/api/schema/field-error';
 import { findPathWarnings } from '@runtime-enforcer/api/policy/changes/path-warnings';
 import {
-  isObject,
-  parseInSteps,
   type Check,
+  fieldOf,
+  isObject,
   object as objectOf,
+  parseInSteps,
 } from '@runtime-enforcer/api/schema/validators';
 import { policyExceptions } from '@runtime-enforcer/api/resources/policy-exception';
 import {
@@ -76,7 +77,7 @@ const checkedFields: Check<true> = (object, _at, findings) => {
   return true;
 };
 
-function toVerdict(error: FieldError | undefined): AdmissionVerdict {
+export function toVerdict(error: FieldError | undefined): AdmissionVerdict {
   return error === undefined ? ALLOWED : refused(422, formatFieldError(error), { field: error.path });
 }
 
@@ -87,8 +88,4 @@ function rulesIn(object: unknown) {
     defaultRules: fieldOf(spec, 'defaultRules') ?? {},
     exceptions: fieldOf(spec, 'exceptions') ?? [],
   };
-}
-
-function fieldOf(json: unknown, name: string): unknown {
-  return isObject(json) ? json[name] : undefined;
 }

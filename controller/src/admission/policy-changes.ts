@@ -17,12 +17,12 @@ import {
 } from '@runtime-enforcer/api/resources/api-names';
 import { isEnabled, type SettingName } from '@runtime-enforcer/api/resources/rule-settings';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
-import { formatFieldError, quote } from '@runtime-enforcer/api/schema/field-error';
+import { quote } from '@runtime-enforcer/api/schema/field-error';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { runInSlices } from '@runtime-enforcer/kube/slices';
 import { readPolicy } from '../status/known-policy.ts';
-import { type AdmissionVerdict, type Admit, ALLOWED, MAX_WARNINGS, refused } from './admission-review.ts';
-import { reviewAllowLists } from './allow-lists.ts';
+import { type AdmissionVerdict, type Admit, ALLOWED, MAX_WARNINGS } from './admission-review.ts';
+import { reviewAllowLists, toVerdict } from './allow-lists.ts';
 import type { KnownPolicies } from './known-policies.ts';
 import { parseClusterInSteps } from '@runtime-enforcer/api/resources/cluster-workload-policy';
 
@@ -68,10 +68,7 @@ function* reviewClusterPolicy(
   const stored = oldObject && (yield* parseClusterInSteps(toInput(oldObject)));
   const before = stored?.ok ? stored.value : undefined;
   const after = yield* readClusterInSteps(toInput(object), before);
-  if (!after.ok) {
-    const [error] = after.errors;
-    return error === undefined ? ALLOWED : refused(422, formatFieldError(error), { field: error.path });
-  }
+  if (!after.ok) return toVerdict(after.errors[0]);
   const { executables } = after.value.spec;
   const losses = before ? yield* findClusterLosses(before, after.value, Date.now()) : [];
   const warnings = new Set<string>();

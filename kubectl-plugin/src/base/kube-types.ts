@@ -144,3 +144,13 @@ export function activeCondition(object: KubeObject, type: string): Condition | u
 export function isFinished({ status }: Pod): boolean {
   return status?.phase === 'Succeeded' || status?.phase === 'Failed';
 }
+
+/** Converts a timestamp to milliseconds since the epoch. A missing or invalid timestamp gives 0. */
+export function toMs(timestamp: string | undefined): number {
+  return Date.parse(timestamp ?? '') || 0;
+}
+
+/** Returns when an object was created, in milliseconds since the epoch, or 0 if the object does not say. */
+export function createdMsOf({ metadata }: Pod | KubeObject | WorkloadPolicy): number {
+  return toMs(String(metadata.creationTimestamp));
+}

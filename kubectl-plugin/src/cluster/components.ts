@@ -4,6 +4,7 @@ import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import type { Resource } from '@runtime-enforcer/kube/resource-path';
 import {
   activeCondition,
+  createdMsOf,
   isFinished,
   labelsOf,
   listOf,
@@ -110,18 +111,15 @@ function withoutReplacedAgents(agents: readonly Pod[]): Pod[] {
   const isNewest = (pod: Pod): boolean =>
     (byNode.get(nodeOf(pod)) ?? []).every(
       (other) =>
-        createdMs(other) < createdMs(pod) || (createdMs(other) === createdMs(pod) && isFinished(other)),
+        createdMsOf(other) < createdMsOf(pod) ||
+        (createdMsOf(other) === createdMsOf(pod) && isFinished(other)),
     );
   return agents.filter((pod) => !isFinished(pod) || isNewest(pod));
 }
 
 /** Orders the controller pods so that ready pods come first, and newer pods come before older ones. */
 function compareControllers(one: Pod, other: Pod): number {
-  return Number(isReady(other)) - Number(isReady(one)) || createdMs(other) - createdMs(one);
-}
-
-function createdMs({ metadata }: Pod): number {
-  return Date.parse(metadata.creationTimestamp ?? '') || 0;
+  return Number(isReady(other)) - Number(isReady(one)) || createdMsOf(other) - createdMsOf(one);
 }
 
 /**

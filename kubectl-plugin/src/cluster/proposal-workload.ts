@@ -6,7 +6,14 @@ import { specWithHooks } from '@runtime-enforcer/api/resources/handler-commands'
 import { workloadOfProposal } from '@runtime-enforcer/api/resources/workload';
 import { customKind } from '@runtime-enforcer/api/resources/workload-type';
 import type { WorkloadPolicyProposal } from '@runtime-enforcer/api/resources/workload-policy-proposal';
-import { isFinished, labelsOf, type Pod, type PodSpec, type PodTemplate } from '../base/kube-types.ts';
+import {
+  createdMsOf,
+  isFinished,
+  labelsOf,
+  type Pod,
+  type PodSpec,
+  type PodTemplate,
+} from '../base/kube-types.ts';
 import { parseDuration } from '../base/duration.ts';
 import type { Connection } from './connection.ts';
 import { findCustomWorkload } from './custom-workloads.ts';
@@ -78,10 +85,6 @@ async function listPods({ client, namespace }: Connection, proposal: WorkloadPol
   const prefix = proposalWorkload(proposal)?.name.slice(0, POD_NAME_PREFIX_MAX) ?? '';
   const pods = await listObjects(client, PODS, namespace);
   return pods.filter((pod) => pod.metadata.name.startsWith(prefix) && !isFinished(pod));
-}
-
-function createdMsOf({ metadata }: Pod): number {
-  return Date.parse(metadata.creationTimestamp ?? '') || 0;
 }
 
 function toRunningPod(pod: Pod): RunningPod {

@@ -18,6 +18,7 @@ import { listObjects } from '../cluster/objects.ts';
 import { CONTROLLER_REVISIONS, templatePolicy } from '../cluster/workloads.ts';
 import { findBindingStep } from '../views/workloads/binding-step.ts';
 import { type ClusterFacts, type Finding, itemsOf, type KnownWorkload } from './facts.ts';
+import { createdMsOf } from '../base/kube-types.ts';
 
 /** Lists the ReplicaSets and ControllerRevisions with a policy label, which show the earlier pod templates of workloads. */
 export async function listLabelledRevisions(
@@ -45,7 +46,7 @@ export function findLostProtection(policy: WorkloadPolicy, facts: ClusterFacts):
     ({ metadata }) => metadata.namespace === namespace && metadata.name === otherName,
   );
   if (other?.spec.mode === 'protect') return undefined;
-  if (createdAtMs(object) <= createdAtMs(policy) && !hasBeenUsed(policy, facts)) return undefined;
+  if (createdMsOf(object) <= createdMsOf(policy) && !hasBeenUsed(policy, facts)) return undefined;
 
   const operand = `${resource.singular}/${object.metadata.name}`;
   const { command, inGit } = findBindingStep({ operand, tool: findTool(object) }, policy.metadata);
@@ -105,10 +106,6 @@ function hasBeenUsed(policy: WorkloadPolicy, facts: ClusterFacts): boolean {
     .filter(({ resource, object }) => resource.kind === 'Job' && templatePolicy(object, resource) === name)
     .map(({ object }) => object);
   return [...revisions, ...jobs].some(
-    (object) => object.metadata.namespace === namespace && createdAtMs(object) >= createdAtMs(policy),
+    (object) => object.metadata.namespace === namespace && createdMsOf(object) >= createdMsOf(policy),
   );
-}
-
-function createdAtMs({ metadata }: KubeObject | WorkloadPolicy): number {
-  return Date.parse(String(metadata.creationTimestamp)) || 0;
 }

@@ -1,4 +1,4 @@
-import { listTransitioning } from '@runtime-enforcer/api/status/nodes/excluded-nodes';
+import { listLateNodes } from '@runtime-enforcer/api/status/nodes/excluded-nodes';
 import { managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import { lastChangeOf } from '@runtime-enforcer/api/resources/authors';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
@@ -117,10 +117,7 @@ function checkNodes(facts: ClusterFacts, explained: readonly Finding[]): readonl
 function issuesOf(policy: WorkloadPolicy): readonly PolicyIssue[] {
   const { status } = policy;
   if (status === undefined) return [];
-  return [
-    ...Array.from(status.nodesWithIssues, ([nodeName, issue]) => ({ nodeName, ...issue })),
-    ...listTransitioning(status),
-  ]
+  return listLateNodes(status)
     .filter(({ nodeName }) => nodeName !== MORE_NODES)
     .map((issue) => ({ ...issue, policy }));
 }

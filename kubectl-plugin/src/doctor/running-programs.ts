@@ -9,6 +9,7 @@ import { groupsOf } from '../base/groups.ts';
 import { pluginPrefix } from '../base/programs.ts';
 import { counted, shortList } from '../output/named.ts';
 import { type ClusterFacts, type Finding, itemsOf } from './facts.ts';
+import { createdMsOf } from '../base/kube-types.ts';
 
 interface RunningProgram {
   readonly namespace: string;
@@ -60,8 +61,7 @@ function listRunningPrograms({ policies, boundPods }: ClusterFacts): RunningProg
     const pod = pods.get(`${namespace}/${record.podName}`);
     if (pod === undefined) return false;
     // A StatefulSet reuses pod names. A pod that was created after the violation is not the pod that had it.
-    const createdMs = Date.parse(pod.metadata.creationTimestamp ?? '') || 0;
-    return createdMs <= Date.parse(record.lastObservedTimestamp);
+    return createdMsOf(pod) <= Date.parse(record.lastObservedTimestamp);
   }
 
   const programs: RunningProgram[] = [];

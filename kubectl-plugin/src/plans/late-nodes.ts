@@ -9,7 +9,7 @@ import { isSameWorkload } from '@runtime-enforcer/api/resources/workload';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import type { WorkloadPolicyStatus } from '@runtime-enforcer/api/resources/workload-policy-status';
 import { repositoryOf } from '@runtime-enforcer/api/schema/image-reference';
-import { listTransitioning } from '@runtime-enforcer/api/status/nodes/excluded-nodes';
+import { listLateNodes } from '@runtime-enforcer/api/status/nodes/excluded-nodes';
 import { isLoading, MORE_NODES } from '@runtime-enforcer/api/status/nodes/node-status';
 import { imagesOf } from '@runtime-enforcer/api/status/workloads/pod-containers';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
@@ -32,15 +32,6 @@ export interface Coverage {
   readonly wasImplicit?: boolean;
   /** A workload that is about to be bound to the policy. Its pods count although they lack the label so far. */
   readonly joining?: Scope;
-}
-
-/**
- * Lists the nodes that failed to load the policy or have not confirmed it yet. If the status had no room for all nodes,
- * one item is named `MORE_NODES` and stands for the rest.
- */
-export function listLateNodes(status: WorkloadPolicyStatus) {
-  const failed = Array.from(status.nodesWithIssues, ([nodeName, issue]) => ({ nodeName, ...issue }));
-  return [...failed, ...listTransitioning(status)];
 }
 
 /**

@@ -8,6 +8,7 @@ import { quote } from '@runtime-enforcer/api/schema/field-error';
 import type { WorkloadPolicyStatus } from '@runtime-enforcer/api/resources/workload-policy-status';
 import { MORE_NODES } from '@runtime-enforcer/api/status/nodes/node-status';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
+import { listLateNodes } from '@runtime-enforcer/api/status/nodes/excluded-nodes';
 import { PluginError } from '../base/plugin-error.ts';
 import type { Warning } from '../base/terminal.ts';
 import type { Connection } from '../cluster/connection.ts';
@@ -22,7 +23,7 @@ import {
 } from '../cluster/objects.ts';
 import { counted, shortList } from '../output/named.ts';
 import { fetchPodCounts, listCopies } from '../views/pods/protection-facts.ts';
-import { areCopiesInForce, type Coverage, isInForce, listLateNodes } from './late-nodes.ts';
+import { areCopiesInForce, type Coverage, isInForce } from './late-nodes.ts';
 import { findCurrentCopies } from './policy-copies.ts';
 import type { Wait } from './plan.ts';
 import { kubectlPrefix, pluginPrefix } from '../base/programs.ts';

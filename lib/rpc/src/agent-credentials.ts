@@ -1,9 +1,10 @@
-import { constants, type X509Certificate } from 'node:crypto';
+import type { X509Certificate } from 'node:crypto';
 import type { Socket } from 'node:net';
 import { connect, createSecureContext, type SecureContext } from 'node:tls';
 import { ChannelCredentials, CallCredentials, type experimental } from '@grpc/grpc-js';
 import type { CertificateStore } from '@runtime-enforcer/certs/certificate-store';
 import type { KeyPair } from '@runtime-enforcer/certs/key-pair';
+import { toTlsOptions } from './tls-listener.ts';
 
 /** The default time limit for a TLS handshake. */
 const HANDSHAKE_MS = 10_000;
@@ -69,14 +70,7 @@ const contexts = new WeakMap<KeyPair, SecureContext>();
 function secureContextOf(pair: KeyPair): SecureContext {
   const known = contexts.get(pair);
   if (known !== undefined) return known;
-  const context = createSecureContext({
-    cert: pair.certificate,
-    key: pair.key,
-    ca: pair.authorities,
-    allowPartialTrustChain: true,
-    minVersion: 'TLSv1.3',
-    secureOptions: constants.SSL_OP_NO_TICKET,
-  });
+  const context = createSecureContext(toTlsOptions(pair));
   contexts.set(pair, context);
   return context;
 }

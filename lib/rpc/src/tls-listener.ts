@@ -142,8 +142,8 @@ export function createTlsListener(options: TlsListenerOptions): TlsListener {
 
   function replacePair(pair: KeyPair, before: KeyPair): void {
     try {
-      tls?.setSecureContext(secureContext(pair));
-      namedContext = createSecureContext(secureContext(pair));
+      tls?.setSecureContext(toTlsOptions(pair));
+      namedContext = createSecureContext(toTlsOptions(pair));
     } catch (error) {
       options.log.error(
         { error: String(error) },
@@ -161,9 +161,9 @@ export function createTlsListener(options: TlsListenerOptions): TlsListener {
     counters,
     async start() {
       let current = certificates.current();
-      namedContext = createSecureContext(secureContext(current));
+      namedContext = createSecureContext(toTlsOptions(current));
       tls = createTlsServer({
-        ...secureContext(current),
+        ...toTlsOptions(current),
         SNICallback: (_name, use) => use(null, namedContext),
         ALPNProtocols: ['h2'],
         requestCert: true,
@@ -207,7 +207,8 @@ export function createTlsListener(options: TlsListenerOptions): TlsListener {
   };
 }
 
-function secureContext(pair: KeyPair) {
+/** Returns the TLS options that both ends of a connection to an agent use. */
+export function toTlsOptions(pair: KeyPair) {
   // Always return every option, because `setSecureContext` resets the missing options to their defaults.
   return {
     cert: pair.certificate,

@@ -2,6 +2,7 @@
 // line of JSON as its header, and then one line for each change. A snapshot is a segment that holds the whole log.
 
 import type { LogEntry, KeptEntry } from './cumulative-log.ts';
+import { isCount } from '../node-violation.ts';
 
 /** The version of the file format. Files with another version are not read. */
 export const SEGMENT_VERSION = 1;
@@ -71,7 +72,7 @@ export function parseHeader(value: unknown): SegmentHeader | undefined {
     Record<keyof SegmentHeader, unknown>
   >;
   if (version !== SEGMENT_VERSION || typeof incarnation !== 'string' || incarnation === '') return undefined;
-  if (!isPosition(sequence) || !isPosition(acknowledged) || typeof snapshot !== 'boolean') return undefined;
+  if (!isCount(sequence) || !isCount(acknowledged) || typeof snapshot !== 'boolean') return undefined;
   return { version, incarnation, sequence, acknowledged, snapshot };
 }
 
@@ -85,19 +86,15 @@ export function parseLine<T>(
 ): SegmentLine<T> | undefined {
   if (typeof value !== 'object' || value === null) return undefined;
   const { s, b, k, v, p, e, a } = value as Partial<Record<'s' | 'b' | 'k' | 'v' | 'p' | 'e' | 'a', unknown>>;
-  if (isPosition(a)) return { a };
+  if (isCount(a)) return { a };
   if (typeof e === 'string') return { e };
   if (typeof k !== 'string') return undefined;
   const state = asValue(v);
   if (state === undefined) return undefined;
-  if (isPosition(b)) return { b, k, v: state };
-  if (!isPosition(s)) return undefined;
+  if (isCount(b)) return { b, k, v: state };
+  if (!isCount(s)) return undefined;
   if (p === undefined) return { s, k, v: state };
-  return isPosition(p) && p < s ? { s, k, v: state, p } : undefined;
-}
-
-function isPosition(value: unknown): value is number {
-  return typeof value === 'number' && Number.isSafeInteger(value) && value >= 0;
+  return isCount(p) && p < s ? { s, k, v: state, p } : undefined;
 }
 
 /** The approximate length of the pieces in which a copy of the whole log is written. */

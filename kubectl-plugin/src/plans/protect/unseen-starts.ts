@@ -4,7 +4,7 @@ import type { V1PersistentVolumeClaim } from '@kubernetes/client-node';
 import { persistentMounts } from '@runtime-enforcer/api/learning/learning-coverage';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { type KubeObject, objectKey } from '@runtime-enforcer/kube/kube-object';
-import type { Pod, Stored } from '../../base/kube-types.ts';
+import { type Pod, type Stored, toMs } from '../../base/kube-types.ts';
 import { ignoreForbidden, listObjects, type TypedResource } from '../../cluster/objects.ts';
 import { counted } from '../../output/named.ts';
 import { RULES_SINCE_ANNOTATION } from '../../views/workloads/workload-readiness.ts';
@@ -87,8 +87,4 @@ function writesPersistentVolume(pod: Pod | undefined): boolean {
 
 function isCreatedSince({ metadata }: Stored, sinceMs: number): boolean {
   return toMs(metadata.creationTimestamp) >= sinceMs;
-}
-
-function toMs(timestamp: string | undefined): number {
-  return Date.parse(timestamp ?? '') || 0;
 }

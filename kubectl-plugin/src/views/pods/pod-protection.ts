@@ -24,6 +24,7 @@ import { mayHaveApplied } from '@runtime-enforcer/api/status/nodes/confirmation'
 import { judgePod, type PodVerdict } from '@runtime-enforcer/api/status/workloads/workload-state';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { findMonitorEnd } from '@runtime-enforcer/api/policy/exceptions/temporary-monitor';
+import { countEach } from '@runtime-enforcer/api/base/counts';
 import { statusErrorOf } from '../../cluster/objects.ts';
 import { isFinished, labelsOf, type Pod, textsOf } from '../../base/kube-types.ts';
 import { findWorkloadOf, type PodOwners } from '../../cluster/pod-owners.ts';
@@ -171,14 +172,11 @@ export function policyNamesOf({ policyName, policies }: JudgedPod): readonly str
 
 /** Counts, for each policy, the unfinished pods that use it. */
 export function countPodsByPolicy(pods: readonly JudgedPod[]): ReadonlyMap<PolicyKey, number> {
-  const counts = new Map<PolicyKey, number>();
-  for (const pod of pods.filter(({ enforcement }) => enforcement.state !== 'finished')) {
-    for (const name of policyNamesOf(pod)) {
-      const key = toPolicyKey({ namespace: pod.namespace, name });
-      counts.set(key, (counts.get(key) ?? 0) + 1);
-    }
-  }
-  return counts;
+  const unfinished = pods.filter(({ enforcement }) => enforcement.state !== 'finished');
+  const keys = unfinished.flatMap((pod) =>
+    policyNamesOf(pod).map((name) => toPolicyKey({ namespace: pod.namespace, name })),
+  );
+  return countEach(keys);
 }
 
 /**

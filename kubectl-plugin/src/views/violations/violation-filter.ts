@@ -1,7 +1,7 @@
 import { EXEC_ORIGINS } from '@runtime-enforcer/api/resources/exec-origin';
 import { VIOLATION_ACTIONS, type ViolationRecord } from '@runtime-enforcer/api/resources/violation';
 import { quote } from '@runtime-enforcer/api/schema/field-error';
-import { workloadOfRecord } from '@runtime-enforcer/api/resources/pod-workload';
+import { workloadOrPodOf } from '@runtime-enforcer/api/resources/pod-workload';
 import { isSameWorkload } from '@runtime-enforcer/api/resources/workload';
 import { parseDuration } from '../../base/duration.ts';
 import { UsageError } from '../../base/plugin-error.ts';
@@ -63,7 +63,7 @@ async function readWorkloadFilter(
     );
   const named = text.includes('/') ? await resolveWorkloadOption(context, options, text) : undefined;
   return (record) => {
-    const workload = workloadOfRecord(record) ?? { kind: 'Pod', name: record.podName };
+    const workload = workloadOrPodOf(record);
     return isSameWorkload(named ?? { kind: workload.kind, name: text }, workload);
   };
 }

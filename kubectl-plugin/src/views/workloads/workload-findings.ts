@@ -13,6 +13,7 @@ import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-po
 import type { WorkloadPolicyProposal } from '@runtime-enforcer/api/resources/workload-policy-proposal';
 import { imagesOf } from '@runtime-enforcer/api/status/workloads/pod-containers';
 import type { WorkloadContainer } from '@runtime-enforcer/api/policy/exceptions/narrow-scope';
+import { pathKey } from '@runtime-enforcer/api/learning/learned-paths';
 import { labelsOf, type Pod } from '../../base/kube-types.ts';
 import { WorkloadOrigins } from '../exceptions/lasting-scope.ts';
 import { findInitFilling, type InitFilling, kernelPaths, mountOf } from '../pods/pod-volumes.ts';
@@ -82,7 +83,7 @@ export function findFindings(
     if (pods.some((pod) => isProductPod({ namespace, labels: labelsOf(pod) }, productNamespaces))) continue;
     const records = violations.get(key) ?? [];
     const settled = new Set(
-      [...(acknowledged.get(key) ?? []), ...records.filter(isIntendedDenial)].map(fileKey),
+      [...(acknowledged.get(key) ?? []), ...records.filter(isIntendedDenial)].map(pathKey),
     );
     const seen = [
       ...findReported(sources.policy, records),
@@ -90,7 +91,7 @@ export function findFindings(
     ];
     const own = withoutRepeats([
       ...pods.flatMap((pod) => findInSpec(sources, subject, pod)),
-      ...seen.filter(({ exec }) => !settled.has(fileKey(exec))),
+      ...seen.filter(({ exec }) => !settled.has(pathKey(exec))),
     ]);
     const placed = own.map((finding) => ({ ...finding, exec: origins.place(finding.exec) }));
     if (placed.length > 0) findings.set(key, placed);
@@ -127,16 +128,12 @@ function withoutRepeats(findings: readonly Finding[]): Finding[] {
   const seen = new Set<string>();
   return findings.filter((finding) => {
     const { exec } = finding;
-    if (seen.has(fileKey(exec))) return false;
-    seen.add(fileKey(exec));
+    if (seen.has(pathKey(exec))) return false;
+    seen.add(pathKey(exec));
     if (finding.source === 'spec' && finding.twin !== undefined)
-      seen.add(fileKey({ ...exec, executablePath: finding.twin }));
+      seen.add(pathKey({ ...exec, executablePath: finding.twin }));
     return true;
   });
-}
-
-function fileKey({ containerName, executablePath }: RecordedExec): string {
-  return `${containerName} ${executablePath}`;
 }
 
 function decide({ spec }: WorkloadPolicy, exec: PlacedExec) {
@@ -227,7 +224,7 @@ function findLearned(
     if (mount !== undefined) exec = withFilling(exec, findInitFilling(pod.spec, mount));
     const decision = decide(policy, exec);
     if (decision.outcome !== 'violation' || isConditionReason(decision.reason)) continue;
-    const observation = proposal.status?.observations.find((each) => fileKey(each) === fileKey(exec));
+    const observation = proposal.status?.observations.find((each) => pathKey(each) === pathKey(exec));
     if (observation?.origins.join() === 'exec') exec = { ...exec, origin: 'exec' };
     findings.push({ source: 'learning', exec, proposal: proposal.metadata.name });
   }

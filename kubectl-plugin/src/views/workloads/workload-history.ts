@@ -16,7 +16,7 @@ import {
   findPodProblem,
   toPodContainers,
 } from '@runtime-enforcer/api/status/workloads/pod-containers';
-import type { Pod } from '../../base/kube-types.ts';
+import { type Pod, toMs } from '../../base/kube-types.ts';
 import type { WorkloadTraces } from './observed-workloads.ts';
 import { describeUncheckedStarts } from '../pods/pod-protection.ts';
 import type { WorkloadFacts } from './workload-rows.ts';
@@ -69,11 +69,6 @@ export function toHistory(traces: WorkloadTraces, sources: HistorySources): Work
  */
 export function subjectsOf({ workload, containers }: WorkloadTraces) {
   return containers.map(([container, image]) => ({ container, image, workload }));
-}
-
-/** Converts a timestamp to milliseconds since 1970. Returns 0 if it is missing or invalid. */
-export function toMs(timestamp: string | undefined): number {
-  return Date.parse(timestamp ?? '') || 0;
 }
 
 function toObservedPod({ metadata, status }: Pod, problem: PodProblem | undefined): ObservedPod {

@@ -31,7 +31,7 @@ import {
   type Readiness,
 } from '@runtime-enforcer/api/status/workloads/readiness';
 import { clusterNowMs } from '../../base/cluster-clock.ts';
-import type { Pod } from '../../base/kube-types.ts';
+import { type Pod, toMs } from '../../base/kube-types.ts';
 import {
   type ContainerImage,
   exceptionsOf,
@@ -44,7 +44,7 @@ import {
   type WorkloadTraces,
 } from './observed-workloads.ts';
 import { type Finding, findUnreported } from './workload-findings.ts';
-import { subjectsOf, toHistory, toMs } from './workload-history.ts';
+import { subjectsOf, toHistory } from './workload-history.ts';
 import type { WorkloadKey } from './workload-pods.ts';
 import { type WorkloadFacts, workloadKeyOf, workloadOfViolation } from './workload-rows.ts';
 

@@ -3,7 +3,7 @@ import { compareText } from '@runtime-enforcer/api/base/text-order';
 import { isImplicit } from '@runtime-enforcer/api/policy/applied-policies';
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { toPolicyKey } from '@runtime-enforcer/api/resources/policy-key';
-import { workloadOfRecord } from '@runtime-enforcer/api/resources/pod-workload';
+import { workloadOrPodOf } from '@runtime-enforcer/api/resources/pod-workload';
 import {
   isSameWorkload,
   workloadOfProposal,
@@ -267,5 +267,5 @@ export function isOfWorkload(
   record: Pick<ViolationRecord, 'podName' | 'workloadKind' | 'workloadName'>,
   workload: WorkloadReference,
 ): boolean {
-  return isSameWorkload(workload, workloadOfRecord(record) ?? { kind: 'Pod', name: record.podName });
+  return isSameWorkload(workload, workloadOrPodOf(record));
 }

@@ -3,8 +3,8 @@
 // for a command of the application.
 import { recordsOf } from '../policy/links.ts';
 import type { NarrowScope } from '../policy/exceptions/narrow-scope.ts';
-import { isPerRunKind, repositoryOfRecord, workloadOfRecord } from '../resources/pod-workload.ts';
-import { fromExceptedWorkload, isCustomKind, type PodWorkload } from '../resources/workload.ts';
+import { isPerRunKind, repositoryOfRecord, workloadOrPodOf } from '../resources/pod-workload.ts';
+import { fromExceptedWorkload, isCustomKind } from '../resources/workload.ts';
 import type { WorkloadPolicy } from '../resources/workload-policy.ts';
 import type { LostEvidence } from '../resources/workload-policy-status.ts';
 import { isOfImage } from '../schema/image-reference.ts';
@@ -48,7 +48,7 @@ function isNewerThan({ policies, workloads, exec, scope }: Subject, { lostAt }: 
   if (creationTimes === undefined) return false;
   const records = policies
     .flatMap(recordsOf)
-    .filter((record) => mayBeSameWorkload(workload, workloadOf(record)));
+    .filter((record) => mayBeSameWorkload(workload, workloadOrPodOf(record)));
   const times = [...creationTimes, ...records.map((record) => record.firstObservedTimestamp)];
   return times.every((time) => time !== undefined && Date.parse(time) > Date.parse(lostAt));
 }
@@ -66,7 +66,7 @@ function isOnlyCounted(exec: AdvisedExec): boolean {
  */
 function mayConcern(loss: LostEvidence, exec: AdvisedExec, scope: NarrowScope | undefined): boolean {
   if (loss.workload === undefined) return loss.image === undefined || mayHaveImage(exec, loss.image);
-  const workload = workloadOf(exec);
+  const workload = workloadOrPodOf(exec);
   if (scope?.workload === undefined) {
     // The exception is for an image, so it also covers earlier Jobs or versions that had other names. `loss` names a
     // workload but not its image. So assume a match if the kinds are equal, or if both kinds create one-off pods.
@@ -74,10 +74,6 @@ function mayConcern(loss: LostEvidence, exec: AdvisedExec, scope: NarrowScope | 
     if (kind === workload.kind || (mayBeRun(kind) && mayBeRun(workload.kind))) return true;
   }
   return mayBeSameWorkload(loss.workload, workload);
-}
-
-function workloadOf(exec: AdvisedExec): PodWorkload {
-  return workloadOfRecord(exec) ?? { kind: 'Pod', name: exec.podName ?? '' };
 }
 
 /** Whether an exec may be from the given image. A violation whose image is known only by its ID may be from any. */

@@ -118,9 +118,7 @@ export function createEmptyProposal(
  */
 export function learn(proposal: WorkloadPolicyProposal, execs: Iterable<LearnedExec>): LearningResult {
   const rules = openRules(proposal.spec.rulesByContainer);
-  const observations = new Map(
-    (proposal.status?.observations ?? []).map((each) => [observationKey(each), each]),
-  );
+  const observations = new Map((proposal.status?.observations ?? []).map((each) => [pathKey(each), each]));
   let conditions = proposal.status?.conditions ?? [];
   const added: LearnedPath[] = [];
   const refused: LearningResult['refused'][number][] = [];
@@ -133,7 +131,7 @@ export function learn(proposal: WorkloadPolicyProposal, execs: Iterable<LearnedE
       continue;
     }
     const observation = observationOf(exec, path);
-    const key = observationKey(observation);
+    const key = pathKey(observation);
     const known = observations.get(key);
     if (exec.count === 0 && known === undefined) continue;
     const addsPath = exec.foreignRoot !== true && exec.count > 0;
@@ -273,7 +271,7 @@ export function mergeObservation(known: Observation, repeat: Observation): Obser
 }
 
 /**
- * Returns the observation of each listed path, by {@link observationKey}. The kubelet keeps the files of a ConfigMap or
+ * Returns the observation of each listed path, by {@link pathKey}. The kubelet keeps the files of a ConfigMap or
  * Secret volume in a directory that is named after a timestamp, so one file can be observed under several paths. Those
  * observations are merged into one for the listed path.
  */
@@ -298,8 +296,8 @@ export function observationsOfRules({
       listed.get(`${containerName} ${withoutDatedDirectory(seen) ?? seen}`);
     if (executablePath === undefined) continue;
     const own = { ...observation, executablePath };
-    const known = observations.get(observationKey(own));
-    observations.set(observationKey(own), known === undefined ? own : mergeObservation(known, own));
+    const known = observations.get(pathKey(own));
+    observations.set(pathKey(own), known === undefined ? own : mergeObservation(known, own));
   }
   return observations;
 }
@@ -352,8 +350,8 @@ function firstNames(known: readonly string[], more: readonly string[]): readonly
   return [...new Set([...known, ...more])].slice(0, MAX_OBSERVED_NAMES);
 }
 
-/** Returns a key that is equal for the observations of one executable in one container. */
-export function observationKey({ containerName, executablePath }: Observation): string {
+/** Returns a key that identifies one executable in one container. */
+export function pathKey({ containerName, executablePath }: Record<keyof LearnedPath, string>): string {
   return `${containerName} ${executablePath}`;
 }
 

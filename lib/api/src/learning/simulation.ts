@@ -6,7 +6,7 @@ import { RUNTIME } from '../resources/exec-origin.ts';
 import { commandsStarting, handlersOf, observationsOf } from './call-graph.ts';
 import { UNKNOWN_CALLER } from './callers.ts';
 import { withLearnedCommands } from './learned-commands.ts';
-import { listedPaths, observationsOfRules, observationKey } from './learned-paths.ts';
+import { listedPaths, observationsOfRules, pathKey } from './learned-paths.ts';
 import { type Decision, isCovered } from '../policy/matcher.ts';
 import { hasConditions } from '../resources/rule-settings.ts';
 import {
@@ -162,7 +162,7 @@ export function execsOfProposal(proposal: WorkloadPolicyProposal, podSpec?: unkn
     };
     if (foreignRoot === true) return [{ ...exec, reason: 'ForeignMount', foreignRoot }];
     const rules = proposal.spec.rulesByContainer.get(containerName)?.executables;
-    return !observations.has(observationKey(observation)) && isCovered(rules, executablePath) ? [exec] : [];
+    return !observations.has(pathKey(observation)) && isCovered(rules, executablePath) ? [exec] : [];
   });
   const loaded = [...proposal.spec.rulesByContainer.keys()].flatMap((containerName) =>
     (loadsOf(observationsOf(proposal, containerName)).files ?? []).map((file): CountedExec => {

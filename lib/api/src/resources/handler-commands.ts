@@ -1,4 +1,4 @@
-import { isObject } from '../schema/validators.ts';
+import { fieldOf, isObject } from '../schema/validators.ts';
 
 export const PROBES = ['startupProbe', 'readinessProbe', 'livenessProbe'] as const;
 /** The pod annotations that define Velero's backup and restore hooks. Velero runs them like `kubectl exec`. */
@@ -84,10 +84,6 @@ export function expandReferences(text: string, lookUp: (name: string) => string 
 
 function wordsOf(handler: unknown): readonly string[] {
   return itemsOf(fieldOf(fieldOf(handler, 'exec'), 'command')).map(textOf);
-}
-
-function fieldOf(json: unknown, name: string): unknown {
-  return isObject(json) ? json[name] : undefined;
 }
 
 function itemsOf(json: unknown): readonly unknown[] {

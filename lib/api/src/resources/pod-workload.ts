@@ -183,3 +183,8 @@ function withAlias({ kind, name }: WorkloadReference, derived: WorkloadReference
   if (derived.kind === kind && derived.name === name) return { kind, name };
   return { kind, name, alias: { kind: derived.kind, name: derived.name } };
 }
+
+/** Returns the workload in which a violation occurred, or its pod if the violation names no workload. */
+export function workloadOrPodOf(record: Parameters<typeof workloadOfRecord>[0]): PodWorkload {
+  return workloadOfRecord(record) ?? { kind: 'Pod', name: record.podName ?? '' };
+}

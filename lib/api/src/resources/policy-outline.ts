@@ -1,7 +1,7 @@
 // Builds an "outline" of a policy whose spec cannot be parsed, for example because it has a field of a later release.
 // Agents of that release enforce the policy, so a client must not treat it as absent. The outline says where the policy
 // may apply, and has its temporary exceptions. Its rules are empty, and only stand in for the unknown rules.
-import { isObject, parseWith, preserving, tolerant, type Check } from '../schema/validators.ts';
+import { type Check, fieldOf, parseWith, preserving, tolerant } from '../schema/validators.ts';
 import type { ClusterWorkloadPolicy } from './cluster-workload-policy.ts';
 import { withExecutables } from './container-rules.ts';
 import { objectMeta, type ObjectMeta } from './object-meta.ts';
@@ -19,7 +19,7 @@ export function toPolicyOutline(stored: StoredPolicy, cause: string): WorkloadPo
   const common = readCommonParts(stored, policyException);
   if (common === undefined) return undefined;
   const { mode, exceptions, ...others } = common;
-  const written = fieldOf(stored, 'binding') ?? {};
+  const written = fieldOf(stored.spec, 'binding') ?? {};
   const known = parseWith(tolerant(policyBinding), written);
   return {
     ...others,
@@ -61,13 +61,9 @@ function readCommonParts(stored: StoredPolicy, entry: Check<PolicyException>): C
   if (!parsed.ok) return undefined;
   const { exceptions, problem } = readTemporaryExceptions(parsed.value, preserving(entry));
   // Treat an unknown mode as protect mode, because it may deny execs.
-  const mode = fieldOf(stored, 'mode') === 'monitor' ? 'monitor' : 'protect';
+  const mode = fieldOf(stored.spec, 'mode') === 'monitor' ? 'monitor' : 'protect';
   const parts: CommonParts = { metadata: parsed.value, mode, exceptions: [...exceptions] };
   return problem === undefined ? parts : { ...parts, exceptionProblem: problem };
-}
-
-function fieldOf({ spec }: StoredPolicy, name: string): unknown {
-  return isObject(spec) ? spec[name] : undefined;
 }
 
 /** Whether the policy's spec was parsed. If not, the object is only an outline with empty rules. */

@@ -294,6 +294,11 @@ export function isObject(input: unknown): input is Record<string, unknown> {
   return typeof input === 'object' && input !== null && !Array.isArray(input);
 }
 
+/** Returns a field of a JSON object, or undefined if the value is not an object. */
+export function fieldOf(json: unknown, name: string): unknown {
+  return isObject(json) ? json[name] : undefined;
+}
+
 function wrongType(findings: Findings, at: readonly PathSegment[], input: unknown, expected: string): null {
   return report(findings, at, { message: `${kindOf(input)} is not valid here`, expected });
 }

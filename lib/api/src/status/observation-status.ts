@@ -1,13 +1,7 @@
 // Merges the execs that agents observed during learning into the status of a proposal. The status also stores how far
 // each agent's observations have been read, so that an observation which is read twice is counted only once.
 import { setCondition } from '../resources/condition.ts';
-import {
-  addPaths,
-  FULL,
-  mergeObservation,
-  observationKey,
-  boundedObservations,
-} from '../learning/learned-paths.ts';
+import { addPaths, FULL, mergeObservation, pathKey, boundedObservations } from '../learning/learned-paths.ts';
 import { MAX_CONTAINERS } from '../resources/limits.ts';
 import {
   advancePositions,
@@ -63,7 +57,7 @@ export function proposalStatus(
   now: string,
   hasAgent: (nodeName: string) => boolean = () => true,
 ): ProposalStatus {
-  const byKey = new Map(before.observations.map((each) => [observationKey(each), each]));
+  const byKey = new Map(before.observations.map((each) => [pathKey(each), each]));
   const positions = positionsByKey(before.mergedFrom);
   const moved: MergePosition[] = [];
   const reporting = new Set<string>();
@@ -80,7 +74,7 @@ export function proposalStatus(
       if (foreignRoot !== true) reported.push(observation);
       if (entry.hookCommands) hooks.set(containerName, { containerName, commands: entry.hookCommands });
       const added = { ...observation, count: observation.count - previousCount };
-      const key = observationKey(observation);
+      const key = pathKey(observation);
       const known = byKey.get(key);
       if (known === undefined && added.count <= 0) continue;
       const merged = known === undefined ? added : mergeObservation(known, added);

@@ -10,12 +10,7 @@ import {
 import { workloadOfProposal } from '../../resources/workload.ts';
 import type { WorkloadPolicy } from '../../resources/workload-policy.ts';
 import type { ExceptionSubject } from '../../policy/exceptions/exceptions.ts';
-import {
-  countTransitioning,
-  listedExclusion,
-  listTransitioning,
-  omitsExcludedNodes,
-} from './excluded-nodes.ts';
+import { countTransitioning, listedExclusion, listLateNodes, omitsExcludedNodes } from './excluded-nodes.ts';
 import { isUntouchedByEdit, isUntouchedOnLateNode } from './observed-rules.ts';
 import { countLost, MORE_NODES, type NodeVerdict, UNREACHABLE } from './node-status.ts';
 import { predatesPodsOn } from './pod-nodes.ts';
@@ -220,8 +215,7 @@ function isListedAsUnreachable(nodeName: string, policies: readonly WorkloadPoli
 /** Whether the status names nodes that have not confirmed the policy, and all of these nodes are unreachable. */
 export function lacksOnlyUnreachableNodes(status: WorkloadPolicyStatus | undefined): boolean {
   if (status === undefined) return false;
-  const failed = Array.from(status.nodesWithIssues, ([nodeName, issue]) => ({ nodeName, ...issue }));
-  const late = [...failed, ...listTransitioning(status)].filter(({ nodeName }) => nodeName !== MORE_NODES);
+  const late = listLateNodes(status).filter(({ nodeName }) => nodeName !== MORE_NODES);
   return late.length > 0 && late.every(({ reason }) => reason === UNREACHABLE.reason);
 }
 

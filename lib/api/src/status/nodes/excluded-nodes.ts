@@ -79,3 +79,12 @@ export function listedExclusion(
 export function omitsExcludedNodes(status: WorkloadPolicyStatus | undefined): boolean {
   return (status?.excludedNodes ?? 0) > MAX_EXCLUDED_NODES;
 }
+
+/**
+ * Lists the nodes that failed to load the policy or have not confirmed it yet. If the status had no room for all nodes,
+ * one item is named `MORE_NODES` and stands for the rest.
+ */
+export function listLateNodes(status: WorkloadPolicyStatus) {
+  const failed = Array.from(status.nodesWithIssues, ([nodeName, issue]) => ({ nodeName, ...issue }));
+  return [...failed, ...listTransitioning(status)];
+}

@@ -4,7 +4,7 @@
 import { unescapeArgument } from '../../paths/executable-path.ts';
 import { AFTER_ALL_ENDS } from '../../policy/effective-rules.ts';
 import { toFileFacts } from '../../resources/file-state.ts';
-import { isPerRunKind, repositoryOfRecord, workloadOfRecord } from '../../resources/pod-workload.ts';
+import { isPerRunKind, repositoryOfRecord, workloadOrPodOf } from '../../resources/pod-workload.ts';
 import { isConditionReason, type ViolationRecord, violationVariant } from '../../resources/violation.ts';
 import type { WorkloadPolicySpec } from '../../resources/workload-policy.ts';
 import {
@@ -68,7 +68,7 @@ export function hasUntrackedLosses(status: WorkloadPolicyStatus): boolean {
  * pod it names the image and the container instead, because the next such pod has another name.
  */
 export function toLoss(record: ViolationFacts, lostAt: string): LostEvidence {
-  const { kind, name } = workloadOfRecord(record) ?? { kind: 'Pod', name: record.podName };
+  const { kind, name } = workloadOrPodOf(record);
   const image = isPerRunKind(kind) ? repositoryOfRecord(record) : undefined;
   if (image === undefined) return { workload: { kind, name }, lostAt };
   return { image, container: record.containerName, lostAt };

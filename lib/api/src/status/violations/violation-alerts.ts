@@ -10,13 +10,13 @@ import { kindOfCommand } from '../../policy/shell-command.ts';
 import { structureOf, toShellCommand } from '../../policy/suggestions/command-structure.ts';
 import type { PolicyMode } from '../../resources/container-rules.ts';
 import { FIRST_PROGRAM, RUNTIME } from '../../resources/exec-origin.ts';
-import { isPerRunKind, repositoryOfRecord, workloadOfRecord } from '../../resources/pod-workload.ts';
+import { isPerRunKind, repositoryOfRecord, workloadOrPodOf } from '../../resources/pod-workload.ts';
 import { fileUseOf, isConditionReason, type ViolationRecord } from '../../resources/violation.ts';
 import type { AcknowledgedViolation } from '../../resources/workload-policy-status.ts';
 import { hasShellName, isMultiCall, isShell } from '../../shell/known-programs.ts';
 import { judgeSession, keepsRepeating } from './session-verdict.ts';
 import { findAlarmSigns } from './violation-rank.ts';
-import { STATUS_LAG_MS } from './violation-rows.ts';
+import { firstMsOf, lastMsOf, STATUS_LAG_MS } from './violation-rows.ts';
 
 /** How long an alert keeps firing after the last occurrence of its violation. The chart's rules use the same time. */
 export const ALERT_WINDOW_MS = 3_600_000;
@@ -196,7 +196,7 @@ export class NamespaceAlerts {
       alerts.push({
         key: `${policy.name}${key}${cause}`,
         policyName: policy.name,
-        workload: workloadOf(record),
+        workload: workloadOrPodOf(record),
         image: imageOfRun(record),
         outcome: outcomeOf(record),
         mode,
@@ -377,7 +377,7 @@ function findGeneratedName(record: ViolationRecord): { readonly pattern: string 
  */
 function repeatKey(record: ViolationRecord): string {
   const isOfPod = ['droppedProgram', 'applicationShell'].includes(causeOf(record));
-  const keepsName = ['StatefulSet', 'Pod'].includes(workloadOf(record).kind);
+  const keepsName = ['StatefulSet', 'Pod'].includes(workloadOrPodOf(record).kind);
   const pod = isOfPod ? [record.podName, keepsName && record.containerId] : [];
   return JSON.stringify([
     alertKey(record),
@@ -390,27 +390,15 @@ function repeatKey(record: ViolationRecord): string {
 
 /** Returns a key for the workload of a violation. Jobs and other one-off pods share a key if they share an image. */
 export function workloadKey(record: ViolationFacts): string {
-  const { kind, name } = workloadOf(record);
+  const { kind, name } = workloadOrPodOf(record);
   const image = imageOfRun(record);
   return JSON.stringify(image === undefined ? [kind, name] : [image]);
 }
 
 function imageOfRun(record: ViolationFacts): string | undefined {
-  return isPerRunKind(workloadOf(record).kind) ? repositoryOfRecord(record) : undefined;
+  return isPerRunKind(workloadOrPodOf(record).kind) ? repositoryOfRecord(record) : undefined;
 }
 
 function execKey(record: ViolationRecord): string {
   return JSON.stringify([record.podName, record.containerName, record.executablePath, fileUseOf(record)]);
-}
-
-function workloadOf(record: ViolationFacts): ViolationAlert['workload'] {
-  return workloadOfRecord(record) ?? { kind: 'Pod', name: record.podName };
-}
-
-function firstMsOf(record: ViolationRecord): number {
-  return Date.parse(record.firstObservedTimestamp);
-}
-
-function lastMsOf(record: Pick<ViolationRecord, 'lastObservedTimestamp'>): number {
-  return Date.parse(record.lastObservedTimestamp);
 }

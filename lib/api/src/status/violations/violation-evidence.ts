@@ -2,7 +2,7 @@
 import { recordsOf } from '../../policy/links.ts';
 import { mergeViolation, type ViolationRecord, violationVariant } from '../../resources/violation.ts';
 import type { WorkloadPolicy } from '../../resources/workload-policy.ts';
-import { mergeAcrossPolicies, withRecordedArguments } from './violation-rows.ts';
+import { firstMsOf, lastMsOf, mergeAcrossPolicies, withRecordedArguments } from './violation-rows.ts';
 
 /** Violations of a container that are at most this far apart are shown together, as they may belong to one attack. */
 const NEARBY_MS = 10 * 60_000;
@@ -74,12 +74,4 @@ function isNear(one: ViolationRecord, other: ViolationRecord): boolean {
     firstMsOf(other) <= lastMsOf(one) + NEARBY_MS &&
     lastMsOf(other) >= firstMsOf(one) - NEARBY_MS
   );
-}
-
-function firstMsOf(record: ViolationRecord): number {
-  return Date.parse(record.firstObservedTimestamp);
-}
-
-function lastMsOf(record: ViolationRecord): number {
-  return Date.parse(record.lastObservedTimestamp);
 }

@@ -68,13 +68,9 @@ function isTrialOf({ policy, record }: PolicyViolation, trial: PolicyViolation):
   // arguments must match too.
   const isSameCall = record.caller === other.caller && isDeepStrictEqual(record.arguments, other.arguments);
   if (isConditionReason(record.reason) && !isSameCall) return false;
-  const [firstMs, lastMs] = [
-    Date.parse(other.firstObservedTimestamp),
-    Date.parse(other.lastObservedTimestamp),
-  ];
   return (
-    firstMs <= Date.parse(record.lastObservedTimestamp) + STATUS_LAG_MS &&
-    lastMs >= Date.parse(record.firstObservedTimestamp) - TOLERANCE_MS
+    firstMsOf(other) <= lastMsOf(record) + STATUS_LAG_MS &&
+    lastMsOf(other) >= firstMsOf(record) - TOLERANCE_MS
   );
 }
 
@@ -102,7 +98,15 @@ function mayBeSameExec(one: ViolationRecord, other: ViolationRecord): boolean {
   if ((one.origin === 'snapshot') !== (other.origin === 'snapshot')) return false;
   const areBothRecorded = one.arguments !== undefined && other.arguments !== undefined;
   if (areBothRecorded && !isDeepStrictEqual(one.arguments, other.arguments)) return false;
-  return (
-    Math.abs(Date.parse(one.lastObservedTimestamp) - Date.parse(other.lastObservedTimestamp)) <= TOLERANCE_MS
-  );
+  return Math.abs(lastMsOf(one) - lastMsOf(other)) <= TOLERANCE_MS;
+}
+
+/** Returns when a violation was first observed, in milliseconds since the epoch. */
+export function firstMsOf(record: Pick<ViolationRecord, 'firstObservedTimestamp'>): number {
+  return Date.parse(record.firstObservedTimestamp);
+}
+
+/** Returns when a violation was last observed, in milliseconds since the epoch. */
+export function lastMsOf(record: Pick<ViolationRecord, 'lastObservedTimestamp'>): number {
+  return Date.parse(record.lastObservedTimestamp);
 }
