@@ -3,15 +3,13 @@
 
 import { digestWithRoles } from '@runtime-enforcer/api/policy/policy-digest';
 import type { NodeObservation } from '@runtime-enforcer/api/resources/node-observation';
-import type { CertificateStore } from '@runtime-enforcer/certs/certificate-store';
-import type { ClientNames } from '@runtime-enforcer/rpc/client-identity';
-import type { RpcLog } from '@runtime-enforcer/rpc/refusal-log';
 import type { NodeState, ReportedViolation } from '@runtime-enforcer/rpc/reported';
 import {
   createRpcServer,
   type ObserverHandlers,
   type RpcLimits,
   type RpcServer,
+  type RpcServerOptions,
 } from '@runtime-enforcer/rpc/rpc-server';
 import type { BoundContainer } from '../base/bound-container.ts';
 import type { KernelReadings } from '../containers/kernel-bindings.ts';
@@ -32,15 +30,8 @@ export interface ObserverSources {
   readonly observations: ReadableLog<NodeObservation>;
 }
 
-export interface ObserverServerOptions {
+export interface ObserverServerOptions extends Omit<RpcServerOptions, 'handlers' | 'limits'> {
   readonly sources: ObserverSources;
-  readonly host: string;
-  /** The port to listen on. With 0, any free port is used. */
-  readonly port: number;
-  readonly certificates: Pick<CertificateStore, 'current' | 'onChange'>;
-  /** The DNS names that client certificates must have. The defaults are `controller` and `debugger`. */
-  readonly clients?: ClientNames;
-  readonly log: RpcLog;
   /** Overrides the default limits and timings, for tests. */
   readonly limits?: Partial<RpcLimits & WatchTimings>;
 }

@@ -36,6 +36,10 @@ export const YES: OptionSpec = { flags: '-y, --yes', help: 'skip the confirmatio
 export const UNUSED_YES: OptionSpec = { ...YES, help: 'has no effect: this command does not ask' };
 export const ALL_NAMESPACES: OptionSpec = { flags: '-A, --all-namespaces', help: 'include all namespaces' };
 export const NO_HEADERS: OptionSpec = { flags: '--no-headers', help: 'omit column headers' };
+export const RESTRICT_PROGRAMS: OptionSpec = {
+  flags: '--restrict',
+  help: 'forbid the application and kubectl exec to start the programs that only start-up, probes and hooks need',
+};
 export const SELECTOR: OptionSpec = {
   flags: '-l, --selector <selector>',
   help: 'only the objects with these labels, such as app=web',

@@ -1,4 +1,10 @@
-import { modeOption, type OptionSpec, outputOption, repeatable } from '../base/option-spec.ts';
+import {
+  modeOption,
+  type OptionSpec,
+  outputOption,
+  repeatable,
+  RESTRICT_PROGRAMS,
+} from '../base/option-spec.ts';
 import type { CommandSpec } from './command-spec.ts';
 
 const IMAGE_SOURCES: readonly OptionSpec[] = [
@@ -91,14 +97,7 @@ export const IMAGE_COMMANDS: readonly CommandSpec[] = [
         summary: 'Draft a policy for each workload of a manifest',
         details:
           'The command reads the images without running them, and prints the policies. Each policy allows the programs that the entrypoint, the probes and the lifecycle hooks of its containers start. A draft can miss programs, so run it in monitor mode first.',
-        options: [
-          MANIFESTS,
-          {
-            flags: '--restrict',
-            help: 'forbid the application and kubectl exec to start the programs that only start-up, probes and hooks need',
-          },
-          ...DRAFT,
-        ],
+        options: [MANIFESTS, RESTRICT_PROGRAMS, ...DRAFT],
         examples: [['generate workload -f deployment.yaml', 'Draft the policy of a Deployment']],
         load: async () => (await import('../commands/generate.ts')).generateForWorkloads,
       },

@@ -8,6 +8,7 @@ import {
   type OptionSpec,
   outputOption,
   repeatable,
+  RESTRICT_PROGRAMS,
   SELECTOR,
 } from '../base/option-spec.ts';
 import type { CommandSpec } from './command-spec.ts';
@@ -50,10 +51,7 @@ export const PROMOTION_CHOICES: readonly OptionSpec[] = [
     flags: '--deny-drift',
     help: 'forbid a file that was changed or created in the container, even if its path is allowed',
   },
-  {
-    flags: '--restrict',
-    help: 'forbid the application and kubectl exec to start the programs that only start-up, probes and hooks need',
-  },
+  RESTRICT_PROGRAMS,
   ...AMENDMENTS,
   {
     flags: '--name <name>',

@@ -5,6 +5,7 @@ import {
   type OptionSpec,
   outputOption,
   repeatable,
+  RESTRICT_PROGRAMS,
   UNUSED_YES,
   YES,
 } from '../base/option-spec.ts';
@@ -168,10 +169,7 @@ export const PROTECT_COMMANDS: readonly CommandSpec[] = [
             flags: '--ignore-gaps',
             help: 'also promote proposals that may lack programs, for example because no pod was seen starting',
           },
-          {
-            flags: '--restrict',
-            help: 'forbid the application and kubectl exec to start the programs that only start-up, probes and hooks need',
-          },
+          RESTRICT_PROGRAMS,
           ...ROLLOUT,
         ],
         mainOptions: ['--mode', '--restrict', '--all-namespaces', '--dry-run'],

@@ -34,11 +34,10 @@ import {
 import { policyName, proposalName } from '../cluster/resource-names.ts';
 import { counted, shortList } from '../output/named.ts';
 import { parseOutputFormat, printObjects } from '../output/print.ts';
-import { fetchPodCounts, findAgents } from '../views/pods/protection-facts.ts';
+import { fetchPodCounts, findAgents, listNeighbours } from '../views/pods/protection-facts.ts';
 import { remedyNotes } from '../views/advice/next-steps.ts';
 import { formatViolations } from '../views/violations/violation-table.ts';
 import { findPolicy } from '../cluster/policy-lookup.ts';
-import { listNeighbours } from '../views/pods/protection-facts.ts';
 
 const LABEL_WIDTH = 13;
 

@@ -33,13 +33,12 @@ import { type NamespaceState, readNamespaces, reportPolicy } from '../plans/prot
 import { planNamespaceRelease } from '../plans/unprotect/unprotection.ts';
 import { previewRefusals } from '../plans/protect/refusal-preview.ts';
 import { awaitPolicy } from '../plans/waits.ts';
-import { findAgents } from '../views/pods/protection-facts.ts';
+import { findAgents, listNeighbours } from '../views/pods/protection-facts.ts';
 import { remedyNotes } from '../views/advice/next-steps.ts';
 import { formatViolations } from '../views/violations/violation-table.ts';
 import { clusterNowMs } from '../base/cluster-clock.ts';
 import { isReadable } from '@runtime-enforcer/api/resources/policy-outline';
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
-import { listNeighbours } from '../views/pods/protection-facts.ts';
 
 const DEFAULTS = { ...PROTECTING, timeout: '2m' };
 

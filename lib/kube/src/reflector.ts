@@ -51,13 +51,17 @@ export const REFLECTOR_TIMINGS: ReflectorTimings = {
   resyncMs: 0,
 };
 
-export interface ReflectorOptions<Value, IndexName extends string> {
+/** Says which objects to watch, and with which client. */
+export interface WatchedObjects {
   readonly client: ApiClient;
   readonly resource: Resource;
   /** The namespace to watch. The default is all namespaces. */
   readonly namespace?: string;
   readonly labelSelector?: string;
   readonly fieldSelector?: string;
+}
+
+export interface ReflectorOptions<Value, IndexName extends string> extends WatchedObjects {
   readonly store: ObjectStore<Value, IndexName>;
   /**
    * Awaited before each object of a watch is passed to the store, so that the caller can prepare an expensive transform

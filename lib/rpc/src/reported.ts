@@ -1,6 +1,7 @@
 import type { PolicyMode } from '@runtime-enforcer/api/resources/container-rules';
 import type { NodeObservation } from '@runtime-enforcer/api/resources/node-observation';
 import type { Violation } from '@runtime-enforcer/api/resources/violation';
+import type { PolicyFacts } from '@runtime-enforcer/api/status/nodes/node-status';
 
 /**
  * A position in a numbered sequence of changes that an agent reports, such as its violations. `incarnation` identifies
@@ -79,15 +80,7 @@ export const FEATURES: readonly string[] = [
 ];
 
 /** The state of a policy in a node's kernel. A `state` or `mode` that only a newer agent knows becomes `unknown`. */
-export interface ReportedPolicy {
-  readonly state: 'ready' | 'error' | 'retained' | 'unknown';
-  readonly mode: PolicyMode | 'unknown';
-  /** The reason why the policy failed to load, or an empty string. */
-  readonly message: string;
-  /**
-   * A hash of the policy's containers and allow-lists, as read back from the kernel. It is empty if none are loaded.
-   */
-  readonly digest: string;
+export interface ReportedPolicy extends PolicyFacts {
   readonly paths: number;
   /**
    * The policy's `UID/GENERATION`. It replaces the digest if the agent has not loaded the policy into the kernel

@@ -63,6 +63,7 @@ export interface RpcServerOptions {
   /** The port to listen on. With 0, the system picks a free port. */
   readonly port: number;
   readonly certificates: Pick<CertificateStore, 'current' | 'onChange'>;
+  /** The DNS names that client certificates must have. The defaults are `controller` and `debugger`. */
   readonly clients?: ClientNames | undefined;
   readonly handlers: ObserverHandlers;
   readonly log: RpcLog;

@@ -1,11 +1,9 @@
 // Watches one kind of resource for the browser page. The watch keeps the objects by namespace, and shows whether they
 // are still loading, forbidden to the user, or out of date.
-import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { ApiError, isGone } from '@runtime-enforcer/kube/api-error';
 import { type KubeObject, withoutManagedFields } from '@runtime-enforcer/kube/kube-object';
 import { createObjectStore } from '@runtime-enforcer/kube/object-store';
-import { createReflector } from '@runtime-enforcer/kube/reflector';
-import type { Resource } from '@runtime-enforcer/kube/resource-path';
+import { createReflector, type WatchedObjects } from '@runtime-enforcer/kube/reflector';
 import { isMissingKind } from '../../cluster/objects.ts';
 import { reportError } from '../../base/error-text.ts';
 
@@ -14,12 +12,7 @@ import { reportError } from '../../base/error-text.ts';
  */
 const BACK_OFF = { baseMs: 500, maxMs: 4_000, jitter: 1 };
 
-export interface ResourceWatchOptions<Value> {
-  readonly client: ApiClient;
-  readonly resource: Resource;
-  readonly namespace?: string;
-  readonly labelSelector?: string;
-  readonly fieldSelector?: string;
+export interface ResourceWatchOptions<Value> extends WatchedObjects {
   readonly transform: (object: KubeObject) => Value;
   /**
    * Called with the namespace of an object that changed, or without an argument when the watch loads, fails or

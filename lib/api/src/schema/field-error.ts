@@ -4,15 +4,19 @@ import { escapeUnprintable } from './printable-text.ts';
 /** One step into an object: a field or map key, or an index of a list. */
 export type PathSegment = string | number;
 
-/** A validation error in one field of a resource. */
-export interface FieldError {
-  /** The field's path, such as `spec.rulesByContainer.app.executables.allowed[3]`. It is empty for the whole object. */
-  readonly path: string;
-  readonly segments: readonly PathSegment[];
+/** Says what is wrong with a value, and what was expected instead. */
+export interface InputProblem {
   readonly message: string;
   readonly expected: string;
   /** Advice on how to fix the error, if that does not follow from `expected`. */
   readonly remedy?: string;
+}
+
+/** A validation error in one field of a resource. */
+export interface FieldError extends InputProblem {
+  /** The field's path, such as `spec.rulesByContainer.app.executables.allowed[3]`. It is empty for the whole object. */
+  readonly path: string;
+  readonly segments: readonly PathSegment[];
 }
 
 /** The result of parsing, which is either a value or at least one error. */

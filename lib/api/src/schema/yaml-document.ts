@@ -14,7 +14,7 @@ import {
   type Tags,
   type YAMLMap,
 } from 'yaml';
-import { quote, type PathSegment } from './field-error.ts';
+import { type InputProblem, type PathSegment, quote } from './field-error.ts';
 import { escapeUnprintable } from './printable-text.ts';
 import { decodeText, type Position } from './text-file.ts';
 
@@ -47,11 +47,7 @@ const FOREIGN_LINES = [
   [/\[[^[\]'"\n]*[^\s[\],:'"] ?\{\}/, 'inside [...], put an entry with {} in quotation marks'],
 ] as const;
 
-export interface YamlError extends Position {
-  readonly message: string;
-  readonly expected: string;
-  readonly remedy?: string;
-}
+export type YamlError = Position & InputProblem;
 
 /** One YAML document as plain data. */
 export interface YamlDocument {

@@ -1,7 +1,7 @@
 // Validates an entry of `allowedShellCommands`, and matches shell commands against it. An entry is a shell command in
 // which placeholders stand for values, such as `gzip /data/{}`. A parameter named `text` holds the command to match.
 import { setNewest } from '../base/bounded-map.ts';
-import { quote } from '../schema/field-error.ts';
+import { type InputProblem, quote } from '../schema/field-error.ts';
 import { findEntryMistake } from './entry-mistakes.ts';
 import { advance, advanceOverAny, advanceOverMark, positionBefore, type EntryStep } from './entry-steps.ts';
 import { locatePlaceholders, type PlaceholderPositions } from './placeholder-positions.ts';
@@ -56,14 +56,8 @@ export function reviewEntry(entry: string): EntryReview {
   return { ok: true, risks: [...risks], opensShell, unknownPrograms: [...unknownPrograms], isNewer };
 }
 
-interface EntryProblem {
-  readonly message: string;
-  readonly expected: string;
-  readonly remedy?: string;
-}
-
 /** Returns why a string is not a valid entry of `allowedShellCommands`, or undefined if it is valid. */
-export function findEntryProblem(entry: string): EntryProblem | undefined {
+export function findEntryProblem(entry: string): InputProblem | undefined {
   const problem = findTextProblem(entry);
   if (problem !== undefined) return problem;
   const places = findPlaces(entry);
@@ -79,7 +73,7 @@ export function findEntryProblem(entry: string): EntryProblem | undefined {
   };
 }
 
-function findTextProblem(entry: string): EntryProblem | undefined {
+function findTextProblem(entry: string): InputProblem | undefined {
   if (!/^[^\0\p{Cs}]+$/u.test(entry) || /^[-+]/.test(entry))
     return { message: `${quote(entry)} is not a shell command`, expected: 'the command after sh -c' };
   const bytes = encoder.encode(entry).length;

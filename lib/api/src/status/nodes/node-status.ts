@@ -33,6 +33,7 @@ export interface NodeCondition {
 export interface PolicyFacts {
   readonly state: 'ready' | 'error' | 'retained' | 'unknown';
   readonly mode: PolicyMode | 'unknown';
+  /** The reason why the policy failed to load, or an empty string. */
   readonly message: string;
   /** The digest of the rules that the node has loaded. It is empty if the agent does not report one. */
   readonly digest: string;
