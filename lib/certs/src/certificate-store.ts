@@ -2,7 +2,7 @@
 
 import { describeError } from '@runtime-enforcer/api/base/errors';
 import { type CertificateFileNames, readCertificateDirectory } from './certificate-directory.ts';
-import { type KeyPair, parseKeyPair } from './key-pair.ts';
+import { isSameKeyPair, type KeyPair, parseKeyPair } from './key-pair.ts';
 import { createReloading } from './reloading.ts';
 
 export interface CertificateStoreOptions {
@@ -64,7 +64,7 @@ export function createCertificateStore(options: CertificateStoreOptions): Certif
       .catch(() => false)
       .then(async () => {
         const next = parseKeyPair(await readCertificateDirectory(directory, names), now());
-        if (pair !== undefined && isSame(pair, next)) return false;
+        if (pair !== undefined && isSameKeyPair(pair, next)) return false;
         pair = next;
         return true;
       });
@@ -117,10 +117,4 @@ export function createCertificateStore(options: CertificateStoreOptions): Certif
       return () => listeners.delete(listener);
     },
   };
-}
-
-function isSame(one: KeyPair, other: KeyPair): boolean {
-  return (
-    one.certificate === other.certificate && one.key === other.key && one.authorities === other.authorities
-  );
 }

@@ -44,6 +44,18 @@ export interface HttpEndpoint {
   stop(): Promise<void>;
 }
 
+/** Says where an endpoint listens, and who may use it. */
+export interface EndpointOptions {
+  readonly address: EndpointAddress;
+  /**
+   * Checks the `Authorization` header. If the check throws, the client gets 500. Without it, every client has access.
+   */
+  readonly authorize?: (authorization: string | undefined) => Promise<Access>;
+  readonly certificates?: CertificateStore | undefined;
+  /** Called with the error of an invalid certificate. */
+  readonly onRefused?: (error: unknown) => void;
+}
+
 /**
  * Creates a server that answers GET and HEAD requests from a small number of clients. If `certificates` is given, the
  * server uses TLS and switches to a renewed certificate without a restart. If the new certificate is invalid, the
@@ -52,18 +64,12 @@ export interface HttpEndpoint {
  * @param options.answer returns the response for a path. Undefined leads to the status 404, and an error to 500.
  * @param options.nothing the body of the 404 response
  */
-export function createHttpEndpoint(options: {
-  address: EndpointAddress;
-  answer: (path: string) => Promise<TextAnswer | undefined> | TextAnswer | undefined;
-  nothing: string;
-  /**
-   * Checks the `Authorization` header. If the check throws, the client gets 500. Without it, every client has access.
-   */
-  authorize?: (authorization: string | undefined) => Promise<Access>;
-  certificates?: CertificateStore | undefined;
-  /** Called with the error of an invalid certificate. */
-  onRefused?: (error: unknown) => void;
-}): HttpEndpoint {
+export function createHttpEndpoint(
+  options: EndpointOptions & {
+    answer: (path: string) => Promise<TextAnswer | undefined> | TextAnswer | undefined;
+    nothing: string;
+  },
+): HttpEndpoint {
   const { address, answer, nothing, authorize, certificates, onRefused } = options;
   let server: Server | HttpsServer | undefined;
   let endChanges: (() => void) | undefined;

@@ -1,5 +1,4 @@
-import type { CertificateStore } from '@runtime-enforcer/certs/certificate-store';
-import { type Access, createHttpEndpoint, type EndpointAddress, type HttpEndpoint } from './http-endpoint.ts';
+import { createHttpEndpoint, type EndpointOptions, type HttpEndpoint } from './http-endpoint.ts';
 
 /** A source of metrics in Prometheus' text format, such as a registry of the Prometheus client library. */
 export interface MetricsText {
@@ -8,14 +7,7 @@ export interface MetricsText {
 }
 
 /** Creates the server for `/metrics`. It uses TLS if `certificates` is given. */
-export function createMetricsEndpoint(options: {
-  address: EndpointAddress;
-  metrics: MetricsText;
-  /** Checks the `Authorization` header, as in {@link createHttpEndpoint}. Without it, every client has access. */
-  authorize?: (authorization: string | undefined) => Promise<Access>;
-  certificates?: CertificateStore | undefined;
-  onRefused?: (error: unknown) => void;
-}): HttpEndpoint {
+export function createMetricsEndpoint(options: EndpointOptions & { metrics: MetricsText }): HttpEndpoint {
   const { metrics, ...rest } = options;
   return createHttpEndpoint({
     ...rest,

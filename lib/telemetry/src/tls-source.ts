@@ -6,6 +6,7 @@ import { dirname } from 'node:path';
 import { describeError } from '@runtime-enforcer/api/base/errors';
 import type { CertificateStore } from '@runtime-enforcer/certs/certificate-store';
 import { createReloading } from '@runtime-enforcer/certs/reloading';
+import { isSameKeyPair } from '@runtime-enforcer/certs/key-pair';
 
 const MAX_FILE_BYTES = 1024 * 1024;
 
@@ -64,7 +65,7 @@ export async function createTlsFromFiles(
     try {
       const next = await readMaterial(files);
       refusal = '';
-      if (material !== undefined && isSame(material, next)) return;
+      if (material !== undefined && isSameKeyPair(material, next)) return;
       material = next;
       for (const listener of listeners) listener();
     } catch (error) {
@@ -139,10 +140,4 @@ function privateKeyOf(path: string, pem: string): ReturnType<typeof createPrivat
   } catch (cause) {
     throw new Error(`${path}: the key cannot be read; write an unencrypted key, as PEM`, { cause });
   }
-}
-
-function isSame(one: TlsMaterial, other: TlsMaterial): boolean {
-  return (
-    one.authorities === other.authorities && one.certificate === other.certificate && one.key === other.key
-  );
 }
