@@ -15,6 +15,6 @@ it('accepts the ordinary meanings of the same words', () => {
 });
 
 it('accepts released names in code and in the targets of links', () => {
-  const page = '`possible intruder` [status](status.md#verdict)\n```console\nintruder\n```\nA storm.';
+  const page = '`possible intruder` [status](#verdict)\n```console\nintruder\n```\nA storm.';
   expect(findRetiredTerms(page)).toEqual(['5: "storm" (instead: a burst of violations)']);
 });

@@ -21,8 +21,8 @@ export interface ViolationRow extends PolicyViolation {
 }
 
 /**
- * Returns the columns of a table of violations. The executable and its arguments come last, because they can be long. A
- * column of user names appears only if one of the `rows` has such a name.
+ * Returns the columns of a table of violations. Add a new column at the end, even after the long executable and
+ * arguments, because scripts count the columns. A column of user names appears only if one of the `rows` has a name.
  */
 export function violationColumns(
   now: Date,
