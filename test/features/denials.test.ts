@@ -319,7 +319,7 @@ it.each([
   const preview = await cluster.run(`protect ${scope} --restrict --yes`);
   expect(preview).not.toContain('shellCallers');
   expect(preview).toMatch(/--allow-learned, \/app\/server may start any shell/);
-  expect(preview).toContain('This command writes no exception. After "protect" has finished');
+  expect(preview).toContain('The command "protect" writes no exception. After it has finished');
   const commands = preview.match(/(?<=kubectl runtime-enforcer )policy set .*/g) ?? [];
   expect(commands).toEqual([expect.stringMatching(new RegExp(`violationArguments=Record .*--for ${time}$`))]);
   await cluster.run(`${commands[0] ?? ''} --wait`);

@@ -53,7 +53,7 @@ it('leads a tool that runs with and without an option to protect mode', async ()
 
   const { stderr } = await cluster.tryRun(ALLOW);
   expect(stderr).toMatchInlineSnapshot(`
-    "warning: the following shell commands were not allowed, so protect mode denies them. If you know that the application needs one of them, allow it with the kubectl command that is printed below that shell command.
+    "warning: the following shell commands were not added to the policy, so protect mode denies them. If you know that the application needs one of them, allow it with the kubectl command that is printed below that shell command.
     Left out, because the shell command may be an attack:
       container app of Deployment web in namespace shop
         shell command: hostname -f
@@ -86,7 +86,7 @@ it('lists as not allowed only the shell commands that it left out of one policy'
   cart.exec(...shell('date'));
   await cluster.untilQuiet();
   const printed = await cluster.run('policy allow only-images --from-violations --wait');
-  const [before, leftOut] = printed.split('These shell commands were not allowed');
+  const [before, leftOut] = printed.split('These shell commands were not added to the policy');
   expect(cart.exec(...shell('date'))).toBe('allowed');
   expect(before).toContain('shell command: date\n');
   expect(leftOut).not.toContain('shell command: date\n');

@@ -244,7 +244,7 @@ export function startMetrics(): AgentMetrics {
       observeEnforcer(addOwned, source);
       addOwned(
         'drops_total',
-        'Reports of program starts, and log lines, that were lost because a buffer or an output could not take them. The label place names that buffer or output. Policies are still enforced, but violations or learned programs may be missing.',
+        'Reports of program starts, and log lines, that were lost because a buffer or an output could not take them. The value of the label place names that buffer or output. Policies are still enforced, but violations or learned programs may be missing.',
         ['place'],
         async () => {
           const outcomes = await source.outcomes().catch(() => failures('metrics'));

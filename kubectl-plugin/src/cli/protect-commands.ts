@@ -242,7 +242,7 @@ export const PROTECT_COMMANDS: readonly CommandSpec[] = [
         summary: 'Remove the policy of some namespaces, or only stop it from denying',
         lead: 'Without options, the command deletes the policy that "protect namespace" created, with its exceptions and its violations. It does not ask first.',
         details:
-          "If you wrote the namespace's policy for all pods yourself, under another name, the command keeps that policy, and only stops it from applying to all pods. It also keeps a policy that pods name in their label.\n\nA cluster policy and the policies of workloads stay in force, except with --for. That option switches every policy of the namespace that you may change to monitor mode, until the time has passed.\n\nWith --mode, the command asks for confirmation on a terminal. With --mode or --for, it waits until the nodes have loaded the change.",
+          "If you wrote the namespace's policy for all pods yourself, under another name, the command keeps that policy, and only stops it from applying to all pods. It also keeps a policy that pods name in their label.\n\nA cluster policy and the policies of workloads stay in force, except with --for. That option switches the policies of the namespace to monitor mode until the time has passed, as far as your permissions let you edit those policies.\n\nWith --mode, the command asks for confirmation on a terminal. With --mode or --for, it waits until the nodes have loaded the change.",
         operands: [{ ...NAMESPACE, repeated: true }],
         options: [
           RELAX,
@@ -272,7 +272,7 @@ export const PROTECT_COMMANDS: readonly CommandSpec[] = [
         summary: 'Unbind workloads from their policies, or only stop the denials',
         lead: 'Without options, the command removes the policy label from each workload, which replaces the pods. The policy is kept, and is switched to monitor mode. If you name no workload, the command changes every workload of the namespace.',
         details:
-          'The policies of the cluster and of the namespace stay in force, except with --for. That option switches every policy of the workload that you may change to monitor mode, for the time that you give. Neither --for nor --mode monitor replaces a pod.\n\nThe command first shows its plan, and asks for confirmation.',
+          'The policies of the cluster and of the namespace stay in force, except with --for. That option puts only this workload into monitor mode for the time that you give, in every policy that you have permission to edit. Neither --for nor --mode monitor replaces a pod.\n\nThe command first shows its plan, and asks for confirmation.',
         operands: [{ ...WORKLOADS, completes: 'boundWorkloads' }],
         options: [RELAX, OPEN_FOR, OPEN_REASON, ...ROLLOUT],
         mainOptions: ['--for', '--reason', '--mode', '--dry-run'],
@@ -311,7 +311,7 @@ export const DEFAULT_POLICY_COMMANDS: readonly CommandSpec[] = [
     name: 'unprotect-namespace',
     summary: 'Remove the default policy of a namespace',
     details:
-      'The command deletes the policy namespace-default. If the default policy has another name, that policy is kept, and only stops being the default.',
+      'The default policy of a namespace applies to its pods without a policy label. If that policy is named namespace-default, the command deletes it. Otherwise the policy is kept, and only stops being the default.',
     operands: [NAMESPACE],
     options: [DRY_RUN],
     load: async () => (await import('../legacy/protect-namespace.ts')).unprotectNamespace,

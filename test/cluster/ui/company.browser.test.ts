@@ -151,7 +151,7 @@ describe('a cluster policy', () => {
     const opened = page.getByRole('row').filter({ hasText: 'Monitor mode ends' });
     await see('Monitored', opened);
     await opened.scrollIntoViewIfNeeded();
-    expect(await opened.innerText()).not.toMatch(/opened until/i);
+    expect(await opened.innerText()).not.toMatch(/in monitor mode until/i);
     await inspect('opening');
     await opened.locator(close).click();
     await see('2 changes in full', dialog);

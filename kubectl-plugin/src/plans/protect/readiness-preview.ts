@@ -307,7 +307,7 @@ function adviseOnShell(
   if (hasActiveCommand(workload))
     return {
       ...adviseOnBulkAllow(manager),
-      text: 'To review the recorded shell commands and allow them, run this command. It also lists the shell commands that it leaves out:',
+      text: 'To review the recorded shell commands and allow them, run this command. It also lists the shell commands that it does not allow:',
     };
   if (denied.some(({ exec }) => exec.arguments !== undefined))
     return { text: 'Read a shell command before you allow it.' };

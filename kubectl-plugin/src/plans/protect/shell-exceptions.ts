@@ -132,7 +132,7 @@ export async function suggestShellExceptions(
         return await makePlan(asked);
       const plan = await makePlan([]);
       const later =
-        'This command writes no exception. After "protect" has finished, you can add exceptions with the commands above.';
+        'The command "protect" writes no exception. After it has finished, you can add exceptions with the commands above.';
       return { ...plan, notes: [later, ...(plan.notes ?? [])] };
     },
   };

@@ -235,7 +235,7 @@ function adviseOnRest(outcomes: readonly Outcome[], { ids, place }: ViolationCho
   return [
     ...list('The new rules allow these recorded shell commands:', allowed),
     ...formatParagraphs(advice),
-    ...list('These shell commands were not allowed, so protect mode denies them:', leftOut),
+    ...list('These shell commands were not added to the policy, so protect mode denies them:', leftOut),
   ];
 }
 

@@ -35,7 +35,7 @@ const REASONS: Readonly<Record<LeftCause, string>> = {
   noText: 'the shell command was not recorded',
 };
 const WARNING =
-  'the following shell commands were not allowed, so protect mode denies them. If you know that the application needs one of them, allow it with the kubectl command that is printed below that shell command.';
+  'the following shell commands were not added to the policy, so protect mode denies them. If you know that the application needs one of them, allow it with the kubectl command that is printed below that shell command.';
 const NO_PLACEHOLDER =
   'No placeholder can stand for the secret token in this shell command, so change the application to pass the token in an environment variable or a file.';
 const AS_CONSTANT =

@@ -84,7 +84,7 @@ export function warnOfUnreadyPods(
   return {
     warning:
       `${describeUnready(old)}, and StatefulSet ${quote(name)} replaces no pod until all of its pods are ready. ` +
-      'If a pod cannot become ready, for example because its policy is missing, delete the pod after the pod template is changed:',
+      'If a pod cannot become ready, for example because its policy is missing, Kubernetes does not replace it. Wait until this command has changed the pod template, and then delete that pod:',
     command: toDeletion(old),
   };
 }

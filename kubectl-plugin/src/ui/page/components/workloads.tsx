@@ -149,7 +149,7 @@ export function Readiness({ readiness }: ShownWorkload) {
  * A note that only says when temporary monitor mode ends is left out, because a badge already shows that.
  */
 export function describeNote({ note, openUntil, readiness }: ShownWorkload): string {
-  const isRepeat = openUntil !== undefined && note.startsWith('opened until ');
+  const isRepeat = openUntil !== undefined && note.startsWith('in monitor mode until ');
   return toSentence([readiness?.reason ?? '', isRepeat ? '' : note].filter(Boolean).join('; '));
 }
 

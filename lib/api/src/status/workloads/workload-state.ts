@@ -196,7 +196,7 @@ function describeOpening(containers: readonly JudgedContainer[]): string {
     .flatMap(({ rules }) => rules.exceptions)
     .filter(({ mode }) => mode === 'monitor')
     .flatMap(({ until }) => until ?? []);
-  return ends.length > 0 ? `opened until ${ends.reduce(earlier)}` : '';
+  return ends.length > 0 ? `in monitor mode until ${ends.reduce(earlier)}` : '';
 }
 
 /** Whether the rules allow any file that the container creates, whatever its name and its directory are. */
