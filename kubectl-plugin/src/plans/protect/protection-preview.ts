@@ -88,7 +88,7 @@ export function* previewReach(
   if (inHost.size > 0)
     yield {
       warning:
-        'some workloads mount the root directory of the node and run chroot, as node upgraders do. Protect mode denies the programs of the node, because they are ' +
+        'some workloads mount the root directory or the /proc of the node and run chroot, as node upgraders do. Protect mode denies the programs of the node, because they are ' +
         `not from an image. Leave the namespaces of these workloads out, or keep the workloads in monitor mode with "policy monitor": ${[...inHost].join(', ')}`,
     };
   if (shared.size > 0)
