@@ -33,7 +33,9 @@ it('silences no shell call whose text is unknown, and then only the recorded tex
   const [, record = ''] = /To record .*:\s+kubectl runtime-enforcer (.*)/.exec(unknown) ?? [];
   await cluster.run(record);
   await alertsAfter('date', 5);
-  expect(await cluster.run(ACK)).toContain('repeats of /bin/sh with the same arguments will raise no alert until');
+  expect(await cluster.run(ACK)).toContain(
+    'repeats of /bin/sh with the same arguments will raise no alert until',
+  );
   expect(await alertsAfter('date')).toEqual([]);
   expect(await alertsAfter('date; id')).toHaveLength(1);
 });
