@@ -139,13 +139,15 @@ describe('with the commands', () => {
         trial: { executables: { shells: 'Deny' }, exceptions: [{ namespace: 'shop', ...both }] },
       }),
     ],
-  ])('an entry of %s is named, and prune says that it needs an edit', async (_, object) => {
+  ])('an entry of %s is named, and prune says that it needs a change', async (_, object) => {
     const { cluster, repair } = await examine(object);
     expect(repair).toMatch(/^kubectl edit /);
     const { code, stderr } = await cluster.run('policy prune --rollback-to 0.4.0 --yes');
     expect(code).toBe(0);
     // The command reads no proposals.
-    expect(stderr.includes('needs an edit')).toBe(object.kind !== PROPOSALS.kind);
+    expect(stderr.includes('needs a change that this command cannot make')).toBe(
+      object.kind !== PROPOSALS.kind,
+    );
   });
 
   it.each([
