@@ -59,7 +59,7 @@ const cases = UNTAGGED_RELEASES.flatMap((release) =>
 it.each(cases)('accepts values that %s accepted: %s', async (_name, text, values) => {
   // The chart of 0.1.0 rendered this endpoint, but its agent did not start with it.
   if (text.includes('{"endpoint":"c:4317","protocol":"http/protobuf"}')) {
-    await expect(renderChart({ values })).rejects.toThrow('expected a URL');
+    await expect(renderChart({ values })).rejects.toThrow('Write a URL, such as');
     return;
   }
   expect(objectsOf(await renderChart({ values }), 'DaemonSet')).not.toEqual([]);
