@@ -51,7 +51,7 @@ const SCENARIOS: readonly Scenario[] = [
   {
     application: job,
     violations: [/^\/data\/run\.\w+\/ci\/build\.sh/],
-    draftEndsAt: /\/job\.sh:6: the name of a program/,
+    draftEndsAt: /\/job\.sh:6: this command starts a program whose name/,
   },
   { application: cron, draftEndsAt: /\/usr\/sbin\/cron/ },
   {
@@ -180,7 +180,11 @@ enforcedSuite('under "only the image"', (suite) => {
     );
     assert.ok(trace.length > 0);
     if (draftEndsAt !== undefined) assert.match(warnings, draftEndsAt);
-    else assert.deepEqual([missing, warnings.match(/^warning: (?!allowing).*/gm)], [[], null]);
+    else
+      assert.deepEqual(
+        [missing, warnings.match(/^warning: (?!\S+ contains many commands in one file).*/gm)],
+        [[], null],
+      );
   }
 
   it('valkey serves on an empty and on a filled volume, and its draft covers both', async () => {
