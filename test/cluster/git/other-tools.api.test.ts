@@ -76,7 +76,7 @@ describe.each([
     const reviewed = withoutPath(await run(`${PLUGIN} export deploy-${name}`), '/usr/bin/wget');
     await expectSynced(name, reviewed, 'monitor /app/server /usr/bin/curl /usr/bin/wget');
     const { stderr } = await node.shell.plugin(`policy diff deploy-${name} -f -`, { input: reviewed });
-    await run(/lacks "\/usr\/bin\/wget".*: (kubectl .*)/.exec(stderr)?.[1] ?? expect.fail(stderr));
+    await run(/lacks them: "\/usr\/bin\/wget".*: (kubectl .*)/.exec(stderr)?.[1] ?? expect.fail(stderr));
     const file = withoutPath(reviewed, '/usr/bin/curl').replace('mode: monitor', 'mode: protect');
     await expectSynced(name, file, 'protect /app/server');
   });

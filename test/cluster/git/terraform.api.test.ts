@@ -134,7 +134,9 @@ it('warns under kubernetes_manifest, where a change stays and moves to another e
   );
   await run(`${INIT} && tofu apply`);
   await run('kubectl wait --for=create workloadpolicy/cluster-policy -n shop');
-  expect(await run(OPEN_SHELL)).toMatch(/Terraform manages .* this change can stay .* policy diff shows it/);
+  expect(await run(OPEN_SHELL)).toMatch(
+    /Terraform manages .* so the change can stay; "policy diff" shows it/,
+  );
   expect(await run('tofu apply')).toContain('No changes');
   expect(await run(DIFF, 3)).toContain('shellCallers');
   await writePolicy(BILLING, WEB);
