@@ -232,7 +232,7 @@ describe('under a new cluster policy', () => {
 
     expect([allowed.code, denied.code]).toEqual([0, 3]);
     expect(allowed.text).toContain('is allowed, if an earlier init container left it');
-    expect(denied.text).toContain('it was written while another container could write the volume');
+    expect(denied.text).toContain('it was written while another container could write to the volume');
     expect(table).toContain('InitChanged');
     for (const text of [denied.text, table]) expect(text).not.toMatch(/InitLeft|InitUnknown|initFiles=Allow/);
   });
