@@ -103,14 +103,16 @@ export interface ContainerPolicy {
   /** The index of the container's rules in the `policies` map, or 0 if there are none. */
   readonly policyId: number;
   /**
-   * Whether the policy has rules for this container. False if, for example, only `unlistedContainers: deny` applies.
+   * Whether the policy has rules for this container. It is false if the policy restricts the container only through
+   * `unlistedContainers: deny`, which covers the containers for which the policy has no rules.
    */
   readonly listed: boolean;
 }
 
 /**
- * A container on this node, with its state and its policies. `slot` is the index of the container's first entry in the
- * BPF map `containers`. A container that is only learned, or that was refused, has such an entry too.
+ * A container on this node, with its state and its policies. The BPF map `containers` has one entry for each policy of
+ * the container, and `slot` is the index of the first entry. A container also has an entry if its programs are only
+ * being learned, or if the agent has refused to let it start.
  */
 export interface BoundContainer
   extends ContainerFacts, Pick<ContainerPolicy, 'slot' | 'generation' | 'policyId'> {
@@ -125,7 +127,10 @@ export interface BoundContainer
   readonly isPending?: true;
 }
 
-/** Whether a policy in this role is the container's own: the policy that the pod names, or the namespace's default. */
+/**
+ * Whether a policy counts as a container's own policy. That is the policy that the pod's label names (`named`), or the
+ * policy that the namespace provides for pods without such a label (`default`).
+ */
 export function isOwnRole(role: PolicyRole): boolean {
   return role === 'named' || role === 'default';
 }
@@ -138,8 +143,9 @@ export function namedPolicy(pod: Pick<ContainerFacts, 'namespace' | 'labels'>): 
 }
 
 /**
- * Returns the container's own policy: the one that its pod names, or its namespace's default. If neither restricts the
- * container, it still returns the policy that the pod names.
+ * Returns the container's own policy. That is the policy that its pod's label names, or the policy that its namespace
+ * provides for pods without such a label. If neither policy restricts this container, the function still returns the
+ * policy that the label names.
  */
 export function ownPolicy(container: BoundContainer): PolicyKey | undefined {
   return container.policies.find(({ role }) => isOwnRole(role))?.key ?? namedPolicy(container);

@@ -24,8 +24,9 @@ export async function urgently<T>(work: () => Promise<T>): Promise<T> {
 }
 
 /**
- * Awaits a promise inside {@link urgently}, and lets background work run meanwhile. Use it when the promise itself
- * depends on background work. That work would otherwise wait 20 ms for this request each time that it yields.
+ * Awaits `waiting`, and does not count the caller as urgent in the meantime. Call it inside {@link urgently} if
+ * `waiting` depends on background work. Background work pauses for up to 20 ms at each yield while an urgent call runs,
+ * so the caller would otherwise slow down the work that it waits for.
  */
 export async function withoutUrgency<T>(waiting: Promise<T>): Promise<T> {
   endUrgentCall();

@@ -150,7 +150,10 @@ export interface ReportSource {
 export interface AgentMetrics {
   readonly counters: AgentCounters;
   readonly nri: NriCounters;
-  /** Counts an error after which the agent keeps running. `place` becomes a label value, so it must be a constant. */
+  /**
+   * Counts an error after which the agent keeps running. `place` says where the error occurred, such as `policy_watch`.
+   * It must be a constant, because each different value creates another Prometheus series.
+   */
   readonly failures: (place: string) => void;
   setRole(role: AgentRole): void;
   /** Adds a metric with the time at which the gRPC certificate expires. */

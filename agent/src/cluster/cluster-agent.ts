@@ -55,8 +55,8 @@ export interface ClusterAgent {
   stop(): Promise<void>;
   status(): Promise<AgentStatus>;
   /**
-   * Resolves when the API server has listed the policies, and every policy fetched until then has been loaded or has
-   * failed.
+   * Resolves when the agent has received the list of policies from the API server, and has tried to load each policy
+   * that it has fetched so far into the kernel.
    */
   readonly policiesLoaded: Promise<void>;
   readonly observations: KeptLog<NodeObservation>;
@@ -77,7 +77,7 @@ export function createClusterAgent(parts: {
   handover?: HandoverConnection | undefined;
   violations: KeptLog<NodeViolation>;
   onViolation: (violation: NodeViolation, occurrences: number) => void;
-  /** Called when the state of the node that the controller reads, `sources.node`, may have changed. */
+  /** Called when the status that this agent reports to the controller (`sources.node`) may have changed. */
   onNodeChange?: () => void;
   health: HealthSubjects;
   log: Logger;
@@ -164,8 +164,8 @@ export function createClusterAgent(parts: {
   const confirmed = createConfirmedPolicies({
     loaded: table.states(),
     implicit: binder.implicit,
-    // `node` is created further down, because it needs the policy watch, which needs this object. So look it up at each
-    // call.
+    // These functions forward to `node.applier`, but `node` does not exist yet: creating it needs the policy watch,
+    // which needs this object. So each function reads `node` only when it is called.
     applier: {
       async apply(policy, origin) {
         if (await identities.identifyFor(policy)) await binder.settled();
@@ -270,15 +270,18 @@ export function createClusterAgent(parts: {
       watch.start();
       void watch.loaded.then(parts.onNodeChange);
       void watch.complete.then(parts.onNodeChange);
-      // Schedule these tasks before `node.start`, which may wait for the runtime indefinitely.
+      // Start the two periodic tasks now. `node.start` below waits for the container runtime, possibly forever, and the
+      // tasks would not run during that wait.
       eventRenewal.schedule();
       comparison.schedule();
-      // Start learning only after the policies are listed, because the learner must know which proposals were promoted.
+      // Start learning only after the policies are listed. The learner needs that list to know which proposals have
+      // already been promoted to policies.
       void watch.loaded.then(() => (isStopped ? undefined : learner?.start()));
       await waitForPolicies();
       await node.start();
-      // Attach the eBPF programs that record loaded libraries last. Doing it earlier would delay the connection to the
-      // runtime, and until then pods can start unchecked.
+      // Attach the eBPF programs that learn which libraries containers load only after `node.start` has connected to
+      // the container runtime. Attaching them earlier would delay that connection, and pods can start unchecked until
+      // it exists.
       void watch.complete.then(kernel.loadLearning?.attach);
     },
     async stop() {

@@ -9,22 +9,25 @@ import type { PolicyApplier } from '../node/policy-applier.ts';
 import { type PolicyState, PolicyStateMap, type PolicyStates } from '../policies/policy-state.ts';
 
 /**
- * A digest that matches no version of a policy, so that the controller treats the policy as not confirmed. An empty
- * digest cannot be used, because it means that the agent reports no digests at all.
+ * The digest that the agent reports for a policy when it cannot confirm that the node enforces the current version. No
+ * real version has this digest. An empty string would not work, because the controller takes it to mean that the agent
+ * does not report digests at all.
  */
 const NO_VERSION = '0'.repeat(2 * POLICY_DIGEST_BYTES);
 
 export interface ConfirmedPolicies {
   /**
-   * Applies changes of policies, and updates `states` when each is in force. Every change must go through this applier.
+   * Loads and removes policies, and updates `states` as soon as the kernel enforces the result. Every policy must be
+   * loaded and removed through this object, or `states` becomes outdated.
    */
   readonly applier: PolicyApplier;
   readonly states: PolicyStates;
   /** Sets the state that is reported for a policy which is not loaded into the kernel. Undefined removes that state. */
   readonly setUnloaded: (key: string, state: PolicyState | undefined) => void;
   /**
-   * Stops or resumes confirming to the controller that this node enforces the current version of a policy. The agent
-   * stops while it does not know the workload or the image of a container, and so does not know which exceptions apply.
+   * If `isWithheld` is true, the agent stops telling the controller that this node enforces the policy's current
+   * version. If it is false, the agent resumes. This is needed while a container's workload or image is unknown,
+   * because the agent then cannot tell which of the policy's exceptions apply.
    */
   readonly withhold: (key: string, isWithheld: boolean) => void;
 }
@@ -39,8 +42,8 @@ export function createConfirmedPolicies(parts: {
   const unloaded = new Map<string, PolicyState>();
   const withheld = new Set<string>();
   /**
-   * The number of changes in progress for each policy, by `namespace/name`. A change of a policy that applies without a
-   * pod label, such as a namespace default, is also counted under the bare name of the namespace.
+   * For each policy, by `namespace/name`, the number of loads and removals that are in progress. If the policy applies
+   * to pods without a policy label, the operation is counted a second time, under the key `namespace`.
    */
   const changing = new Map<string, number>();
   /**

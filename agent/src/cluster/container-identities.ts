@@ -20,11 +20,14 @@ import type { PodNames } from '../pods/pod-reader.ts';
 import { readIdentityFile, writeIdentityFile, type StoredPod } from './identity-file.ts';
 
 const STORE_DELAY_MS = 500;
-/** How long the loading of a policy with exceptions waits for running pods that have not been read yet. */
+/**
+ * Before the agent loads a policy with exceptions, it reads the running pods from the API server to find out which
+ * exceptions apply to them. This is the longest time that it waits for those reads.
+ */
 const FIRST_READ_MS = 500;
 /**
- * How long a pod without a bound container is remembered. Its image may still be downloading, or its container may
- * restart.
+ * How long the agent remembers a pod none of whose containers is bound. Such a pod may still get a container, for
+ * example when its image has been downloaded or when a crashed container restarts.
  */
 const UNUSED_MS = 600_000;
 
@@ -46,8 +49,9 @@ export interface ContainerIdentitiesOptions {
    */
   readonly onChange: (containerIds: readonly string[]) => Promise<void>;
   /**
-   * Stops or resumes confirming to the controller that this node enforces a policy. The agent stops while a pod of the
-   * policy's namespace has not been read, because that pod's containers may have the wrong exceptions until then.
+   * If `isWithheld` is true, the agent stops telling the controller that this node enforces the policy. If it is false,
+   * the agent resumes. This is needed until every pod of the policy's namespace has been read from the API server,
+   * because until then the agent may apply the wrong exceptions to a pod.
    */
   readonly withholdConfirmation: (policyKey: string, isWithheld: boolean) => void;
   readonly isBound: (containerId: string) => boolean;
@@ -67,8 +71,9 @@ export class ContainerIdentities implements IdentitySource {
   constructor(options: ContainerIdentitiesOptions) {
     this.#options = options;
     this.#pods = options.pods;
-    // `#onRead` binds all containers of the pod again, so do not await it. A starting container waits until its pod has
-    // been read, and must not also wait until the pod's other containers are bound.
+    // The event `read` means that a pod has been read from the API server, and `#onRead` then binds all its containers
+    // again. Do not await that. A starting container waits for the read, and would then also wait for the other
+    // containers.
     this.#pods.on('read', (pod) => void this.#onRead(pod));
     this.#pods.on('readFailed', (pod, error) => this.#onReadFailure(pod, error));
     this.#stores = createWorkQueue({ process: () => this.#store(), onFailure: () => undefined });
@@ -90,7 +95,10 @@ export class ContainerIdentities implements IdentitySource {
     this.#stores.start();
   }
 
-  /** Writes what has not been stored yet. Stop the {@link PodCache} first, so that no result arrives afterwards. */
+  /**
+   * Writes any unsaved workloads and images to the state file. Stop the {@link PodCache} first, or a pod that it reads
+   * later would not be saved.
+   */
   async stop(): Promise<void> {
     await this.#stores.stop();
     if (this.#isStoreDue) await this.#store();
@@ -108,8 +116,8 @@ export class ContainerIdentities implements IdentitySource {
       known = pod.addContainer(containerId, containerName, image);
       if (known.image === undefined) this.#pods.read(pod);
       else if (known.image !== image) this.#storeSoon();
-      // The pod's spec and the runtime name the image alike. Storing it is not urgent, because the next agent would get
-      // the same name from the runtime.
+      // The pod's spec and the runtime use the same name for the image. So there is no hurry to write that name to the
+      // state file: the next agent would get it from the runtime anyway.
       else this.#isStoreDue = true;
     }
     return {
@@ -154,8 +162,9 @@ export class ContainerIdentities implements IdentitySource {
   }
 
   /**
-   * Call this before a policy is applied. If its exceptions name other workloads than before, the pods of its namespace
-   * are read again, because a pod can lose or gain its owner.
+   * Notes whether a policy needs facts about pods from the API server. Call it before the policy is loaded. If the
+   * policy's exceptions name other workloads than before, the agent reads the namespace's pods again, because a pod's
+   * owner, and thus its workload, may have changed since the last read.
    */
   onPolicy(policy: WorkloadPolicy): void {
     const { namespace } = policy.metadata;

@@ -27,9 +27,8 @@ const RETRY_MS = 10_000;
 /** The backoff between the requests for the DaemonSet at exit. It has a jitter, because all agents can exit at once. */
 const EXIT_BACK_OFF: BackOffSettings = { baseMs: 500, maxMs: 8_000, jitter: 1 };
 /**
- * For this long after the agents' Service was deleted, a request that the API server denies counts as a sign of
- * uninstallation. Uninstalling deletes the Service and the agent's permissions together, so a later denial has another
- * cause.
+ * Uninstalling deletes the agents' Service and the agents' permissions at about the same time. So if the API server
+ * denies a request within this time after the Service was deleted, the agent takes that as a sign of uninstallation.
  */
 const UNINSTALLATION_MS = 300_000;
 
@@ -128,7 +127,8 @@ export class OwnDaemonSet {
 
   #hasWatchedDeletion(): boolean {
     if (this.#daemonSet.exists !== undefined) return !this.#daemonSet.exists;
-    // A deleted Service or a denied request alone can be an accident. Only the two together count as an uninstallation.
+    // The agent cannot see its DaemonSet. It assumes an uninstallation only if the agents' Service was deleted and the
+    // API server then denied a request. Either of the two alone could be an accident.
     return this.#serviceDeletion?.isFollowedByDenial === true;
   }
 
@@ -161,8 +161,8 @@ export class OwnDaemonSet {
 
   #watchDaemonSet(name: string): void {
     this.#watch(this.#daemonSet, DAEMON_SETS, name, (error) => {
-      // The agent may have listed the DaemonSet, and then lost its permissions before the watch began. It would then
-      // miss a deletion, so it no longer knows whether the DaemonSet exists.
+      // The agent has seen the DaemonSet, but the API server now denies the watch. The agent would not notice a
+      // deletion, so it must treat the DaemonSet's existence as unknown.
       if (isDenied(error) && this.#daemonSet.exists === true) this.#daemonSet.exists = undefined;
       if (error === undefined && this.#serviceDeletion !== undefined)
         this.#serviceDeletion.isFollowedByDenial = false;

@@ -23,37 +23,39 @@ import { ReportedContainers } from './reported-containers.ts';
 
 export interface HandoverTimings {
   /**
-   * How long the new agent waits for a moment in which no container is starting that must not run unchecked. No pod is
-   * delayed by this wait.
+   * How long a new agent waits for a good moment to take over from the running agent. A moment is good if no container
+   * that needs a policy is starting. This wait does not delay any pod.
    */
   readonly watchMs: number;
   /**
-   * If such containers are still starting after `watchMs`, the agent refuses new ones for up to this long, so that the
-   * starts in progress can finish. Afterwards it continues with the handover in any case.
+   * If containers that need a policy are still starting after `watchMs`, the new agent rejects further ones for up to
+   * this long, so that the starts in progress can finish. Then it takes over from the running agent in any case.
    */
   readonly drainMs: number;
   /**
-   * For how long in total the agent delays its answers to the runtime while the node changes hands, as a multiple of
-   * the runtime's request timeout. Afterwards it answers at once. The limit matters because the runtime sends one event
-   * at a time, so every pod of the node waits.
+   * While a new agent takes over from the running agent, it delays its replies to the container runtime. This is the
+   * limit for the total delay, as a multiple of the runtime's request timeout. The runtime sends one event at a time,
+   * so without a limit every pod of the node would keep waiting.
    */
   readonly delayTimeouts: number;
   /**
-   * If the agent does not own the node this long after it began to delay events, it disconnects. Otherwise a stuck
-   * handover would keep protected pods from starting forever.
+   * While a new agent takes over from the running agent, it keeps containers that need a policy from starting. If it
+   * has not taken over after this time, it disconnects from the runtime, so that those containers are not blocked
+   * forever.
    */
   readonly holdMs: number;
 }
 
 const TIMINGS: HandoverTimings = { watchMs: 60_000, drainMs: 15_000, delayTimeouts: 5, holdMs: 120_000 };
 /**
- * During a handover, the agent delays its reply to a container's creation by this fraction of the time that it has for
- * the reply. If the agent gets the node meanwhile, it needs the remaining time to load the container's policies.
+ * While a new agent takes over from the running agent, it delays its reply to the runtime's CreateContainer call. The
+ * delay is at most this fraction of the time that the runtime allows for the reply. The rest of that time is kept for
+ * loading the container's policies, in case the takeover finishes during the delay.
  */
 const CREATION_DELAY_SHARE = 0.6;
 /**
- * How often the agent checks again whether a container is starting that must not run unchecked. The answer can change
- * without an event of the runtime, when a policy is edited or a created container never starts.
+ * How often a new agent checks whether any container that needs a policy is still starting. Waiting for events of the
+ * runtime is not enough: no event arrives when a policy is edited, or when a created container never starts.
  */
 const CHECK_AGAIN_MS = 250;
 const REPLACED = 'the agent of this node is being replaced, and cannot check the container yet';
@@ -66,8 +68,8 @@ interface HandoverConnectionParts {
   /** Called when a container is refused, but not again for the kubelet's retries. */
   readonly onRefused?: (pod: NriPodSandbox, container: NriContainer, reason: string) => void;
   /**
-   * Called when a connection ends before the runtime has sent its containers, as long as this agent does not own the
-   * node.
+   * Called if the connection to the runtime ends before the runtime has sent its list of containers. It is no longer
+   * called once this agent has taken over from the previous agent.
    */
   readonly onUnsynchronized?: () => void;
   readonly timings?: Partial<HandoverTimings>;
@@ -75,8 +77,8 @@ interface HandoverConnectionParts {
 
 export class HandoverConnection {
   /**
-   * Remembers the containers that were refused during the handover. If the kubelet's retry succeeds once this agent
-   * owns the node, the agent can then report that the refused container is bound after all.
+   * Remembers the containers that this agent kept from starting while it took over from the previous agent. When the
+   * kubelet later retries such a container successfully, the agent can report that the problem is over.
    */
   readonly refusalMemory = createRefusalMemory();
 
@@ -92,17 +94,23 @@ export class HandoverConnection {
    */
   #changed = Promise.withResolvers<undefined>();
   /**
-   * When the agent began to wait for a moment in which no container is starting that must not run unchecked. The wait
-   * begins anew when the agent reconnects to the runtime.
+   * When this agent began to wait for a good moment to take over from the running agent. A moment is good if no
+   * container that needs a policy is starting. The time is reset when the agent reconnects to the runtime.
    */
   #waitStartMs = 0;
   #delayUntilMs = 0;
   #holdTimer: NodeJS.Timeout | undefined;
   #refusals = 0;
 
-  /** The handlers that bind containers. They are set when this agent owns the node, and then get all events. */
+  /**
+   * The NRI handlers that bind containers to policies. The field is set once this agent has taken over from the
+   * previous agent. From then on, every event of the runtime is forwarded to these handlers.
+   */
   #owner: NriHandlers | undefined;
-  /** Resolves when the agent owns the node and has taken this connection over, or when the connection is closed. */
+  /**
+   * Resolves when the runtime's events need no longer be delayed. That is when this agent has taken over from the
+   * previous agent, or when the connection is closed.
+   */
   readonly #released = Promise.withResolvers<undefined>();
   /** Resolves when the agent owns the node and has bound the listed containers, or when the connection is closed. */
   readonly #listBound = Promise.withResolvers<undefined>();
@@ -112,14 +120,15 @@ export class HandoverConnection {
     this.#parts = parts;
     this.#timings = { ...TIMINGS, ...parts.timings };
     const handlers = this.#createHandlers();
-    // There is no time limit for connecting, because the previous agent keeps the node until this agent is connected.
+    // Keep trying to connect to the runtime without a time limit. That is safe, because the previous agent goes on
+    // binding containers until this agent is connected.
     this.#plugin = createNriPlugin({ ...parts.plugin, handlers, firstConnectTimeoutMs: Infinity });
   }
 
   /**
-   * Connects to the runtime, waits until no container is starting that must not run unchecked, and then begins to delay
-   * the runtime's events. Call it once. It never rejects.
-   * @param owned aborts when this agent has the node's lock. No other agent binds containers then, so the wait ends at
+   * Connects to the runtime, and waits until no container that needs a policy is starting. Then it begins to delay the
+   * runtime's events, so that this agent can safely take over from the running agent. Call it once. It never rejects.
+   * @param owned aborts when this agent has the node's lock. The previous agent has then stopped, so the wait ends at
    *   once.
    */
   async holdWhenQuiet(owned: AbortSignal): Promise<void> {
@@ -147,8 +156,8 @@ export class HandoverConnection {
       await this.#nextChange();
     }
     owned.removeEventListener('abort', wake);
-    // The loop above has just seen that no protected container is starting. Do not await anything before `#hold`, or
-    // such a container could be created in the meantime.
+    // Do not await anything between the loop above and `#hold`, which begins to delay new containers. The loop has
+    // waited until no container that needs a policy is starting, and the runtime could create one during an await.
     if (!this.#isClosed()) this.#hold(performance.now() - this.#waitStartMs);
   }
 
@@ -226,8 +235,8 @@ export class HandoverConnection {
   }
 
   /**
-   * Passes this connection to the handlers that bind containers, beginning with the list of containers. Returns false
-   * if that is not possible, so that a new connection is needed.
+   * Passes this runtime connection to `owner`, the handlers that bind containers. They first get the list of existing
+   * containers, and then all further events. Returns false if that fails, and the caller must then connect again.
    */
   async #passTo(owner: NriHandlers): Promise<boolean> {
     const { plugin, policies } = this.#parts;
@@ -254,8 +263,9 @@ export class HandoverConnection {
 
   #createHandlers(): NriHandlers {
     const isAdopted = (): boolean => this.#owner !== undefined;
-    // Count a container as starting until PostStartContainer. StartContainer is too early, because the runtime calls
-    // its plugins one by one, and may not have called the previous agent yet, which must bind the container.
+    // A container counts as starting until the runtime sends PostStartContainer. At StartContainer, the previous agent
+    // may not have bound the container yet, because the runtime calls its plugins one by one. Taking over from that
+    // agent then would let the container start unchecked.
     const endStart = (container: NriContainer): void => {
       this.#reported.endStart(container);
       this.#changed.resolve(undefined);
@@ -279,9 +289,9 @@ export class HandoverConnection {
         await this.#owner?.removeContainer(pod, container);
       },
       connected: () => {
-        // After a reconnection, restart the wait for a moment without starting containers. Otherwise an outage of the
-        // runtime would use up the waiting time, and the agent would then refuse the start of a container that is
-        // already created.
+        // The agent waits a limited time for a moment in which no container is starting. Restart that wait after a
+        // reconnection. Otherwise an outage of the runtime would use up the time, and the agent would then reject the
+        // start of a container that is already created.
         this.#waitStartMs = performance.now();
         if (this.#phase === 'draining') this.#phase = 'watching';
         this.#changed.resolve(undefined);
@@ -346,11 +356,12 @@ export class HandoverConnection {
       await this.#owner.startContainer(pod, container, deadline);
       return;
     }
-    // List the container even if it is refused below. CRI-O starts it anyway, so it must be bound after the handover.
-    // containerd reports a refused container as stopped, which removes it from the list.
+    // Record the container as running even if the agent rejects its start below. CRI-O starts a rejected container
+    // anyway, so the agent must bind it later. containerd reports it as stopped, which removes the record again.
     this.#reported.addRunning(pod, container);
-    // A container that must not run unchecked is normally refused at its creation. It reaches this point only if it had
-    // been created before the agent began to delay events.
+    // This agent cannot bind containers yet, so it rejects the start of a container that needs a policy. Normally it
+    // has already rejected the container's creation. This case remains for containers that were created before the
+    // agent began to delay events.
     if (this.isHolding && policies.isProtected(pod, container)) throw this.#refuse(pod, container, REPLACED);
   }
 

@@ -1,5 +1,5 @@
-// Stores the policies that apply without being named, such as namespace defaults and cluster policies, in files on the
-// node. An agent that starts while the API server is unavailable enforces those files.
+// Keeps a copy on the node's disk of the policies that apply to pods without a policy label, such as cluster policies.
+// If an agent starts while the API server is unavailable, it enforces those copies.
 
 import { mkdir, readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';

@@ -18,13 +18,14 @@ import { readInitRunFile, writeInitRunFile } from './init-run-file.ts';
 
 const STORE_DELAY_MS = 500;
 /**
- * The pauses between the reads of a pod whose status does not yet show a container's start. The kubelet writes the
- * status some time after the start.
+ * The kubelet adds a container's start to the pod's status only after some time, so the agent reads the pod repeatedly
+ * until the start appears. These are the pauses between the reads.
  */
 const READ_PAUSES_MS = [100, 200, 400, 800, 1_500, 3_000, 6_000, 15_000, 30_000, 60_000, 120_000, 300_000];
 const READS = { concurrency: 8, slowMs: 500, backOff: { baseMs: 500, maxMs: 30_000, jitter: 1 } };
 /**
- * How long a pod without a container is remembered. After a reboot, a pod can wait long for its volumes or its network.
+ * How long the agent remembers the init container times of a pod that has no container at present. The time is long
+ * because after a reboot, a pod's containers may start only when its volumes and its network are ready.
  */
 const UNUSED_MS = 3_600_000;
 const MAX_UNUSED_PODS = 512;
@@ -32,14 +33,21 @@ const MAX_UNUSED_PODS = 512;
 interface FollowedPod {
   readonly history: InitHistory;
   /**
-   * The names by which the pod is read from the API server. They are undefined until the runtime has reported the pod.
+   * The identifiers that are needed to read the pod from the API server, such as its namespace and name. The field is
+   * undefined until the runtime has reported the pod.
    */
   names?: PodNames;
   /** How often the pod has been read since its latest container appeared. */
   reads: number;
-  /** Whether the latest read has failed and is being retried. Containers do not wait for the pod while this is set. */
+  /**
+   * Whether the latest read of the pod from the API server has failed and is being retried. While this is set, the
+   * pod's containers start without waiting for the read.
+   */
   isFailing?: boolean;
-  /** Resolves when the pod need not be read again, or when a read has failed. */
+  /**
+   * The promise on which starting containers wait while their pod is read from the API server. It resolves when no
+   * further read is needed, or when a read has failed.
+   */
   answered?: PromiseWithResolvers<void> | undefined;
   unusedSinceMs?: number | undefined;
 }
@@ -72,8 +80,9 @@ export class InitRuns implements InitRunSource {
       process: (podUid, signal) => this.#read(podUid, signal),
       onFailure: (podUid, err) => this.#onReadFailure(podUid, err),
     });
-    // The pod cache has just read this pod, so the agent is about to confirm the pod's policies to the controller. If
-    // our own read of the pod's init containers has failed earlier, retry it now instead of waiting for its backoff.
+    // The pod cache has just read this pod from the API server, so the agent will soon tell the controller that the
+    // pod's policies are enforced. Those policies may need the times of the pod's init containers. If reading the times
+    // has failed earlier, retry now instead of after the backoff.
     parts.pods.on('read', ({ names }) => {
       if (this.#pods.get(names.podUid)?.isFailing === true) this.#reads.add(names.podUid);
     });
@@ -139,8 +148,8 @@ export class InitRuns implements InitRunSource {
   }
 
   /**
-   * Returns the times of the init containers of a container's pod as far as they are known, and starts reading what is
-   * missing.
+   * Returns when the init containers of this container's pod ran, as far as the agent knows. If some times are missing,
+   * it starts reading the pod from the API server in the background.
    */
   timesOf(container: IdentifiedContainer): InitTimes | undefined {
     const pod = this.#use(container);
@@ -183,8 +192,8 @@ export class InitRuns implements InitRunSource {
     const pod = this.#pods.get(podUid);
     if (pod?.names === undefined) return undefined;
     const { history, names } = pod;
-    // The first read only has to show the init containers and their volumes. Those never change, so a cached pod is
-    // good enough.
+    // The first read of a pod only has to find its init containers and their volumes (`layout`). Those never change, so
+    // a cached copy of `any` age will do. Later reads look for times in the status, and need a `new` copy.
     const age = history.layout === undefined ? 'any' : 'new';
     const found = history.needsRead ? await this.#parts.pods.get(names, age, { signal }) : undefined;
     const pauseMs = READ_PAUSES_MS[pod.reads++];
@@ -208,8 +217,8 @@ export class InitRuns implements InitRunSource {
   }
 
   /**
-   * Binds a pod's containers again with the changed times, and stores the times. If init containers fill none of the
-   * pod's volumes, the pod is only stored with the next write.
+   * Handles a change in the times at which a pod's init containers ran: it saves the times to disk soon, and binds the
+   * pod's containers again. If the init containers fill no volume, it only marks the times as unsaved.
    */
   async #publish(podUid: string, { history }: FollowedPod): Promise<void> {
     this.#isStoreDue = true;
@@ -228,9 +237,9 @@ export class InitRuns implements InitRunSource {
       if (pod.unusedSinceMs !== undefined)
         unused.push({ podUid, sinceMs: pod.unusedSinceMs, isReported: pod.names !== undefined });
     }
-    // Sort the pods without containers so that those to keep come first: the most recently used, and then those that
-    // the runtime has reported to this agent. A running pod can look unused too, while a new agent has not bound its
-    // containers yet.
+    // Sort the pods without containers so that the loop below forgets the last ones. Recently used pods come first. On
+    // a tie, a pod that the runtime has reported comes first: it may be running, and only look unused because a new
+    // agent has not bound its containers yet.
     unused.sort(
       (one, other) => other.sinceMs - one.sinceMs || Number(other.isReported) - Number(one.isReported),
     );

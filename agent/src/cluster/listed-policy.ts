@@ -42,7 +42,10 @@ export interface ListedPolicy {
   /** The name of the cluster policy, if this policy is its copy in a namespace. */
   readonly manager: string | undefined;
   readonly mode: PolicyMode;
-  /** The ways in which the policy asks to apply to pods that do not name it, such as being the namespace's default. */
+  /**
+   * The ways in which the policy applies to pods that do not name it in their label. For example, a policy with
+   * `binding.allPods` applies to every pod of its namespace.
+   */
   readonly roles: readonly ImplicitRole[];
   /**
    * When the policy was created. If several policies ask for the same role, such as the namespace's default, the oldest
@@ -166,8 +169,8 @@ export function isSameVersion(one: ListedPolicy, other: ListedPolicy): boolean {
 }
 
 /**
- * Selects the policies that apply in a namespace without being named by a pod. If several policies ask for one role,
- * such as the namespace's default, the oldest valid one is selected. The invalid ones are returned in addition.
+ * Selects the policies that apply to a namespace's pods although no pod label names them. If several policies compete,
+ * for example two with `binding.allPods`, the oldest valid one wins. The result also includes every invalid candidate.
  */
 export function selectRows(
   candidates: readonly ListedPolicy[],

@@ -3,9 +3,12 @@ import type { NodeAgent } from '../node/node-agent.ts';
 
 /** The state from which the liveness and readiness probes are answered. Each field is set once its component exists. */
 export interface HealthSubjects {
-  /** The reason why this agent is not ready, while another agent owns the node. */
+  /** Set while another agent enforces the policies of this node. The readiness probe then fails with this message. */
   standby?: string | undefined;
-  /** The reason why this agent is not ready, between the commands `agent release` and `agent resume`. */
+  /**
+   * Set after `agent release` has turned enforcement off on this node, until `agent resume`. The readiness probe then
+   * fails with this message.
+   */
   released?: string | undefined;
   node?: Pick<NodeAgent, 'synchronized' | 'attached' | 'notCalled'> | undefined;
   policies?: { waitingFor(): string | undefined } | undefined;
@@ -14,8 +17,8 @@ export interface HealthSubjects {
 const NOT_ATTACHED = 'the program is not attached: enforcement was removed from this node';
 
 /**
- * Creates the checks of the liveness and readiness probes. If the kernel does not call the attached eBPF program, the
- * agent is only not ready, because a restart would not repair that.
+ * Creates the checks behind the liveness and readiness probes. If the eBPF program is attached but the kernel does not
+ * call it, only the readiness probe fails. A failed liveness probe would restart the agent, which would not help.
  */
 export function createNodeHealth(): HealthChecks & { readonly subjects: HealthSubjects } {
   const subjects: HealthSubjects = {};

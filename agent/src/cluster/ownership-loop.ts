@@ -54,10 +54,11 @@ export interface OwnershipLoop {
 }
 
 /**
- * Creates the loop in which this agent gets and gives up the node.
- * @param serve does the agent's work while it owns the node. If it resolves, the agent releases the node and acquires
- * it again. Errors after the agent has begun to give up the node are ignored.
- * @param onStandby receives the reason why this agent does not own the node, or undefined when it does
+ * Creates the loop in which this agent takes the node's lock, works while it holds the lock, and gives the lock up when
+ * the next agent asks for it. Only the agent with the lock enforces policies.
+ * @param serve does the work. If it resolves, the agent releases the lock and takes it again. Its errors are ignored
+ *   once the agent has begun to give up the lock.
+ * @param onStandby receives the reason why this agent does not hold the lock, or undefined once it holds the lock
  */
 export function createOwnershipLoop(parts: {
   context: Pick<RunContext, 'log' | 'termination'>;
@@ -77,8 +78,8 @@ export function createOwnershipLoop(parts: {
   const predecessors = new Set<string>();
   let mayAsk = true;
   /**
-   * Whether the readiness probe already says why this agent is standing by. If so, the general message that another
-   * agent holds the lock must not replace that reason.
+   * Whether the readiness probe already shows a specific reason why this agent is waiting. If so, the general message
+   * that another agent holds the node's lock must not replace that reason.
    */
   let hasReason = false;
   let acquiring: Promise<Pick<Ownership, 'release'>> | undefined;
@@ -93,8 +94,8 @@ export function createOwnershipLoop(parts: {
   };
 
   /**
-   * Makes one attempt to get the node. The agent connects to the runtime only if the running agent would hand over,
-   * because each registration with the runtime can delay the pods of the node.
+   * Asks the running agent once to hand the node over to this agent. It first asks whether that agent would agree, and
+   * only then connects to the container runtime. A needless connection is avoided because it can delay the node's pods.
    */
   const request = async (owned: AbortSignal): Promise<HandoverAnswer> => {
     const isOwned = (): boolean => owned.aborted;
@@ -154,8 +155,8 @@ export function createOwnershipLoop(parts: {
   };
 
   /**
-   * Runs `serve` while this agent owns the node. Resolves with the handover if another agent takes the node, or with
-   * undefined if `serve` has ended and this agent should acquire the node again.
+   * Runs `serve` while this agent holds the node's lock. If another agent takes over, it resolves with a `Handover`
+   * that names that agent. If `serve` ends by itself, it resolves with undefined, and the caller takes the lock again.
    */
   const holdTerm = async (ownership: Pick<Ownership, 'release'>): Promise<Handover | undefined> => {
     const over = new AbortController();
@@ -173,10 +174,10 @@ export function createOwnershipLoop(parts: {
       over.abort();
       await stops.stop();
       await serving.catch(() => undefined);
-      // Stop again, because components that were still starting have been added since the first call.
+      // Call `stop` a second time. `serve` may have started further components while the first call was running.
       await stops.stop();
-      // If the agent gives up the node very early, the connection to the runtime that it made for the handover is still
-      // open, and no component has taken it over. Close it here.
+      // Close the runtime connection that this agent made in order to take over from the previous agent. Normally a
+      // component has adopted and closed it by now, but not if this agent stops right after the takeover.
       await succession.disconnect();
       // If a component failed to stop, keep the lock until the process exits, so that two agents never write at the
       // same time.
@@ -244,7 +245,8 @@ export function createOwnershipLoop(parts: {
       }
     },
     async stop() {
-      // Wait for the attempt to get the lock. It can succeed at the moment of termination, and must then be ended too.
+      // An attempt to take the node's lock may still be running, and may succeed just now. Wait for it, so that
+      // `endCurrent` releases that lock too.
       await acquiring?.catch(() => undefined);
       await endCurrent();
     },

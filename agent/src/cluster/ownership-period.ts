@@ -26,15 +26,17 @@ import { serveObservers } from './serve-observers.ts';
 import type { Succession } from './succession.ts';
 
 /**
- * The time that each component gets to stop. `OWNER_STOP_MS` must be at least the sum of these times, of the gRPC
- * server's timeout, and of `STOP_RESERVE_MS` in `ownership-loop.ts`.
+ * The following constants are the times that the agent's components get to stop. If you raise one, check
+ * `OWNER_STOP_MS`. It must cover all of them, plus the gRPC server's timeout and `STOP_RESERVE_MS` in
+ * `ownership-loop.ts`.
  */
 const AGENT_STOP_MS = 2_000;
 const STORE_STOP_MS = 5_000;
 const FILE_STOP_MS = 500;
 /**
- * The time for closing the eBPF program. It is generous, because if `--on-exit=release` runs out of time, the node
- * keeps enforcing without an agent.
+ * How long the agent may take at exit to close its eBPF programs and maps. The limit is generous, because
+ * `--on-exit=release` removes the programs in this time. If that is cut short, the node keeps enforcing without an
+ * agent.
  */
 const KERNEL_STOP_MS = 15_000;
 const METRICS_STOP_MS = 100;
@@ -56,8 +58,8 @@ export interface OwnerDependencies {
 }
 
 /**
- * Takes over the previous agent's BPF maps and violation log, and enforces the policies. Resolves after `agent
- * release`, or when the agent gives up the node.
+ * Takes over the previous agent's BPF maps and violation log, and enforces the policies. Resolves when someone turns
+ * enforcement off with `agent release`, or when this agent exits or hands the node to another agent.
  */
 export async function enforce(term: OwnerPeriod, parts: OwnerDependencies): Promise<void> {
   const { stops, signal } = term;
@@ -114,7 +116,8 @@ export async function enforce(term: OwnerPeriod, parts: OwnerDependencies): Prom
   observers?.setServing(true);
   context.onReady();
   const mark = await waitForReleaseFile('set', options.stateDirectory, signal);
-  // Set this now, so that the readiness probe reports the release while the components are still stopping.
+  // `mark` is set if someone has turned enforcement off with `agent release`. Tell the readiness probe now, so that it
+  // already reports this while the agent's components are stopping.
   if (mark !== undefined) health.released = describeRelease(mark);
 }
 

@@ -1,5 +1,6 @@
-// Writes Events on pods, for violations and for containers that are refused, unchecked or bound late. Most Events are
-// rate limited for each pod and for the node. Writing an Event never blocks the caller.
+// Writes Kubernetes Events on pods. An Event reports a violation, or a container that was kept from starting, runs
+// unchecked, or got its policy only after it had started. Most Events are rate limited for each pod and for the node.
+// Writing an Event never blocks the caller.
 
 import { createTokenBucket } from '@runtime-enforcer/api/base/token-bucket';
 import type { Writable } from '@runtime-enforcer/api/base/writable';
@@ -52,9 +53,9 @@ type PodReference = Pick<NriPodSandbox, 'namespace' | 'name' | 'uid'>;
 
 export interface PodNotices extends ContainerNotices {
   /**
-   * Keeps the Events about unenforceable containers up to date, because `status --pods` reads them. Each call writes up
-   * to four Events about containers whose Event was dropped by the rate limit or will expire soon. It also writes up to
-   * four Events about containers whose problem has ended.
+   * Refreshes the Events about containers whose policy cannot be enforced, because `status --pods` relies on them. One
+   * call writes up to four Events that will expire soon or that the rate limit had dropped. It also writes up to four
+   * Events which say that a container's problem has ended.
    */
   renew(containers: Iterable<BoundContainer>): void;
   /** Writes the Event for a violation. Call it only for the violation's first occurrence. */
@@ -82,8 +83,8 @@ export function createPodNotices(parts: {
 
   const note = (pod: PodReference, reason: string, message: string, containerName?: string): void => {
     const { namespace, name, uid } = pod;
-    // The names come from the runtime. If they are not valid in the API, no such pod exists there, and no Event can be
-    // written.
+    // The pod's namespace and name come from the container runtime. If they are not valid Kubernetes names, the API
+    // server cannot have such a pod, so skip the Event.
     if (!isDnsLabel(namespace) || !isDnsSubdomain(name)) return;
     const subject: Writable<EventSubject> = {
       apiVersion: 'v1',
@@ -99,8 +100,8 @@ export function createPodNotices(parts: {
   };
 
   const hasBudget = createEventBudget(BOUNDED_EVENTS);
-  // Violations in monitor mode have their own rate limit. If arguments are recorded, each new value is a new violation,
-  // and those Events must not crowd out the Event of a denial.
+  // Violations in monitor mode have a separate rate limit, so that they cannot use up the limit for denied execs. They
+  // can be numerous: if a policy records arguments, each new argument value is a new violation.
   const hasMonitorBudget = createEventBudget(BOUNDED_EVENTS);
   const uncheckedStarts = createTokenBucket(UNCHECKED_START_EVENTS);
   let rateLimited = 0;
@@ -130,8 +131,8 @@ export function createPodNotices(parts: {
 
   return {
     refused(pod, { id, name }, reason) {
-      // Remember the refused container until the runtime removes it. If it gets bound after all, `renew` writes a
-      // second Event to report that.
+      // Remember this container, whose start the agent has rejected, until the runtime removes it. If the container is
+      // bound to its policy later, `renew` writes a second Event to say that the problem is over.
       renewAt.set(id, performance.now() + RENEW_AFTER_MS);
       noteContainer(pod, name, CONTAINER_EVENT.refused, `was prevented from starting: ${reason}`);
     },
@@ -148,8 +149,8 @@ export function createPodNotices(parts: {
     },
     boundLate(container, unchecked) {
       if (container.state !== 'enforced') return;
-      // Events about containers that started unchecked have their own, larger rate limit. No other Event shows an
-      // unchecked start, and a reboot of the node causes many of them at once.
+      // If the container started unchecked, first try a separate, larger rate limit. This Event is the only one that
+      // reports such a start, so it should not be dropped, and a reboot of the node causes many of them at once.
       const isOwed = unchecked !== undefined && uncheckedStarts.take(performance.now());
       if (!isOwed && !takeToken(container)) return;
       renewAt.delete(container.containerId);
@@ -180,7 +181,8 @@ export function createPodNotices(parts: {
       }
       const dueAt = ({ containerId }: BoundContainer): number => renewAt.get(containerId) ?? 0;
       const due = present.filter((each) => dueAt(each) <= performance.now());
-      // Renewals ignore the rate limit of the node, because the Events about other pods' violations could use it up.
+      // Write the Events that are due again, without applying the node's rate limit. Violations of other pods could use
+      // up that limit, and these Events would then expire.
       for (const each of due.sort((a, b) => dueAt(a) - dueAt(b)).slice(0, MAX_RENEWALS))
         noteNotEnforceable(each);
     },

@@ -37,8 +37,8 @@ interface PolicyFetcherParts {
    */
   readonly requestFor: (key: string) => PolicyRequest | undefined;
   /**
-   * Receives a fetched policy. `row` describes the version that was requested, and `policy` is that version or a later
-   * one.
+   * Called with each policy that was fetched from the API server. `row` is the policy's summary from the watch, which
+   * caused the fetch. `policy` has the same version as `row`, or a later one.
    */
   readonly onFetched: (key: string, policy: ListedPolicy, row: ListedPolicy) => void;
   readonly onFailure: (key: string, problem: string) => void;

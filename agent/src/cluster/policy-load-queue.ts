@@ -1,6 +1,6 @@
-// Loads fetched policies into the kernel's policy table, and removes those that are deleted or no longer needed. If a
-// policy gives up a role, such as that of the namespace's default, it stays until its replacement is loaded, so that
-// the namespace's containers are never unchecked in between.
+// Loads the policies from the API server into the kernel, and removes those that are deleted or no longer needed. If a
+// policy for a whole namespace is being replaced by another, the old policy stays until the new one is loaded.
+// Otherwise the namespace's containers would be unchecked in between.
 
 import { toPolicyKey } from '@runtime-enforcer/api/resources/policy-key';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
@@ -23,7 +23,8 @@ interface PolicyLoadQueueParts {
   readonly fetched: (key: string) => ListedPolicy | undefined;
   readonly applier: PolicyApplier;
   /**
-   * Returns the policies that apply in a namespace without being named. The list is empty if the node has no pod there.
+   * Returns the policies that apply to a namespace's pods although no pod label names them, such as a cluster policy.
+   * Returns an empty list if this node has no pod in the namespace.
    */
   readonly neededIn: (namespace: string) => readonly ListedPolicy[];
   /** Called when a policy has been loaded into the kernel, or marked as invalid. */
@@ -37,13 +38,14 @@ export class PolicyLoadQueue {
   readonly queue: WorkQueue;
 
   readonly #parts: PolicyLoadQueueParts;
-  /** The latest valid version of each policy that was passed to the kernel. */
+  /** For each policy, by `namespace/name`, the latest valid version that the agent has passed to the kernel. */
   readonly #accepted = new Map<string, WorkloadPolicy>();
-  /** The keys of the policies that have been loaded into the kernel, or marked as invalid. */
+  /** The `namespace/name` of each policy that this queue has either loaded into the kernel or marked as invalid. */
   readonly #applied = new Set<string>();
   /**
-   * The keys of policies that have stopped applying to a whole namespace, such as a deleted default. Their change or
-   * removal is postponed until the policy that replaces them is loaded, so that no container is unchecked in between.
+   * The `namespace/name` of each policy whose update or removal is postponed. Such a policy used to apply to a whole
+   * namespace, and another policy will replace it. It stays in the kernel until that replacement is loaded, so that no
+   * container is unchecked in between.
    */
   readonly #postponed = new Set<string>();
 

@@ -1,13 +1,18 @@
-// Decides which policies this node needs: those that its pods name, those that were made for their workloads, and those
-// that apply in their namespaces without being named. A policy stays needed for 15 minutes after its last pod.
+// Decides which policies this node needs. A policy is needed if one of these holds for a pod on the node:
+// - The pod's label names the policy.
+// - The pod names no policy, and the policy was made for the pod's workload.
+// - The policy applies to the pod's namespace without a label, as a cluster policy does.
+//
+// A policy stays needed for 15 minutes after its last pod was seen.
 
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import type { PolicyUser } from '../node/policy-source.ts';
 import type { ListedPolicy } from './listed-policy.ts';
 
 /**
- * How long a policy stays needed after its last pod was seen. This is longer than the kubelet's longest restart backoff
- * plus the interval of `expire`, so that a crashing container keeps its policies.
+ * How long the node keeps a policy after it last saw a pod that needs the policy. The time is longer than the kubelet's
+ * longest restart backoff plus the interval at which `expire` is called. So the policies of a crashing container are
+ * still loaded when it restarts.
  */
 const KEEP_MS = 900_000;
 
@@ -19,7 +24,7 @@ export class PolicyNeeds {
 
   readonly #select: Select;
   readonly #now: () => number;
-  /** Caches for each namespace the policies that apply there without being named. */
+  /** Caches, for each namespace, the policies that apply to its pods although no pod label names them. */
   readonly #selections = new Map<string, readonly ListedPolicy[]>();
 
   /** The namespaces that have pods on this node, each with the time at which a pod was last seen. */
@@ -31,7 +36,7 @@ export class PolicyNeeds {
    */
   readonly #unboundWorkloads = new Map<string, number>();
 
-  /** @param select returns the policies that apply in a namespace without being named */
+  /** @param select returns the policies that apply to a namespace's pods although no pod label names them */
   constructor(select: Select, now = () => performance.now()) {
     this.#select = select;
     this.#now = now;
@@ -52,19 +57,28 @@ export class PolicyNeeds {
     return roles.length > 0 && this.neededIn(namespace).includes(row);
   }
 
-  /** Returns the policies that apply in a namespace without being named, whether or not the node has a pod there. */
+  /**
+   * Returns the policies that apply to a namespace's pods although no pod label names them, such as a cluster policy.
+   * Unlike `neededIn`, it also returns them if this node has no pod in the namespace.
+   */
   selectionOf(namespace: string): readonly ListedPolicy[] {
     const selection = this.#selections.get(namespace) ?? this.#select(namespace);
     this.#selections.set(namespace, selection);
     return selection;
   }
 
-  /** Returns the policies that apply in a namespace without being named, or none if the node has no pod there. */
+  /**
+   * Returns the policies that apply to a namespace's pods although no pod label names them, such as a cluster policy.
+   * Returns an empty list if this node has no pod in the namespace.
+   */
   neededIn(namespace: string): readonly ListedPolicy[] {
     return this.#namespaces.has(namespace) ? this.selectionOf(namespace) : [];
   }
 
-  /** Call this when the policies that apply in a namespace without being named may have changed. */
+  /**
+   * Drops the cached result of `selectionOf` for a namespace. Call it when a policy that applies there without a pod
+   * label, such as a cluster policy, may have been added, changed or removed.
+   */
   invalidate(namespace: string): void {
     this.#selections.delete(namespace);
   }

@@ -9,13 +9,16 @@ import { isSameVersion, type ListedPolicy } from './listed-policy.ts';
 export type PolicyStage =
   /** The agent has not fetched the policy, and knows at most the few columns that the watch delivers. */
   | { readonly name: 'idle' }
-  /** The node needs the policy, and no request for it has succeeded. */
+  /** The node needs the policy, but every attempt to fetch it from the API server has failed so far. */
   | { readonly name: 'failed'; readonly mode: PolicyMode; readonly problem: string }
-  /** The agent has the whole policy. It is current if the watch shows the same version. */
+  /**
+   * The agent has fetched the policy from the API server. That copy is up to date as long as the agent's watch of all
+   * policies shows the same version.
+   */
   | { readonly name: 'fetched'; readonly policy: ListedPolicy }
   /**
-   * The fetch has returned a newer version of the policy than the watch of all policies has shown. That version counts
-   * as current until the watch delivers a change of the policy.
+   * The agent has fetched a version of the policy that its watch of all policies has not shown yet. The fetched copy
+   * counts as up to date until the watch reports the policy's next change.
    */
   | { readonly name: 'ahead'; readonly policy: ListedPolicy; readonly row: ListedPolicy | undefined }
   /**
@@ -46,7 +49,10 @@ export class PolicyStages {
     this.#onTransition = onTransition;
   }
 
-  /** Records a policy that the previous agent has stored as fetched, without calling `onTransition`. */
+  /**
+   * Puts a policy into the stage `fetched` without calling `onTransition`. It is used for the policies that the
+   * previous agent saved on the node's disk.
+   */
   restore(key: string, policy: ListedPolicy): void {
     this.#stages.set(key, { name: 'fetched', policy });
   }

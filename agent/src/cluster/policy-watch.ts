@@ -73,7 +73,8 @@ interface PolicyWatchParts {
   /** Returns the containers of the node, whose policies must stay loaded. */
   readonly users: () => Iterable<PolicyUser>;
   /**
-   * Receives the state to report for a policy that is not loaded into the kernel, or undefined to remove that state.
+   * Called with the state that the agent should report to the controller for a policy that is not loaded into the
+   * kernel. If `state` is undefined, the state from an earlier call is withdrawn.
    */
   readonly onUnloaded: (key: string, state: PolicyState | undefined) => void;
   readonly log: Logger;
@@ -93,13 +94,14 @@ export class PolicyWatch implements PolicySource {
   readonly #loader: PolicyLoadQueue;
 
   /**
-   * The policies and the namespaces that have changed and must be reconciled. They are collected and handled together,
-   * because a new list from the API server changes many at once.
+   * The policies and namespaces that have changed in the API server, and that `#reconcile` has not handled yet. They
+   * are handled in one batch, because a new list from the API server changes many of them at once.
    */
   readonly #dirty = { policies: new Set<string>(), namespaces: new Set<string>() };
   /**
-   * For each namespace, the name of a cluster policy's copy that should exist there but is still missing. The webhook
-   * has named the copy in a pod's annotation, but the watch has not delivered it, and fetching it has failed.
+   * For each namespace, the name of a cluster policy's copy that the agent knows of but could not get. The admission
+   * webhook has named the copy in a pod's annotation, so it should exist. But the watch has not delivered it, and
+   * fetching it has failed.
    */
   readonly #announced = new Map<string, string>();
 
@@ -110,8 +112,8 @@ export class PolicyWatch implements PolicySource {
   readonly #complete = Promise.withResolvers<undefined>();
   readonly #failed = Promise.withResolvers<undefined>();
   /**
-   * Resolves when the API server has listed the policies, and every policy fetched until then has been loaded or has
-   * failed.
+   * Resolves when the agent has received the list of policies from the API server, and has tried to load each policy
+   * that it has fetched so far into the kernel.
    */
   readonly loaded: Promise<void> = this.#loaded.promise;
   readonly complete: Promise<void> = this.#complete.promise;
@@ -188,11 +190,12 @@ export class PolicyWatch implements PolicySource {
       this.#awaitPolicies([pod], 'urgent'),
       announced && endsWithin(GET_TIMEOUT_MS, this.#fetchAnnounced(announced)),
     ]);
-    // `#awaitPolicies` gives up after a short time, and a large policy can take longer to load into the kernel. So also
-    // wait until the policies that the pod's label and annotation name are loaded.
+    // The wait above has a short time limit, and a large policy can take longer to load into the kernel. So wait again
+    // below for the policies that the pod asks for: the one in its label, and the cluster policy in its annotation.
     const askedFor = [namedKey(pod), announced && toPolicyKey(announced)].filter((key) => key !== undefined);
-    // Also wait for the namespace's policies that have no version in the kernel yet. Otherwise the container could be
-    // refused at its start. That is worse than a refusal now, at its creation, which the kubelet always retries.
+    // Also wait for the policies that apply to the whole namespace and are not in the kernel yet. Otherwise the agent
+    // might accept the container's creation now, and have to reject its start later. The kubelet always retries a
+    // failed creation, but not always a failed start.
     const unloaded = this.#needs
       .selectionOf(pod.namespace)
       .map(toPolicyKey)
@@ -226,12 +229,13 @@ export class PolicyWatch implements PolicySource {
   existence(key: string): PolicyExistence {
     const isListed = this.#rows.get(key) !== undefined;
     const reading = isListed ? this.#stages.policy(key)?.reading : undefined;
-    // An invalid policy still counts as existing if an earlier valid version of it is in force.
+    // `reading` is the result of parsing the fetched policy. If the policy is invalid, return the parse error, unless
+    // the kernel still enforces an earlier valid version.
     if (reading !== undefined)
       return reading.ok || this.#loader.accepted(key) !== undefined ? 'exists' : reading;
     if (this.#phase !== 'listing' && !isListed) return 'missing';
-    // While the agent is starting, a policy from the previous agent counts as existing although it has not been fetched
-    // yet.
+    // A starting agent may not have fetched the policy yet. If the previous agent left the policy in the kernel, assume
+    // that it still exists.
     if (this.#phase !== 'complete' && this.#parts.table.state(key) !== undefined) return 'exists';
     return isListed ? { problem: UNREAD } : 'not known';
   }
@@ -265,8 +269,9 @@ export class PolicyWatch implements PolicySource {
   }
 
   /**
-   * Unloads the policies that no pod needs any more, and repairs differences between the kernel and the API server.
-   * Returns the number of differences: policies that are fetched but not loaded, or loaded but deleted.
+   * Unloads the policies that no pod needs any more, and makes the kernel's policies match the API server's. Returns
+   * the number of mismatches that it found. A mismatch is a fetched policy that is missing from the kernel, or a
+   * deleted policy that is still in the kernel.
    */
   compare(): number {
     if (this.#phase === 'listing') return 0;
@@ -316,8 +321,8 @@ export class PolicyWatch implements PolicySource {
         const { policy } = next;
         if (policy === previousPolicy) break;
         this.#loader.queue.add(key);
-        // If the policy has become invalid or valid again, another policy may now be the one that applies to the
-        // namespace.
+        // If several policies compete to apply to a whole namespace, the oldest valid one wins. So choose again if such
+        // a policy has become invalid, or valid again.
         const isValidityNew = (previousPolicy?.reading?.ok ?? true) !== policy.reading?.ok;
         if (isValidityNew && policy.roles.length > 0) this.#selectAgain(policy.namespace);
         break;
@@ -340,8 +345,8 @@ export class PolicyWatch implements PolicySource {
   }
 
   /**
-   * Handles a new list of all policies from the API server. The list is at least as new as every policy that was
-   * fetched before, so no policy stays in the stage `ahead`, which means "newer than what the watch has shown".
+   * Handles a new list of all policies from the API server. A policy in the stage `ahead` was fetched in a version that
+   * the watch had not shown yet. The new list has caught up with that version, so the policy moves to `fetched`.
    */
   #onListed(isOlder: boolean): void {
     if (isOlder) this.#onEtcdRestored();
@@ -374,7 +379,8 @@ export class PolicyWatch implements PolicySource {
   #onWatchError(err: unknown, waitMs: number): void {
     this.#failed.resolve(undefined);
     this.#parts.failures('policy_watch');
-    // Keep all policies loaded: without the API server, an unloaded policy could not be fetched again.
+    // The API server may be unreachable, so restart the timers after which unused policies are unloaded. If a pod
+    // needed an unloaded policy during the outage, the agent could not fetch it.
     this.#needs.renew();
     const problem = describeError(err);
     const level = problem === this.#lastProblem ? 'debug' : 'warn';
@@ -409,8 +415,9 @@ export class PolicyWatch implements PolicySource {
     for (const row of [...namespaces].flatMap((namespace) => this.#needs.neededIn(namespace))) {
       const key = toPolicyKey(row);
       if (this.#stages.of(key).name !== 'idle' || policies.has(key)) continue;
-      // This unchanged policy begins to apply, for example because the previous default was deleted. Report it with
-      // generation 0 until it is loaded, so that the controller does not treat it as confirmed on this node.
+      // This policy was not edited, but now applies to the namespace, for example because a competing policy was
+      // deleted. Report it with generation 0 until it is loaded. Otherwise the controller would believe that this node
+      // already enforces it.
       this.#parts.onUnloaded(key, toRevisionState({ ...row, generation: 0 }));
       void this.#fetcher.fetch(key, 'background');
     }
@@ -440,7 +447,10 @@ export class PolicyWatch implements PolicySource {
     }
   }
 
-  /** Unloads the policies from the previous agent or from the node's files that no longer exist in the API server. */
+  /**
+   * Unloads the policies that are in the kernel but no longer exist in the API server. Such policies were left by the
+   * previous agent, or restored from the node's disk.
+   */
   #unloadDeleted(): void {
     for (const key of this.#parts.table.states().keys()) {
       if (this.#rows.get(key) === undefined) this.#stages.transition(key, ANY_STAGE, IDLE);
@@ -455,7 +465,10 @@ export class PolicyWatch implements PolicySource {
     }
   }
 
-  /** Checks how far the agent's start has got, and resolves the promises `loaded` and `complete` when they are due. */
+  /**
+   * Checks whether the starting agent has fetched and loaded its policies by now. If so, it resolves the promises
+   * `loaded` and `complete`.
+   */
   #advance(): void {
     if (this.#phase === 'listing') return;
     if (this.#phase === 'fetching' && this.#hasAllNeeded()) {
@@ -490,8 +503,8 @@ export class PolicyWatch implements PolicySource {
       await this.#loader.queue.flush(key);
     };
     if (await endsWithin(GET_TIMEOUT_MS, Promise.all(pending.map(load)))) return;
-    // The wait has timed out, so a container may now run without these policies. Report each policy of which the agent
-    // has no version as failed, so that the controller does not count it as enforced here.
+    // The policies did not load in time, so a container may now run without them. Mark them as failed, so that the
+    // controller does not count them as enforced on this node. A policy that was fetched earlier keeps its state.
     for (const key of pending) this.#onFetchFailure(key, 'timeout');
   }
 
@@ -531,8 +544,8 @@ export class PolicyWatch implements PolicySource {
   }
 
   /**
-   * Marks a policy as failed after a request for it has failed. If the agent has an earlier version, that stays in
-   * force.
+   * Marks a policy as `failed` because it could not be fetched from the API server. If the agent has fetched an earlier
+   * version, nothing changes, and that version stays in force.
    */
   #onFetchFailure(key: string, problem: string): void {
     const mode = this.#requestFor(key)?.row.mode;
@@ -542,8 +555,9 @@ export class PolicyWatch implements PolicySource {
   // The following methods only read the state.
 
   /**
-   * Returns the request for a policy if it must be fetched, and otherwise undefined. A policy must be fetched if the
-   * node needs it or has fetched it before, and the agent lacks the version that the watch shows.
+   * Returns what to request from the API server for a policy, or undefined if no request is needed. A request is needed
+   * if the agent lacks the policy's current version, and either the node needs the policy or the agent has an older
+   * copy.
    */
   #requestFor(key: string): PolicyRequest | undefined {
     const row = this.#rows.get(key);
@@ -583,7 +597,8 @@ export class PolicyWatch implements PolicySource {
 }
 
 /**
- * Returns the state to report for a policy that the node does not need. It only says which version the agent has seen.
+ * Returns the state that the agent reports to the controller for a policy that this node does not need. The agent has
+ * not loaded the policy, so the state only says which version the agent has seen.
  */
 function toRevisionState(row: ListedPolicy): PolicyState {
   return { state: 'ready', mode: row.mode, paths: 0, digest: '', revision: toRevision(row) };

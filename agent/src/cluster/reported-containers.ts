@@ -56,7 +56,8 @@ export class ReportedContainers {
   }
 
   /**
-   * Records that the runtime is starting a container. The container still counts as starting until {@link endStart}.
+   * Records a container as running when the runtime begins to start it. Until {@link endStart} is called, `isStarting`
+   * still counts the container, because its start has not finished.
    */
   addRunning(pod: NriPodSandbox, container: NriContainer): void {
     this.addPod(pod);

@@ -1,8 +1,8 @@
-// Decides which request for a policy the agent sends next.
+// Decides the order in which the agent fetches policies from the API server.
 //
-// A request is urgent if a container waits for it, and then starts at once. The other requests run in the background: a
-// few at a time, one for each namespace, and the namespaces in rotation. A request that has become slow no longer holds
-// up the next one, and counts only against the larger limits that keep some connections free.
+// A request is urgent if a container waits for the policy, and is then sent at once. All other requests run in the
+// background, a few at a time. Namespaces take turns, with one background request each. If a request is slow, the next
+// one starts without waiting for it, up to higher limits that keep some connections free.
 
 /**
  * The largest number of background requests for policies that run at once. A request that has taken longer than
@@ -12,14 +12,15 @@
 const MAX_PROMPT = 4;
 const SLOW_MS = 500;
 /**
- * Once this many background requests are open, including slow ones, a namespace may start another only if it has no
- * open background request.
+ * When this many background requests for policies are open, a namespace that already has an open one must wait. That
+ * leaves the remaining connections to the other namespaces.
  */
 const MAX_SHARED = 10;
 /** The largest number of open background requests. It leaves some of the client's 32 connections for other requests. */
 const MAX_BACKGROUND = 20;
 /**
- * The largest number of urgent requests that one namespace may have open. One container needs at most five policies.
+ * The largest number of urgent requests that one namespace may have open. A request is urgent if a starting container
+ * waits for the policy. One container needs at most five policies, so all its requests fit.
  */
 const MAX_URGENT_OF_NAMESPACE = 6;
 

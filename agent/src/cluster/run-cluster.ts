@@ -33,8 +33,8 @@ const SUCCESSION_STOP_MS = 1_000;
 const GUARANTEED_OOM_SCORE = '-997';
 
 /**
- * Runs the agent in a cluster until it is terminated. If it rejects, the caller must still stop the components in
- * `stops`.
+ * Runs the agent in a cluster until the process is told to terminate. If it rejects, some components may still be
+ * running, and the caller must stop them through `context.stops`.
  */
 export async function runCluster(
   context: RunContext,
@@ -124,8 +124,8 @@ function identity({ ownPod }: ClusterOptions): AgentIdentity {
 }
 
 /**
- * Loads and watches the certificates of the gRPC server. A missing certificate is not fatal, because containers would
- * start unchecked without an agent. Clients cannot connect until there is a valid key pair.
+ * Loads and watches the certificates of the gRPC server. If there is no valid certificate, clients cannot connect, but
+ * the agent keeps running. Exiting would be worse, because containers would then start unchecked.
  */
 async function openCertificates(
   { log, metrics, stops }: RunContext,

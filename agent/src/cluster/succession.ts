@@ -41,14 +41,16 @@ export class Succession {
   }
 
   /**
-   * Lists the policies and connects to the runtime. Resolves when the agent may ask for the node, or soon after `owned`
-   * has aborted.
+   * Prepares this agent to take over from the running agent: it lists the policies and connects to the container
+   * runtime. Resolves when this agent may ask for the takeover.
+   * @param owned aborts when this agent has the node's lock, which ends the preparation early
    * @param onWait receives the reason why the agent is not ready yet
    */
   async prepare(owned: AbortSignal, onWait: (sentence: string) => void): Promise<void> {
     const { options, log, metrics } = this.#context;
-    // After `agent release`, no agent binds containers, so there is nothing to prepare. That command leaves a file in
-    // the state directory. An error in reading the file is ignored here, and is reported when this agent owns the node.
+    // The command `agent release` turns enforcement off and leaves a file in the state directory. If that file exists,
+    // no agent binds containers, so there is nothing to prepare. A read error can be ignored here, because this agent
+    // reads the file again after it has taken over.
     const mark = await readReleaseFile(options.stateDirectory).catch(() => undefined);
     if (mark !== undefined || owned.aborted) return;
     onWait(WAITS_FOR_POLICIES);

@@ -1,6 +1,6 @@
-// Removes enforcement from the node when the last agent exits because Runtime Enforcer is uninstalled. The agent
-// decides that only after it has given up the node, so a slow API server delays neither the violation log nor the next
-// agent.
+// Removes the eBPF programs from the node when the agent exits because Runtime Enforcer is being uninstalled. The agent
+// asks the API server about that only after it has released the node's lock. So a slow API server delays neither the
+// saving of violations nor the next agent.
 
 import { addAbortListener } from 'node:events';
 import { OwnerBusyError } from '../kernel/owner-lock.ts';
@@ -16,8 +16,8 @@ const DECISION_MS = 40_000;
 const STOP_MS = 55_000;
 
 /**
- * Adds a step to the agent's shutdown that removes enforcement if the agent's DaemonSet is deleted. Components stop in
- * reverse order, so the step runs after every component that is started after this call has stopped.
+ * Registers a shutdown handler that removes enforcement from the node if the agent's DaemonSet has been deleted.
+ * Handlers run in reverse order of registration, so the components that are started after this call stop first.
  */
 export function clearNodeAtUninstallation(
   { termination, stops, log }: Pick<RunContext, 'termination' | 'stops' | 'log'>,
@@ -29,8 +29,8 @@ export function clearNodeAtUninstallation(
 
   stops.add('uninstallation', STOP_MS, async () => {
     if (!termination.aborted) return;
-    // In a rollout, the next agent holds the lock by now. Checking that first spares the API server a request from
-    // every node.
+    // If another agent holds the node's lock, this exit is part of a rollout and not an uninstallation. Check the lock
+    // first, so that a rollout does not make every node send a request to the API server.
     const probe = await ownIfFree(node);
     if (probe === undefined) return;
     probe.release();

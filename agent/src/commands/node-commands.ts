@@ -8,8 +8,8 @@ import { requestStatus } from '../node/status-socket.ts';
 
 /** Implements `agent release`: ends all enforcement on this node until `agent resume`. Returns the text to print. */
 export async function release(stateDirectory: string): Promise<string> {
-  // First write the file that records the release, so that an agent which starts now does not enforce again. If that
-  // write fails, release the node anyway.
+  // First write the file that tells agents to leave enforcement off. Otherwise an agent that starts just now could turn
+  // it on again. If the write fails, remove the eBPF programs anyway.
   const problem = await writeReleaseFile(stateDirectory).then(() => undefined, describeError);
   const removed = await releaseNode();
   const done =

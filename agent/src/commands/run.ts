@@ -54,7 +54,8 @@ export async function runAgent(
   const onOutputError = (): void => counters.add('output_errors');
   const out = createBoundedOutput(process.stdout, MAX_WAITING_OUTPUT_BYTES, onOutputError);
   const errors = createBoundedOutput(process.stderr, MAX_WAITING_OUTPUT_BYTES, onOutputError);
-  // In a cluster, log to standard output, where collectors expect logs. The standalone agent prints violations there.
+  // In a cluster, log to standard output, where log collectors expect it. A standalone agent prints its violations to
+  // standard output, so it logs to standard error.
   const logOutput = options.cluster === undefined ? errors : out;
   const log = createLogger({
     component: 'agent',

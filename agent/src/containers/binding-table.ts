@@ -91,7 +91,10 @@ export class BindingTable {
     this.#replacementListeners.push(listener);
   }
 
-  /** Applies an event to a container, and updates the BPF maps to match the new state. Throws if a write fails. */
+  /**
+   * Changes a container's state after an event, such as the choice of its policies, and writes the new state to the BPF
+   * maps. Throws if a write fails.
+   */
   apply(facts: ContainerFacts, event: ContainerEvent): TrackedContainer {
     const previous = this.#tracked.get(facts.containerId);
     const wanted = transition(previous ?? UNBOUND, event);
@@ -110,7 +113,10 @@ export class BindingTable {
     return tracked;
   }
 
-  /** Forgets a container and releases its map entries. If that write fails, the next check of the maps repeats it. */
+  /**
+   * Forgets a container and removes it from the BPF maps. If the removal fails, the agent retries it at its next
+   * periodic check of the maps.
+   */
   async remove(containerId: string): Promise<void> {
     const tracked = this.#tracked.get(containerId);
     this.#tracked.delete(containerId);
@@ -145,8 +151,8 @@ export class BindingTable {
     }
     const [first, ...further] = enforced;
     if (first === undefined && state !== 'learning') return undefined;
-    // A pod that names no policy is learned even while other policies apply to it, so that it can get a stricter one
-    // later.
+    // A container is learned if it has no policy. If its pod has no policy label, it is also learned while another
+    // policy, such as a cluster policy, applies. The resulting proposal lets the workload get a stricter policy later.
     const learn = first === undefined || (learning && !labels.has(POLICY_LABEL));
     return { ...place, policyId: 0, ...first, further, learn, learnCommands: learn && learnCommands };
   }
@@ -161,8 +167,8 @@ export class BindingTable {
     if (added <= 0 || wanted.policyId === REFUSED_POLICY_ID) return;
     const isForClusterPolicy = slotsOf(wanted).some(({ role }) => role === 'cluster');
     const room = { capacity, free: free - added, isForClusterPolicy };
-    // Counting the entries that the namespace holds takes a pass over all containers. Skip the count if so many entries
-    // are free that even a namespace with the largest possible count would pass.
+    // To compute `held`, the number of map entries that the namespace uses, the code below visits every container. Skip
+    // that work if the check passes even with the largest possible value of `held`.
     if (isWithinShare({ ...room, held: capacity })) return;
     let held = added;
     for (const { facts, slot } of this.#tracked.values())
@@ -185,8 +191,9 @@ export class BindingTable {
     const container = toBoundContainer(facts, binding, slot);
     const tracked = { ...binding, policies, facts, slot, container };
     this.#tracked.set(facts.containerId, tracked);
-    // Remember which container each map entry belongs to, because the kernel's records name only the entry. Leave out
-    // an entry of the previous agent whose policy no longer exists, because its records belong to no policy.
+    // The kernel reports an exec only with the index of a map entry, so remember which container each entry belongs to.
+    // An entry from the previous agent is left out if its policy no longer exists, because its violations could not be
+    // assigned to any policy.
     const hasSlotWithoutPolicy = slot?.policyId === 0 || binding.state === 'refused';
     const reporting = hasSlotWithoutPolicy ? [container] : container.policies;
     for (const each of reporting) if (each.slot !== 0) this.#bySlot.set(slotKey(each), container);
@@ -194,8 +201,8 @@ export class BindingTable {
   }
 
   /**
-   * Releases a container's map entries, and afterwards the rules that they point to. Throws if the entries cannot be
-   * removed.
+   * Removes a container's entries from the BPF maps. Afterwards it drops the container's references to the rules of its
+   * policies, so that unused rules can be unloaded. Throws if the entries cannot be removed.
    */
   #release(slot: Slot | undefined, policies: readonly BoundPolicy[]): Promise<void> {
     if (slot === undefined) {
@@ -221,8 +228,9 @@ function toBoundContainer(
   const { state, problem, isPending } = binding;
   const policySlots = first === undefined || state === 'refused' ? [] : slotsOf(first);
   const policies = binding.policies.map(({ role, key, rule }): ContainerPolicy => {
-    // After a failed write, a container can have two policies in the same role, such as the old and the new default of
-    // its namespace. The old policy comes first and still has the map entry, whereas the new policy has none.
+    // Map entries are matched to policies by `role`, which says why a policy applies. After a failed write, two
+    // policies can have the same role, such as an old and a new `binding.allPods` policy. The entry then belongs to the
+    // old policy, which comes first in the list.
     const isFirstOfRole = binding.policies.find((each) => each.role === role)?.key === key;
     const slotOfRole = policySlots.find((each) => each.policyId !== 0 && (each.role ?? 'named') === role);
     const { slot = 0, generation = 0, policyId = 0 } = (isFirstOfRole ? slotOfRole : undefined) ?? {};
@@ -236,8 +244,8 @@ function toBoundContainer(
 }
 
 function isAsWanted(slot: Slot, wanted: WantedSlot): boolean {
-  // The wanted mount namespace is 0 if the container's first process has ended. That is no difference, so that the
-  // existing map entry keeps the mount namespace that it has.
+  // `wanted.mountNamespace` is 0 if the container's first process has ended. Do not treat that as a difference, or the
+  // map entry would be rewritten and lose the mount namespace that it holds.
   if (wanted.mountNamespace !== 0 && wanted.mountNamespace !== slot.mountNamespace) return false;
   return toComparableText(slot) === toComparableText(wanted);
 }

@@ -1,5 +1,5 @@
-// The state machine of one container. `transition` returns the container's next state and policies for an event, and
-// writes nothing. An allow-list or a refusal stays in force until its replacement is in the kernel, so that no failure
+// The state machine of one container. `transition` computes the container's next state and policies, and writes
+// nothing. Whatever restricts the container stays in force until its replacement is in the kernel. So an error never
 // leaves a container less restricted than it was.
 
 import { isOwnRole, type ContainerPolicy, type ContainerState } from '../base/bound-container.ts';
@@ -20,7 +20,8 @@ export interface BoundPolicy extends Pick<ContainerPolicy, 'role' | 'key'> {
 }
 
 /**
- * A policy that should apply to a container, with its rules for the container or the reason why they are not available.
+ * A policy that should apply to a container. If `kind` is `enforced`, the value includes the policy's rules for that
+ * container. Otherwise `message` says why the rules are not available.
  */
 export type ChosenPolicy = BoundPolicy &
   (
@@ -72,8 +73,8 @@ export type ContainerEvent =
   | { readonly kind: 'sandboxed'; readonly policies: readonly ChosenPolicy[]; readonly problem: string }
   | ChosenEvent
   /**
-   * The container's map entries have been written. `slot` shows whether they hold the facts that some rules need, such
-   * as the container's first process.
+   * The agent has written the container to the BPF maps, and `slot` is what it wrote. The container becomes
+   * `notEnforceable` if `slot` lacks something that a policy needs, such as the ID of the container's first process.
    */
   | { readonly kind: 'written'; readonly slot: Slot | undefined }
   | FailedEvent;
@@ -81,8 +82,9 @@ export type ContainerEvent =
 export const UNBOUND: ContainerBinding = { state: 'unbound', policies: [] };
 
 /**
- * Returns the state and the policies that a container has after an event. If the event is `refused` and changes
- * nothing, the result is the object `current` itself, so that the caller can detect that case.
+ * Returns the state and the policies that a container has after an event. The event `refused` means that the agent has
+ * rejected the container's start. If that event changes nothing, the function returns the same object `current`, so
+ * that the caller can skip the write.
  */
 export function transition(current: CurrentBinding, event: ContainerEvent): ContainerBinding {
   switch (event.kind) {
@@ -140,8 +142,8 @@ function bindTo(current: CurrentBinding, { policies: chosen, wasRefused }: Chose
 }
 
 /**
- * Returns the policy to which the container is bound: usually `policy`. If `policy` is not loaded, the rules that are
- * already in force take its place, so that the container stays restricted.
+ * Returns the policy to which the container should be bound, which is usually `policy`. If `policy` is not loaded into
+ * the kernel, it returns the earlier version or the predecessor from `inForce`, so that the container stays restricted.
  */
 function policyToBind(
   policy: ChosenPolicy,
@@ -149,15 +151,15 @@ function policyToBind(
   inForce: readonly BoundPolicy[],
 ): BoundPolicy {
   const same = inForce.find(({ key }) => key === policy.key);
-  // If the container is already bound to this policy, keep its present rules when they equal the new rules, or when the
-  // new rules are not loaded. Switching to equal rules could change the policy ID, as it does for rules from the
-  // previous agent. That would replace the container's map entry, which holds its counts of violations.
+  // The container may already be bound to this policy. Keep that binding if the new rules are not loaded, so that the
+  // container stays restricted. Also keep it if the rules are unchanged: binding again could replace the container's
+  // map entry, and that entry holds its counts of violations.
   if (same !== undefined && (policy.rule === undefined || isSameRule(same.rule, policy.rule)))
     return { ...same, role: policy.role };
   if (policy.rule !== undefined) return policy;
 
-  // The new policy is not loaded, so the policy that it replaces stays in force, for example the namespace's previous
-  // default. That is unnecessary if the old policy still applies to the container in another role.
+  // The new policy is not loaded yet, so keep the policy that it replaces, such as an older `binding.allPods` policy.
+  // If the old policy is in `allChosen`, it stays in force anyway and need not be kept here.
   const predecessor = inForce.find((each) => isSameLevel(each, policy));
   if (predecessor === undefined || allChosen.some(({ key }) => key === predecessor.key)) return policy;
   return predecessor;
@@ -173,8 +175,8 @@ function afterWriting(current: ContainerBinding, slot: Slot | undefined): Contai
 }
 
 /**
- * Returns the state after a failure. The policies that the kernel enforces stay in force, and the other policies that
- * should apply are listed as not enforced.
+ * Returns a container's state after an attempt to bind it has failed. The policies that the kernel already enforces
+ * stay in force. The other policies that should apply are listed without rules, which marks them as not enforced.
  */
 function afterFailure(current: ContainerBinding, event: FailedEvent): ContainerBinding {
   const wanted = event.policies ?? current.policies;
@@ -190,16 +192,18 @@ function afterFailure(current: ContainerBinding, event: FailedEvent): ContainerB
 }
 
 /**
- * Whether the rules that a container has now are the same as the `wanted` rules. They can differ even if they are not
- * `stale`: the agent may have corrected the container's image since, so that other exceptions apply.
+ * Whether the rules that the kernel enforces on a container are the `wanted` ones. They must not be outdated (`stale`),
+ * and they must have been looked up with the same `subjectKey`. That key can change when the agent corrects the
+ * container's image, because other exceptions then apply.
  */
 function isSameRule(inForce: RuleReference | undefined, wanted: RuleReference): boolean {
   return inForce?.stale === false && inForce.subjectKey === wanted.subjectKey;
 }
 
 /**
- * Returns the reason why the kernel cannot apply these rules to a container, or undefined if it can. Some rules need
- * the container's first process or its overlay file system, which the map entry may lack.
+ * Returns why the kernel cannot enforce a policy's rules on a container, or undefined if it can. Rules about callers
+ * need the ID of the container's first process. Rules such as `drift: Deny` need the container's root to be an overlay
+ * file system.
  */
 export function findObstacle(rule: RuleReference | undefined, slot: Slot | undefined): string | undefined {
   if (rule?.hasConditions === true && slot?.initPid === 0) return NO_FIRST_PROCESS;
@@ -207,8 +211,9 @@ export function findObstacle(rule: RuleReference | undefined, slot: Slot | undef
 }
 
 /**
- * Whether the policy is loaded and in protect mode. A pod label that asks for monitor mode is ignored here. Such a
- * label counts only for a limited time, and the container must be protected afterwards.
+ * Whether the policy is loaded and in protect mode. The result is true even if the pod has the label that asks for
+ * monitor mode. That label is honoured only for a limited time, so the kernel must be able to deny the execs
+ * afterwards.
  */
 export function isProtecting(policy: ChosenPolicy): boolean {
   return policy.kind === 'enforced' && policy.mode === 'protect';
@@ -219,8 +224,12 @@ export function isSandboxed({ state, policies, isPending }: ContainerBinding): b
 }
 
 /**
- * Whether two policies have the same level, so that one replaces the other. A container has at most one policy at each
- * level: its own (named or default), its namespace's, the cluster's, and a trial.
+ * Whether two policies would replace each other on a container. A container has at most one policy of each of these
+ * levels:
+ * - its own policy, which the pod's label names or the namespace provides for pods without a label
+ * - the policy for all pods of its namespace
+ * - the cluster policy
+ * - the cluster policy's trial
  */
 export function isSameLevel(one: Pick<BoundPolicy, 'role'>, other: Pick<BoundPolicy, 'role'>): boolean {
   return one.role === other.role || (isOwnRole(one.role) && isOwnRole(other.role));

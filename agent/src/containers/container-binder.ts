@@ -31,9 +31,15 @@ export interface BindResult {
 
 /** A container that was already running when it was bound. */
 export interface LateContainer extends BoundContainer {
-  /** The policies that have just begun to apply, and so did not check the container's earlier execs. */
+  /**
+   * The policies that were bound to the container only now, while it was already running. They did not check its
+   * earlier execs.
+   */
   readonly latePolicies: readonly PolicyKey[];
-  /** Whether the container had been bound before: either late by this agent, or at any time by the previous agent. */
+  /**
+   * Whether this is not the first time that the container is bound while it runs, or the previous agent had bound it.
+   * The flag keeps one container from being counted twice as bound late.
+   */
   readonly wasLateOrInherited?: boolean;
   /**
    * When the container's first process started, as read just after the binding. It is undefined if that is not known.
@@ -41,10 +47,16 @@ export interface LateContainer extends BoundContainer {
   readonly start?: ProcessStart | undefined;
 }
 
-/** What a comparison of containers with the BPF maps has found and changed. */
+/**
+ * The result of binding a list of containers, or of checking them against the BPF maps: what the agent found and
+ * changed.
+ */
 export interface ReconcileReport {
   readonly boundLate: LateContainer[];
-  /** The containers that were bound again, because something else had changed their map entries. */
+  /**
+   * The containers that were bound again, because something other than the agent had changed their entries in the BPF
+   * maps.
+   */
   readonly repaired: BoundContainer[];
   /** The containers that have begun to wait for a policy that is not loaded. */
   readonly waiting: { readonly container: BoundContainer; readonly error: PolicyNotReadyError }[];
@@ -78,25 +90,30 @@ export function createReport(): ReconcileReport {
 /** Binds containers to their policies by writing to the BPF maps. Calls for one container take effect in order. */
 export interface ContainerBinder {
   /**
-   * The policies that apply without being named by a pod's label. Update them together with the policy table, and then
-   * call {@link policyChanged}.
+   * The policies that apply to pods although no pod label names them, such as cluster policies. Whoever loads or
+   * removes a policy must update this object too, and then call {@link policyChanged}.
    */
   readonly implicit: ImplicitPolicies;
   /**
-   * Binds a container before its entrypoint runs. Rejects with a {@link PolicyNotReadyError} if a policy is not loaded,
-   * with a NotEnforceableError if protect mode cannot be enforced, or with any other failure. If several policies fail,
-   * it rejects with an AggregateError. The container's other policies are enforced all the same.
+   * Binds a container before its entrypoint runs. If one of its policies cannot be bound, the others are still
+   * enforced, and the call rejects with:
+   * - a {@link PolicyNotReadyError} if the policy is not loaded into the kernel
+   * - a NotEnforceableError if the policy is in protect mode and cannot be enforced on this container
+   * - an AggregateError if several policies have such a problem
    *
-   * The signal `started` means that the container may already be running. If it aborts before the maps are written,
-   * nothing is written and the call rejects. The caller must then use {@link bindRunning}.
+   * It also rejects if the binding as a whole fails. `started` aborts when the container may already be running. If
+   * that happens before the BPF maps are written, the call writes nothing and rejects. Use {@link bindRunning} then.
    */
   bind(pod: NriPodSandbox, container: NriContainer, started?: AbortSignal): Promise<BindResult>;
   /** Returns an error if the pod is already known to run on a separate kernel. */
   sandboxError(pod: NriPodSandbox): SandboxedRuntimeError | undefined;
   /**
-   * Denies all execs of a refused container until its policy can be enforced. A container whose policies are already
-   * enforced is not changed. It never rejects, and does not wait for {@link bind}. Resolves with false if the kernel
-   * cannot identify the container, which then runs unchecked if the runtime starts it.
+   * Makes the kernel deny all execs of a container whose start the agent has rejected, in case the runtime starts it
+   * anyway. The denial lasts until the container's policy can be enforced. A container whose policies are already
+   * enforced is not changed.
+   *
+   * Resolves with false if the kernel cannot identify the container, which would then run unchecked. It never rejects,
+   * and does not wait for {@link bind}.
    */
   refuse(pod: NriPodSandbox, container: NriContainer): Promise<boolean>;
   /**
@@ -105,8 +122,8 @@ export interface ContainerBinder {
    */
   hasEnded(containerId: string): Promise<boolean>;
   /**
-   * Whether a container that the previous agent had bound has ended, and its map entries have not been used again. The
-   * entries then still hold that container's counts of violations.
+   * Whether a container from the previous agent has ended, and no other container has reused its entries in the BPF
+   * maps. If so, the ended container's counts of violations can still be read from those entries.
    */
   hasVacated(container: BoundContainer): boolean;
   /** Forgets a container and removes its map entries. Does nothing for an unknown container. */
@@ -123,21 +140,25 @@ export interface ContainerBinder {
    */
   identifyBy(identify: (container: IdentifiedContainer) => ContainerIdentity): void;
   /**
-   * Binds these containers again if their workload, their image or the times of their init containers have changed. If
-   * a binding of one of the containers is in progress, it waits until that binding has ended.
+   * Binds these containers again if their workload, their image or the times of their init containers have changed,
+   * because those facts affect what a policy allows. If a container is being bound right now, that call finishes first.
    */
   identitiesChanged(containerIds: readonly string[]): Promise<ReconcileReport>;
   /**
    * Makes the BPF maps match the runtime's complete list of containers. A container that is missing from the list stays
-   * bound until its last process ends. Failures of single containers are in the report.
+   * bound until its last process ends. If a container cannot be bound, the call does not reject, but lists it in the
+   * result.
    */
   reconcile(pods: readonly NriPodSandbox[], containers: readonly NriContainer[]): Promise<ReconcileReport>;
   /**
-   * Binds containers that already run, and leaves all others as they are. Failures of single containers are in the
-   * report.
+   * Binds the given running containers, and leaves all other containers as they are. If a container cannot be bound,
+   * the call does not reject, but lists it in the result.
    */
   bindRunning(pods: readonly NriPodSandbox[], containers: readonly NriContainer[]): Promise<ReconcileReport>;
-  /** Repairs map entries that differ from what the agent wrote, and retries what has failed. */
+  /**
+   * Checks that the BPF maps still hold what the agent wrote for each container, and repairs any difference. It also
+   * retries the containers that could not be bound earlier.
+   */
   verify(): Promise<ReconcileReport>;
   running(container: BoundContainer): Promise<RunningPrograms>;
   containers(): Iterable<BoundContainer>;
@@ -148,8 +169,9 @@ export interface ContainerBinder {
    */
   onReplaced(listener: (previous: BoundContainer) => void): void;
   /**
-   * Finds the container to which a record of the kernel belongs, by the index and the generation of its map entry.
-   * Containers that have ended recently are found too.
+   * Finds the container that made an exec which the kernel has reported. `slot` is the container's index in the
+   * `containers` map. Indexes are reused, and `generation` tells their uses apart. Recently ended containers are found
+   * too.
    */
   lookup(slot: number, generation: number): BoundContainer | undefined;
 }

@@ -123,7 +123,10 @@ export function createContainerLocator(
       : undefined;
   };
 
-  /** Finds the cgroup and the mount namespace of a refused container, as far as they can be found. Never rejects. */
+  /**
+   * Finds the cgroup and the mount namespace of a container whose start the agent has rejected. The kernel needs one of
+   * them to deny the container's execs. Whatever cannot be found stays unset. Never rejects.
+   */
   const locateRefused = async (known: ContainerFacts): Promise<ContainerFacts> => {
     const { pid, runtime } = known;
     let found = known;
@@ -139,8 +142,8 @@ export function createContainerLocator(
   };
 
   const hasEnded = async ({ cgroupPath, state, pid, mountNamespace }: BoundContainer): Promise<boolean> => {
-    // Check the first process before the cgroup, because a process that has left its cgroup still belongs to the
-    // container.
+    // The container has not ended if its first process is still running. Check that before looking at the cgroup, which
+    // can be empty because the process has moved to another cgroup.
     if (isFirstProcessOf({ initPid: pid, mountNamespace })) return false;
     if (cgroupPath === '')
       return state === 'unbound' || mountNamespace !== 0 || (pid !== 0 && !isProcessPresent(pid));
@@ -152,8 +155,8 @@ export function createContainerLocator(
 }
 
 /**
- * Returns an error if the container's process has the name of a sandbox such as gVisor. Call it only if the container's
- * cgroup is empty or missing, because a tenant can give its own process any name.
+ * Returns an error if the name of the container's process shows a sandbox such as gVisor. A tenant can give its own
+ * process such a name too. So call this only if the container's cgroup is empty or missing, which rules that out.
  */
 function findSandbox(handler: string, { pid }: ContainerFacts): SandboxedRuntimeError | undefined {
   const program = sandboxProgram(pid);

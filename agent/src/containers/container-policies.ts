@@ -1,5 +1,5 @@
-// Chooses the policies of a container: the policy that its pod names, and those that apply in its namespace without
-// being named.
+// Chooses the policies of a container. These are the policy that its pod's label names, and the policies that apply in
+// its namespace without a label, such as a cluster policy.
 
 import {
   IMPLICIT_ROLES,
@@ -16,17 +16,17 @@ import type { PolicyTable } from '../policies/policy-table.ts';
 import type { ContainerFacts } from '../base/bound-container.ts';
 import type { ChosenPolicy, BoundPolicy } from './binding-transition.ts';
 
-/** The policies that apply to the pods of a namespace without being named. */
+/** The policies that apply to a namespace's pods although no pod label names them, such as a cluster policy. */
 export interface ImplicitPolicies {
   /**
-   * Returns the policies that apply in a namespace without being named. It returns the same object until one of them
-   * changes.
+   * Returns the policies that apply to a namespace's pods although no pod label names them. It returns the same object
+   * until one of those policies changes, so a caller can detect a change with `===`.
    */
   of(namespace: string): NamespacePolicies;
   keys(namespace: string): readonly PolicyKey[];
   /**
-   * Records the latest valid version of a policy, or its removal if `policy` is undefined. Returns whether the policy
-   * can apply without being named, or could before this change.
+   * Records the latest valid version of a policy, or its removal if `policy` is undefined. Returns true if the old or
+   * the new version can apply to pods whose label does not name the policy.
    */
   update(key: string, policy: WorkloadPolicy | undefined): boolean;
 }
@@ -83,12 +83,14 @@ export async function choosePolicies(
   const name = label.kind === 'policy' ? label.policyName : '';
   const namedDigest = (): string | undefined => table.state(toPolicyKey({ namespace, name }))?.digest;
 
-  // Looking up the rules is asynchronous, so the policies can change meanwhile. In that case, start again. The binder's
-  // `policyChanged` cannot correct an outdated result later, because the binder does not know a new container yet.
+  // The policies can change while this loop awaits their rules, so repeat until they have stayed the same. An outdated
+  // result would not be corrected later: `policyChanged` binds only known containers again, and a new container is not
+  // known yet.
   for (;;) {
     const digest = namedDigest();
-    // Ask the policy table whether the policy in the pod's label restricts this container. The policy's spec cannot
-    // answer that, because the agent has no spec for a policy that it took over from the previous agent's BPF maps.
+    // Look up the rules that the policy in the pod's label has for this container. An empty result means that the
+    // policy does not restrict the container. The policy's spec cannot be used for this, because the agent has no spec
+    // for a policy that the previous agent left in the kernel.
     let named = name === '' ? [] : await acquire('named', name);
     if (label.kind === 'invalid') named = [{ role: 'named', key: `${namespace}/`, ...label }];
     const summary = implicit.of(namespace);

@@ -16,8 +16,9 @@ import { readSlots, encodeSlot, readSlot, REFUSED_POLICY_ID, slotsOf } from './s
 import type { Slot, WantedSlot, SlotIdentity } from './slot-entry.ts';
 
 /**
- * The largest number of map entries that are reserved for refused containers, whose execs must be denied even on a full
- * node.
+ * The most entries of the `containers` map that are reserved for containers whose start the agent has rejected. The
+ * runtime may start such a container anyway, and the kernel needs an entry to deny its execs even if the map is
+ * otherwise full.
  */
 const REFUSED_SLOTS_MAX = 64;
 const REFUSED_SHARE = 16;
@@ -35,7 +36,8 @@ type MapEntry = Readonly<{ map: NativeMap; key: Uint8Array; value: Uint8Array }>
 interface ContainerSlotsParts {
   readonly maps: KernelMaps;
   /**
-   * Reads facts about a process from the kernel. Without it, mount namespaces are compared only by their inode numbers.
+   * Reads facts about a process from the kernel, such as the serial number of its mount namespace. If `probe` is
+   * absent, mount namespaces are told apart only by their inode numbers, which the kernel reuses.
    */
   readonly probe?: Pick<ProcessProbe, 'namespaceSerial' | 'rootDevice' | 'mountFacts'>;
   readonly grace: GracePeriod;
@@ -45,8 +47,8 @@ interface ContainerSlotsParts {
 
 export class ContainerSlots {
   /**
-   * The number of map entries that are available to containers that are not refused. Each policy of a container takes
-   * one.
+   * The number of entries in the `containers` map that ordinary containers may use. A container takes one entry for
+   * each of its policies. The other entries are reserved for containers whose start the agent has rejected.
    */
   readonly capacity: number;
 
@@ -63,8 +65,8 @@ export class ContainerSlots {
   /** The releases that are waiting until no exec can still be reading their map entries. */
   readonly #releasing = new Set<Promise<void>>();
   /**
-   * The map entries that are still to be released, for example because a write has failed. Each has the callback to
-   * call after its release.
+   * The containers that must still be removed from the BPF maps, for example because an earlier attempt has failed.
+   * Each value is the callback to call after the removal.
    */
   readonly #unreleased = new Map<Slot, () => void>();
   /**
@@ -82,14 +84,17 @@ export class ContainerSlots {
     this.capacity = this.#mapSize - 1 - reserved;
   }
 
-  /** The number of map entries that are still free for containers that are not refused. */
+  /**
+   * The number of free entries in the `containers` map, not counting those reserved for containers whose start the
+   * agent has rejected.
+   */
   get free(): number {
     return Math.max(0, this.capacity - this.#taken.size);
   }
 
   /**
-   * Reads the map entries that the previous agent left, and repairs half-written ones. The caller must release the
-   * entries that turn out to belong to no container.
+   * Returns the containers that the previous agent left in the BPF maps, and repairs any that it wrote only partly. The
+   * caller must call `release` for each of them that no longer exists.
    */
   async adopt(): Promise<readonly Slot[]> {
     const maps = this.#maps;
@@ -126,8 +131,8 @@ export class ContainerSlots {
       for (const each of slotsOf(slot))
         this.#maps.containerCounters.update(u32(each.slot), new Uint8Array(CONTAINER_COUNTERS_LAYOUT.size));
       this.#writeFurther(slot);
-      // The eBPF program uses an entry as soon as the entry's cgroup ID matches that of a process. So write the entry
-      // with the ID 0 first, and add the real ID only when everything else is in place.
+      // Write the container's entry with the cgroup ID 0 first, and set the real ID last. The eBPF program uses an
+      // entry as soon as its cgroup ID matches a process, so it would otherwise see a half-written container.
       this.#writeFirst(slot, 0n);
       for (const { map, key, value } of this.#indexesOf(slot)) {
         const previous = map.lookup(key);
@@ -145,10 +150,9 @@ export class ContainerSlots {
   }
 
   /**
-   * Writes to a BPF map which of a container's mounts are volumes that init containers fill. `initFiles: Allow` allows
-   * files on those mounts. The map entry is keyed by the mount namespace, so it stays when the container is bound
-   * again. If this agent knows no such volumes, it leaves the previous agent's entry as it is. Throws a NativeError if
-   * the write fails.
+   * Tells the kernel which of a container's mounts are volumes that init containers fill, for `initFiles: Allow`. The
+   * data is stored by mount namespace, so it survives when the container is bound again. If this agent knows no such
+   * volumes, it keeps what the previous agent wrote. Throws a NativeError if the write fails.
    */
   writeInitVolumes({
     pid,
@@ -158,8 +162,8 @@ export class ContainerSlots {
   }: Pick<ContainerFacts, 'pid' | 'mountNamespace' | 'podUid' | 'initTimes'>): void {
     if (initTimes === undefined || !this.#isOwnNamespace(mountNamespace)) return;
     const mounts = findInitMounts(readMounts(pid) ?? [], podUid, initTimes);
-    // Read the namespace's serial number after the mounts. That proves that the process was still in the container's
-    // mount namespace when the mounts were read.
+    // Read the serial number after the mounts. It is 0 if the process is no longer in the container's mount namespace.
+    // The mounts may then belong to another namespace, and are not written.
     const serial = mounts.size === 0 ? 0 : (this.#parts.probe?.namespaceSerial(pid, mountNamespace) ?? 0);
     if (serial !== 0)
       this.#maps.initVolumes.update(u32(mountNamespace), encodeInitVolumes(serial, mounts, initTimes));
@@ -176,14 +180,16 @@ export class ContainerSlots {
   }
 
   /**
-   * Carries out the pending releases, including those that failed before. With `cgroupId`, it handles only that cgroup.
-   * Throws a NativeError if a write fails.
+   * Removes from the BPF maps the containers that were passed to `release` and are still there, for example after a
+   * failed write. If `cgroupId` is given, only that cgroup's entries are removed. Throws a NativeError if a write
+   * fails.
    */
   finishReleases(cgroupId?: bigint): Promise<void> {
     const started: Promise<void>[] = [];
     for (const [slot, onReleased] of this.#unreleased) {
       if (cgroupId !== undefined && slot.cgroupId !== cgroupId) continue;
-      // Clear only the cgroup ID. An exec that has already found this entry still reads its other fields.
+      // Disable the entry by setting its cgroup ID to 0. Keep its other fields, because the eBPF program may be reading
+      // them right now for an exec.
       this.#writeFirst(slot, 0n);
       for (const { map, key, value } of this.#indexesOf(slot)) if (map.holds(key, value)) map.delete(key);
       this.#unreleased.delete(slot);
@@ -213,8 +219,9 @@ export class ContainerSlots {
   }
 
   /**
-   * Whether a map entry is no longer in force, and has not been used for another container since. The process and the
-   * mount namespace are compared too, because generations begin again when the maps are created anew.
+   * Whether a container's entry in the `containers` map has been disabled, and no other container has reused it.
+   * Comparing `generation` alone would not prove that, because it restarts when the maps are created anew. So the first
+   * process and the mount namespace are compared too.
    */
   isReleased(slot: Pick<Slot, 'slot' | 'generation' | 'initPid' | 'mountNamespace'>): boolean {
     const found = readSlot(this.#maps, slot.slot);
@@ -238,8 +245,9 @@ export class ContainerSlots {
   }
 
   /**
-   * Returns the entries of the `containers` map that are in force, by index. An entry is in force if the `cgroups` map
-   * points to it. For a refused container without a known cgroup, it is enough that the map of mount namespaces does.
+   * Returns the entries of the `containers` map that the eBPF program can find, by index. Normally the `cgroups` map
+   * points to such an entry. If the agent rejected a container's start and did not find its cgroup, the map of mount
+   * namespaces points to the entry instead.
    */
   #findInForce(
     written: ReadonlyMap<number, Slot>,
@@ -353,8 +361,8 @@ export class ContainerSlots {
         { map: this.#maps.containerExtensions, key, value: extension },
       );
     }
-    // Of the two lookup entries that can point to the container, include only the one in the `cgroups` map. The entry
-    // in the map of mount namespaces is included instead if the container's cgroup is unknown.
+    // Add the entry by which the eBPF program looks the container up. That is the entry in the `cgroups` map. If the
+    // container's cgroup is unknown, it is the entry in the map of mount namespaces.
     const index = this.#indexesOf(slot).at(-1);
     if (index !== undefined) entries.push(index);
     return entries;
@@ -365,11 +373,12 @@ export class ContainerSlots {
     await this.#parts.grace.passed();
     for (let i = 0; i < SCRATCHES_PER_CONTAINER; i++) {
       const id = slot.slot * SCRATCHES_PER_CONTAINER + i;
-      // Free the spare buffers that the eBPF program has allocated for the container. They come in pairs, and the ID of
-      // the second buffer is the bitwise complement of the first buffer's ID.
+      // Delete the spare path buffers that the eBPF program may have allocated for this container. They come in pairs,
+      // with the keys `id` and `~id`.
       for (const each of [id, ~id >>> 0]) maps.spareScratches.delete(u32(each));
     }
-    // If the container was bound again, its mount namespace is still in use, and the data of that namespace must stay.
+    // Delete the data that is stored for the container's mount namespace, unless `mountNamespaces` still lists that
+    // namespace. It is still listed if the container was bound again, and the container then still needs the data.
     const namespace = u32(slot.mountNamespace);
     if (maps.mountNamespaces.lookup(namespace) === undefined)
       for (const map of [maps.enteringMarks, maps.initVolumes]) map.delete(namespace);
@@ -377,8 +386,8 @@ export class ContainerSlots {
   }
 
   /**
-   * Returns the facts about a container's mounts and root file system. Facts that the kernel already holds for the
-   * container are kept, and the rest is read from the container's first process.
+   * Returns what the eBPF program must know about a container's file systems, such as the device of its root. Values
+   * that are already in the BPF maps are kept. The others are read from the container's first process.
    */
   #identify(wanted: WantedSlot): SlotIdentity {
     const { probe } = this.#parts;
@@ -387,8 +396,8 @@ export class ContainerSlots {
     if (known.writableMounts !== undefined) return known;
     const rootDevice = known.rootDevice || (probe?.rootDevice(initPid) ?? 0);
     const mounts = rootDevice === 0 ? undefined : probe?.mountFacts(initPid, rootDevice);
-    // Read the namespace's serial number after the other facts. That proves that the process was still in the
-    // container's mount namespace when they were read.
+    // Read the serial number last. It is 0 if the process is no longer in the container's mount namespace. The values
+    // read above may then describe another namespace, and are discarded.
     const namespaceSerial = probe?.namespaceSerial(initPid, mountNamespace) ?? 0;
     const isOtherNamespace = known.namespaceSerial !== 0 && known.namespaceSerial !== namespaceSerial;
     if (namespaceSerial === 0 || isOtherNamespace) return known;
@@ -396,9 +405,9 @@ export class ContainerSlots {
   }
 
   /**
-   * Returns the facts about a container's mounts and root file system that the BPF maps already hold. These facts are
-   * more reliable than reading /proc again, because the container's first process may have changed its mount namespace
-   * or its root directory since it started.
+   * Returns what the BPF maps already hold about a container's file systems, such as the device of its root. These
+   * values are more reliable than a new read of /proc, because the container's first process may have changed its mount
+   * namespace or its root directory since it started.
    */
   #identityInKernel({ cgroupId, initPid, mountNamespace }: WantedSlot): SlotIdentity {
     const index = this.#maps.cgroups.lookup(u64(cgroupId));

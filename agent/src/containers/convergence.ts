@@ -28,8 +28,8 @@ import type { Slot } from './slot-entry.ts';
 
 export interface ConvergenceParts extends BindingTableParts {
   /**
-   * The cgroups that the previous agent had bound. The kernel has already been checking their containers, so these
-   * containers are not reported as bound late.
+   * The cgroups that the previous agent had bound. When this agent binds their containers, it does not report that they
+   * ran unchecked, because the kernel has been checking them all along.
    */
   readonly boundBefore?: ReadonlyMap<bigint, PreviousCgroupState>;
 }
@@ -56,7 +56,8 @@ interface Change {
   /** The container's state when the attempt began, or undefined if the container was unknown. */
   readonly initialState: ContainerState | undefined;
   /**
-   * The container just before the maps were written. By then it may have taken over the entries of the previous agent.
+   * The agent's record of the container just before this write to the BPF maps. That record may hold entries that were
+   * taken over from the previous agent.
    */
   readonly replaced: TrackedContainer | undefined;
   readonly written: TrackedContainer;
@@ -76,8 +77,8 @@ interface Collaborators {
 export class Convergence {
   readonly #parts: ConvergenceParts & Collaborators;
   /**
-   * The map entries of the containers that this agent bound in time, which means before their entrypoint ran. If a
-   * further policy is later applied to such a container while it runs, its new entries are not added.
+   * The map entries of the containers that this agent bound before their entrypoint ran. A container drops out of this
+   * set if it gets a further policy while it is running.
    */
   readonly #timelySlots = new WeakSet<Slot>();
 
@@ -86,11 +87,12 @@ export class Convergence {
   }
 
   /**
-   * Compares the policies that a container should have with those that the kernel holds, writes the difference, and
-   * adds the change to `report`. If `started` has aborted, it writes nothing.
+   * Makes the BPF maps hold the policies that a container should have, and records in `report` what has changed. If
+   * `started` has aborted, it writes nothing.
    *
-   * If binding fails, it returns that error. Otherwise it returns one error for each policy that is not loaded, or that
-   * is in protect mode and cannot be enforced. The container gets `isPending` if another call may succeed.
+   * Errors are returned, not thrown. If the whole binding fails, the result is that error. Otherwise the result has one
+   * error for each policy that is not loaded, or that is in protect mode and cannot be enforced. If a retry may help,
+   * the container is marked with `isPending`.
    */
   async converge(
     reported: ContainerFacts,
@@ -149,9 +151,9 @@ export class Convergence {
       if (known !== undefined && isSandboxed(known))
         return { kind: 'sandboxed', problem: known.problem ?? '' };
       if (known !== undefined && (known.facts.cgroupId !== 0n || known.slot !== undefined)) {
-        // The container's cgroup and process were found earlier, and they do not change. Update its labels all the
-        // same: if the agent first found the container by scanning the cgroups, they came from the API server, and the
-        // runtime's labels can differ.
+        // The agent already knows this container's cgroup and process, which never change, so it does not search again.
+        // But take the new labels. The known ones may have come from the API server, and the runtime's labels can
+        // differ.
         const { labels, workload, image, initTimes } = facts;
         const { credentials } = known.facts.credentials === 'unknown' ? facts : known.facts;
         return { kind: 'found', facts: { ...known.facts, labels, workload, image, initTimes, credentials } };
@@ -232,7 +234,10 @@ function reportProblems(report: ReconcileReport, change: Change): void {
   if (state === 'waiting' && error !== undefined) report.waiting.push({ container, error });
 }
 
-/** Returns one error for each policy that is not loaded, or that is in protect mode and cannot be enforced. */
+/**
+ * Returns an error for each of a container's policies that is not loaded into the kernel. It also returns an error for
+ * each policy in protect mode that the kernel cannot enforce on this container.
+ */
 function findErrors(
   policies: readonly ChosenPolicy[],
   location: Location,
@@ -253,8 +258,8 @@ function findErrors(
 }
 
 /**
- * Whether the policy begins to check the container only now. If so, the programs that already run in the container must
- * be compared with the policy.
+ * Whether `policy` has only now begun to check a running container. If so, the caller must check the programs that are
+ * already running against the policy. `replaced` is the container before this binding.
  */
 function isLate(policy: ContainerPolicy, replaced: TrackedContainer | undefined): boolean {
   if (policy.slot === 0) return false;
@@ -264,8 +269,7 @@ function isLate(policy: ContainerPolicy, replaced: TrackedContainer | undefined)
     (each) => each.key === policy.key || (isOwnRole(each.role) && isSameLevel(each, policy)),
   );
   if (wasEnforced || replaced.state === 'refused') return false;
-  // An edit can add rules for this container to the policy that its pod names. That does not count as a late binding,
-  // because after an edit the agent compares the running programs with the old and the new version of the policy
-  // anyway.
+  // If the pod's label names the policy and the container did not have it before, an edit has just added rules for this
+  // container. That does not count as late, because the agent checks the running programs after every edit anyway.
   return policy.role !== 'named' || replaced.policies.some(({ key }) => key === policy.key);
 }

@@ -76,7 +76,10 @@ function findMountNamespace(pid: number): number {
   }
 }
 
-/** Whether the reported process does not exist and the cgroup is empty or missing. */
+/**
+ * Whether a starting container has no process at all: the process `pid` does not exist, and the cgroup in `directory`
+ * is empty or missing.
+ */
 export function hasNoStartingProcess(directory: string, pid: number): boolean {
   if (isProcessPresent(pid)) return false;
   try {
@@ -103,9 +106,9 @@ export function isFirstProcessOf({
 }
 
 /**
- * Returns a time, in milliseconds since 1970, that is earlier than the date of every file that a container has written.
- * This is the start of the container's first process. If that process is not found, it is a moment ago, which is right
- * for a container that has not started yet.
+ * Returns when a container's first process `pid` started, in milliseconds since 1970. The result is never later than
+ * the timestamp of any file that the container writes. If the process is not found, the container is assumed not to
+ * have started yet, and the result is 20 ms ago.
  */
 export function readStartTime(pid: number): number {
   const latestMs = Date.now() - 2 * TICK_MS;
@@ -140,20 +143,20 @@ export function readProcessStart(pid: number): ProcessStart | undefined {
 }
 
 /**
- * Like {@link readStartTime}, but for a container that has been running for some time. The start is computed from the
- * present time, so it is too early if the clock was set back since. To correct that, this function returns the creation
- * time of the container's root directory if that is later.
+ * Returns when a container started that has already been running for some time. {@link readStartTime} counts back from
+ * the present time, so its result is too early if the clock has been set back since. This function therefore uses the
+ * creation time of the container's root directory if that is later.
  */
 export function readPastStartTime(pid: number): number {
   const startedMs = readStartTime(pid);
-  // Trust the root directory only if it is the root of an overlay mount. After a chroot, it can be a directory that the
-  // container has created itself.
+  // Use the creation time of the process's root directory only if that directory is the root of an overlay mount. After
+  // a chroot, it can be a directory that the container created later, so its time would be too late.
   const root = readMounts(pid)?.find(({ mountPoint }) => mountPoint === '/');
   if (root?.type !== 'overlay' || root.root !== '/') return startedMs;
   try {
     const createdMs = Math.floor(statSync(`/proc/${pid}/root/`).birthtimeMs);
-    // Ignore a creation time that is not in the past. The result must be earlier than every file that the container
-    // will write.
+    // Use `createdMs` only if it is safely in the past. A later start time would make files that the container writes
+    // from now on look older than the container.
     return createdMs < Date.now() - 2 * TICK_MS ? Math.max(startedMs, createdMs) : startedMs;
   } catch {
     return startedMs;

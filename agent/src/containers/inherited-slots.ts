@@ -42,22 +42,24 @@ export class InheritedSlots {
   }
 
   /**
-   * Whether entries of the previous agent are still unclaimed although all policies are known. That happens if a
-   * container's policy was deleted while no agent ran.
+   * Whether the BPF maps hold containers from the previous agent that this agent has not taken over, although it knows
+   * all policies by now. That happens if a container's policy was deleted while no agent was running.
    */
   hasOrphans(): boolean {
     return this.#unclaimed.size > 0 && this.#parts.table.isComplete();
   }
 
   /**
-   * Takes over the map entries that the previous agent wrote for this container, if there are any. Returns the
-   * container's facts, which for a refused container get the process and the mount namespace from those entries.
+   * Takes over the entries that the previous agent wrote to the BPF maps for this container, if there are any. Normally
+   * it returns `found` unchanged. If the previous agent rejected the container's start, it returns a copy with the
+   * process ID and the mount namespace from those entries.
    */
   takeOver(found: ContainerFacts): ContainerFacts {
     const key = keyOf(found.cgroupId, found.pid);
     const slot = this.#unclaimed.get(key);
     if (slot === undefined) return found;
-    // An entry without a cgroup was found only by its process ID, which may belong to another process by now.
+    // If the entry has no cgroup ID, it was matched to this container by process ID alone. Process IDs are reused, so
+    // ignore the entry unless that process is still in the recorded mount namespace.
     if (slot.cgroupId === 0n && !isFirstProcessOf(slot)) return found;
     this.#unclaimed.delete(key);
     const isRefused = slot.policyId === REFUSED_POLICY_ID;
@@ -69,8 +71,8 @@ export class InheritedSlots {
   }
 
   /**
-   * Releases the previous agent's unclaimed map entries whose containers have ended, and then the policy IDs that no
-   * entry uses any more. Returns the number of those containers.
+   * Removes from the BPF maps the containers that the previous agent left there and that have ended. Then it frees the
+   * previous agent's policy IDs that no container uses any more. Returns the number of removed containers.
    */
   async releaseEnded(): Promise<number> {
     const { native, tree, slots, table } = this.#parts;
@@ -87,14 +89,14 @@ export class InheritedSlots {
       }),
     );
 
-    // Do not free the policy IDs of containers that are waiting for a policy or for a retry. The kernel may still be
-    // enforcing the previous agent's rules on them under those IDs.
+    // Collect the map entries whose policy IDs must not be freed. They include the entries of containers that wait for
+    // a policy or for a retry, because the kernel may still enforce the previous agent's rules on those containers.
     const kept = [...this.#unclaimed.values()];
     for (const { slot, state, isPending } of this.#bindings.all()) {
       if (slot !== undefined && (isPending === true || state === 'waiting')) kept.push(slot);
     }
-    // Wait for the execs that are in progress. They can still reach a policy ID through a map entry that was just
-    // released.
+    // Before freeing policy IDs, wait for the execs that the kernel is checking right now. Such a check may have read a
+    // policy ID from a map entry that was just removed.
     await slots.settled();
     await table.dropInherited(new Set(kept.flatMap(slotsOf).map(({ policyId }) => policyId)));
     this.#isFinished = kept.length === 0;
@@ -131,9 +133,9 @@ export class InheritedSlots {
   }
 
   /**
-   * Returns the key of the policy that a map entry of the previous agent enforces. An entry holds no policy name, only
-   * a role such as `named` or `default`. So this takes the name from the pod's label, or from the policy that has that
-   * role in the namespace now.
+   * Returns the `namespace/name` of the policy that a map entry of the previous agent enforces. The entry holds no
+   * name, only a `role` that says why the policy applies. For the role `named`, the name comes from the pod's label.
+   * For another role, such as `cluster`, it is the policy that has this role in the namespace now.
    */
   #policyInRole(found: ContainerFacts, role: PolicyRole): PolicyKey | undefined {
     if (role === 'named') return namedPolicy(found);
@@ -143,8 +145,9 @@ export class InheritedSlots {
 }
 
 /**
- * Returns the key by which a container is matched with an entry of the previous agent: its cgroup ID. For a refused
- * container whose cgroup is unknown, the key is the negated ID of its first process.
+ * Returns the key for matching a container with the map entry that the previous agent wrote for it. The key is the
+ * cgroup ID. If the cgroup is unknown, the key is the ID of the first process, negated so that it cannot equal a cgroup
+ * ID.
  */
 function keyOf(cgroupId: bigint, pid: number): bigint {
   return cgroupId === 0n ? -BigInt(pid) : cgroupId;

@@ -94,8 +94,9 @@ export class KernelBinder implements ContainerBinder {
   async refuse(pod: NriPodSandbox, container: NriContainer): Promise<boolean> {
     const { countFailure, log } = this.#parts;
     const located = await this.#locator.locateRefused(describeContainer(pod, container));
-    // The refused process may have ended, and its ID may now belong to another container. In that case its mount
-    // namespace must not be used, or the other container's execs would be denied.
+    // The process of the rejected container may have ended, and another container may have its process ID by now.
+    // `located` then has that other container's mount namespace. Do not use it, or the kernel would deny the other
+    // container's execs.
     const isReused = this.#bindings
       .all()
       .some(
@@ -171,9 +172,9 @@ export class KernelBinder implements ContainerBinder {
     let removed = 0;
     for (const containerId of knownIds) {
       const container = reported.get(containerId);
-      // The runtime's list does not always show whether a container has ended, so look at the processes in two cases.
-      // Runtimes leave out containers whose state they do not know. And a container that is listed as created may have
-      // started, and been bound or refused, since the list was made.
+      // In two cases the runtime's list does not show whether a container has ended, so look at its processes:
+      // - The container is not listed. Runtimes leave out containers whose state they do not know.
+      // - The container is listed as created. It may have started since the list was made.
       const isUncertain = container === undefined || (container.state === 'created' && container.pid === 0);
       const hasEnded = isUncertain
         ? await this.hasEnded(containerId).catch(() => false)
@@ -292,8 +293,8 @@ export class KernelBinder implements ContainerBinder {
   }
 
   /**
-   * Whether a container whose cgroup the agent has not looked up may own a map entry that the previous agent left. The
-   * agent must then look up the cgroup, although no policy applies to the container, in order to release that entry.
+   * Whether the previous agent may have left a map entry for this container, although no policy applies to it now. The
+   * agent does not normally look up the cgroup of such a container, but needs the cgroup to find and remove that entry.
    */
   #mayHaveOrphanedSlot({ containerId }: ContainerFacts): boolean {
     return this.#inherited.hasOrphans() && this.#bindings.get(containerId)?.facts.cgroupId === 0n;
@@ -302,7 +303,8 @@ export class KernelBinder implements ContainerBinder {
   #needsRepair({ facts, slot, policies, isPending }: TrackedContainer): boolean {
     const differsFromKernel =
       slot === undefined ? this.#mayHaveOrphanedSlot(facts) : !this.#parts.slots.holds(slot);
-    // Rules can become outdated without an edit. For example, an exception applies again if the clock is set back.
+    // A container's rules can become `stale`, which means outdated, even if nobody edits the policy. For example, an
+    // expired exception applies again if the clock is set back.
     const hasStaleRule = policies.some(({ rule }) => rule?.stale === true);
     return isPending === true || differsFromKernel || hasStaleRule;
   }
@@ -328,8 +330,8 @@ export class KernelBinder implements ContainerBinder {
 }
 
 /**
- * Whether the container is bound to this policy, or its pod names the policy. The pod's label does not count for a
- * container that the agent has decided not to bind, such as one of Runtime Enforcer itself.
+ * Whether the container is bound to the policy `key`, or its pod's label names that policy. The label is ignored if the
+ * agent has decided not to bind the container, as it does for Runtime Enforcer's own pods.
  */
 function refersTo({ facts, policies, slot }: TrackedContainer, key: string): boolean {
   if (policies.some((each) => each.key === key)) return true;
@@ -337,7 +339,10 @@ function refersTo({ facts, policies, slot }: TrackedContainer, key: string): boo
   return !isIgnored && namedPolicy(facts) === key;
 }
 
-/** Whether a listed container must be bound now. One that is created but has no process yet is bound at its start. */
+/**
+ * Whether a container in the runtime's list must be bound now. A stopped container needs no binding. A created
+ * container that has no process yet is bound later, when it starts.
+ */
 function isPresent({ state, pid }: NriContainer): boolean {
   return state !== 'stopped' && !(state === 'created' && pid === 0);
 }

@@ -11,7 +11,10 @@ import { readSlots, REFUSED_POLICY_ID } from './slot-entry.ts';
 export interface KernelReadings {
   /** Returns the containers in the BPF maps, sorted by cgroup ID and then by the index of their map entry. */
   bindings(): Promise<readonly ReportedBinding[]>;
-  /** Returns the ID of the cgroup that is now at the container's cgroup path, or 0 if there is none. */
+  /**
+   * Returns the ID of the cgroup that exists at the container's cgroup path right now, or 0 if that path does not
+   * exist.
+   */
   presentCgroupId(container: BoundContainer): bigint;
 }
 
@@ -59,8 +62,9 @@ export async function readKernelBindings(
     named.set(readU32(value), readU64(key));
     add(readU64(key), readU32(value), true);
   }
-  // Also list the entries that the `cgroups` map does not point to. They can still be in force, because the eBPF
-  // program first tries the index that equals the low bits of the cgroup ID.
+  // Also list the entries of the `containers` map that the `cgroups` map does not point to. The eBPF program may still
+  // use them, because it first tries the index that equals the low bits of the cgroup ID, and only then the `cgroups`
+  // map.
   for (const { slot, cgroupId } of slots.values()) {
     if (cgroupId !== 0n && named.get(slot) !== cgroupId) add(cgroupId, slot, false);
   }

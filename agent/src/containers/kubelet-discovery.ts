@@ -61,7 +61,8 @@ export async function listPodCgroups({ root }: Pick<CgroupTree, 'root'>): Promis
         if (level < POD_LEVELS_MAX) await readPods(path, level + 1);
         continue;
       }
-      // No file in a cgroup has a container ID in its name, so there is no need to check that an entry is a directory.
+      // `readdir` also lists the cgroup's control files, such as `cgroup.procs`. None of them has a container ID in its
+      // name, so every name that matches below is a directory.
       for (const name of await readdir(`${root}${path}`).catch(emptyIfMissing)) {
         const containerId = name.length < ID_LENGTH ? undefined : CONTAINER.exec(name)?.[1];
         if (containerId !== undefined) found.push({ containerId, podUid, path: `${path}/${name}` });

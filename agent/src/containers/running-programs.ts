@@ -47,7 +47,10 @@ export interface RunningProgram {
   readonly otherMountNamespace: boolean;
   /** Set if the executable is a file of the host, and not of the container. */
   readonly foreignRoot?: true;
-  /** How the file relates to the container's image. It is absent if that is not known, for example for a script. */
+  /**
+   * Whether the executable comes from the image or a volume, or was created or changed after the container started. The
+   * field is absent if that is not known, for example for a script.
+   */
   readonly fileState?: FileState;
   /** Set if the executable is on a volume that the container cannot write. */
   readonly readOnlyVolume?: true;
@@ -70,7 +73,10 @@ export interface EnteringProcess {
 }
 
 export interface RunningPrograms {
-  /** The programs of the container's processes, except for the processes in `entering`. */
+  /**
+   * The programs that the container's processes run. Processes that seem to belong to the container runtime, such as
+   * `runc init`, are listed in `entering` instead.
+   */
   readonly programs: readonly RunningProgram[];
   readonly entering?: readonly EnteringProcess[];
   /** Whether the container has more processes or cgroups than the agent reads, so that programs may be missing. */
@@ -97,9 +103,9 @@ export async function readRunningPrograms(
   const entering: EnteringProcess[] = [];
   for (const pid of pids) {
     try {
-      // Read the program's path last. A process of the runtime, such as `runc init`, can execute the container's
-      // command between these reads. The path is then that of the command, so the runtime's own path is not reported as
-      // a program.
+      // Call `readProgram` only after `isRuntimeEntering`. A runtime process such as `runc init` can execute the
+      // container's command between the two calls. In the opposite order, the agent could read runc's path, then find
+      // that the process is no longer runc, and report runc as a program of the container.
       const fileId = await readFileId(pid);
       const status = await readProcessStatus(pid);
       const isEntering =
@@ -135,12 +141,12 @@ export async function readProcessStatus(pid: number): Promise<ProcessStatus> {
 }
 
 /**
- * Whether a process looks like the container runtime entering the container, as for a probe or `kubectl exec`. Call it
- * for a process whose parent is outside the container's cgroup. Two things identify the runtime:
- * - It executes itself only outside the container's mount namespace, and enters that namespace in a forked child.
- * - It runs the same file as its parent, or a sealed copy of itself that is on none of the process's mounts.
+ * Whether a process seems to be the container runtime entering the container, as for a probe or `kubectl exec`. Call it
+ * only for a process whose parent is outside the container's cgroup. Both of these must hold:
+ * - If the process has made an exec, it is outside the container's mount namespace. Only a forked child enters that.
+ * - The process runs the same file as its parent, or a file that is on none of its mounts, like runc's copy of itself.
  *
- * The path proves nothing, because runc's copy is called `/runc`, and a tenant can give a file that name too.
+ * The program's path is not checked: runc's copy is called `/runc`, but a tenant can give a file that name too.
  */
 async function isRuntimeEntering(
   pid: number,
@@ -151,7 +157,8 @@ async function isRuntimeEntering(
   if (parentNamespace === containerNamespace) return false;
   if (hasExecuted) {
     const namespace = await readMountNamespace(pid);
-    // If the parent has ended meanwhile, its mount namespace is unknown and cannot be compared.
+    // The runtime's process should be in the same mount namespace as its parent. If the parent has ended, that cannot
+    // be checked, so assume that it is.
     const isBesideParent = parentNamespace === undefined || namespace === parentNamespace;
     if (namespace === containerNamespace || !isBesideParent) return false;
   }
@@ -166,8 +173,8 @@ async function readFileId(pid: number): Promise<string> {
 }
 
 /**
- * Describes the executable of one process. The agent reads /proc/PID/exe from another mount namespace, so the link
- * gives the path from the top of the process's mount tree.
+ * Describes the executable of one process. Its path comes from the link /proc/PID/exe. The agent is in another mount
+ * namespace, so the link shows the path from the root of the process's mount tree, even after a chroot.
  */
 async function readProgram(
   pid: number,
@@ -193,8 +200,9 @@ async function readProgram(
     const isOnHost = namespace === (await readMountNamespace(HOST_PID).catch(() => 0));
     const isHostFile = otherMountNamespace ? isOnHost : !isOnHost && (await isOnHostMount(pid));
     if (isHostFile) return { ...program, foreignRoot: true };
-    // If the process runs a script, report the script's path. But if the executable was created or changed after the
-    // container started, report the executable itself, so that it cannot hide behind a script in its arguments.
+    // If the process is an interpreter that runs a script, report the script's path. But report the executable itself
+    // if it was created or changed after the container started. Otherwise a dropped program could hide by passing the
+    // path of an allowed script as its argument.
     const script = isChanged(fileState) ? undefined : await findScript(pid, path.toString());
     if (script !== undefined)
       return { pid, path: executablePathBytes(script), kind: 'file', shortened: true, otherMountNamespace };
@@ -202,12 +210,15 @@ async function readProgram(
   return isDeleted || path.includes(DOTTED) ? await withVolumePath(program, path) : program;
 }
 
-/** Corrects the path of a program in a ConfigMap or Secret volume to the path under which the pod starts it. */
+/**
+ * Corrects the path that /proc shows for a program in a ConfigMap or Secret volume. For example,
+ * `/config/..2026_03_01_08_00_00.1/run.sh` becomes `/config/run.sh`, which is the path that the pod uses.
+ */
 async function withVolumePath(program: RunningProgram, path: Buffer): Promise<RunningProgram> {
   const mount = await readExecutableMount(program.pid);
   if (mount === undefined) return program;
-  // When the kubelet updates a volume, a file that is mounted with `subPath` shows as deleted, although its path still
-  // works.
+  // The program is itself a mount point, as with `subPath`. After the kubelet has updated the volume, /proc shows such
+  // a file as deleted. Its path still works, so report it as an ordinary file.
   if (mount.path.equals(path)) return { ...program, kind: 'file' };
   // Remove the directory such as `..2026_03_01_08_00_00.1` in which the kubelet keeps the volume's files, as bpf/path.h
   // does. It is recognized by a name that starts with "..", directly below the root of a read-only mount.
@@ -240,8 +251,8 @@ async function readInitFile(
   const mounts = findInitMounts(readMounts(pid) ?? [], pod.podUid, pod.initTimes);
   const spans = mounts.get(await readMountId(`/proc/${pid}/exe`));
   if (spans === undefined) return undefined;
-  // `stat` could hang on a remote file system. It is safe here, because `spans` is empty unless the volume is on ext4
-  // or XFS.
+  // Calling `stat` could hang on a remote file system. That cannot happen here: `spans` is empty unless the volume is
+  // on ext4 or XFS, and `stat` is called only if `spans` is not empty.
   return spans.length === 0
     ? 'Unknown'
     : dateFile(spans, pod.initTimes, (await stat(`/proc/${pid}/exe`)).ctimeMs);
@@ -259,7 +270,10 @@ async function readExecutableMount(pid: number) {
   return mount && { id, path, readOnly: mount.options.includes('ro') };
 }
 
-/** Whether the executable of a process in a container's mount namespace is on a mount of the host. */
+/**
+ * Whether a container's process runs an executable that lies on one of the host's mounts, and not on a mount of the
+ * container.
+ */
 async function isOnHostMount(pid: number): Promise<boolean> {
   const id = await readMountId(`/proc/${pid}/exe`);
   if (id === (await readMountId(`/proc/${pid}/root`))) return false;

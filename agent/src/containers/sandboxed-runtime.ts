@@ -21,7 +21,7 @@ const HANDLERS_MAX = 256;
  */
 export class NotEnforceableError extends Error {
   override readonly name: string = 'NotEnforceableError';
-  /** The policy that cannot be enforced. It is undefined if none of the container's policies can be enforced. */
+  /** The policy that cannot be enforced. It is undefined if the problem affects all of the container's policies. */
   readonly policy: PolicyKey | undefined;
 
   constructor(message: string, policy?: PolicyKey) {
@@ -73,8 +73,8 @@ export function sandboxProgram(pid: number): string | undefined {
 }
 
 /**
- * Remembers which runtime handlers start containers on a separate kernel. The agent learns that from each handler's
- * containers, because a handler can have any name.
+ * Remembers which runtime handlers (the `handler` of a RuntimeClass) start containers on a separate kernel, as gVisor
+ * does. A handler can have any name, so the agent finds that out by observing the containers that each handler starts.
  */
 export function createHandlerKinds(log: Logger) {
   const kinds = new Map<string, boolean>();
@@ -84,9 +84,9 @@ export function createHandlerKinds(log: Logger) {
   };
   return {
     /**
-     * Returns an error if a pod runs on a separate kernel. If the pod's process is visible on the node, its name
-     * decides, such as `runsc`. Otherwise the pod counts as such if an earlier container of the same runtime handler
-     * did.
+     * Returns an error if a pod runs on a separate kernel, as under gVisor. If the pod's process is visible on the
+     * node, a process name such as `runsc` shows that. If the process is not visible, the function returns an error if
+     * an earlier container of the same runtime handler ran on a separate kernel.
      */
     sandboxError: ({ runtimeHandler, pid }: Pick<NriPodSandbox, 'runtimeHandler' | 'pid'>) => {
       const program = sandboxProgram(pid);
@@ -95,14 +95,15 @@ export function createHandlerKinds(log: Logger) {
       return isKnown ? new SandboxedRuntimeError(runtimeHandler, undefined) : undefined;
     },
     /**
-     * Whether this handler may start containers on a separate kernel. That is assumed until it has started an ordinary
-     * one.
+     * Whether this runtime handler may start containers on a separate kernel, as gVisor does. The result is true until
+     * the agent has seen the handler start a container on the node's own kernel.
      */
     mayBeSandboxed: (handler: string): boolean => kinds.get(handler) !== false,
     noteNative: (handler: string): void => note(handler, false),
     noteSandboxed({ handler, program, message }: SandboxedRuntimeError, phase: 'starting' | 'running'): void {
-      // Record the handler as sandboxed only if a program such as `runsc` was really seen. That a container has no
-      // visible process proves nothing, because a tenant can have its process killed before the start.
+      // Mark the runtime handler as one that uses a separate kernel only if a program such as `runsc` was really seen.
+      // A missing process is not enough. A tenant could get its own process killed before the start, and so cause an
+      // ordinary handler to be marked.
       if (phase === 'starting' && program !== undefined) note(handler, true);
       const text = `containers of a runtime handler are neither learned nor enforced: ${message}`;
       if (!logged.has(handler)) log.warn({ runtimeHandler: handler }, text);

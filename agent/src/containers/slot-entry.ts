@@ -17,7 +17,10 @@ import type { KernelMaps } from '../kernel/maps.ts';
 import type { MapEntries } from '../kernel/native.ts';
 import type { MountFacts } from '../kernel/writable-mounts.ts';
 
-/** The policy ID of refused containers. It lies outside the `policies` map, so the eBPF program denies every exec. */
+/**
+ * The policy ID for a container whose start the agent has rejected, in case the runtime starts it anyway. The ID lies
+ * outside the `policies` map, which makes the eBPF program deny every exec.
+ */
 export const REFUSED_POLICY_ID = 0xffff_ffff;
 
 const ROLE_FLAGS = new Map<PolicyRole | undefined, number>([
@@ -34,7 +37,9 @@ const SWITCHES = [
   ['hasFixedDirectories', ContainerFlag.CONTAINER_FIXED_DIRECTORIES],
 ] as const;
 
-/** One policy of a container, before it has been given an index in the `containers` map. */
+/**
+ * What the agent wants to write to the `containers` map for one policy of a container. It has no index in that map yet.
+ */
 export interface WantedPolicySlot {
   /** The index of the rules in the `policies` map, or 0 if the container has no policy. */
   readonly policyId: number;
@@ -47,7 +52,8 @@ export interface WantedPolicySlot {
 /** What the agent wants the BPF maps to hold for a container. Writing it to the maps yields a {@link Slot}. */
 export interface WantedSlot extends WantedPolicySlot {
   /**
-   * The ID of the container's cgroup. If it is unknown (0), the kernel finds the container only by its mount namespace.
+   * The ID of the container's cgroup, or 0 if it is unknown. If it is 0, the eBPF program recognizes the container by
+   * its mount namespace alone.
    */
   readonly cgroupId: bigint;
   /** The inode number of the container's mount namespace. If it is unknown (0), the kernel does not compare it. */
@@ -67,7 +73,8 @@ export interface WantedSlot extends WantedPolicySlot {
  */
 export interface SlotIdentity extends MountFacts {
   /**
-   * A number that identifies the mount namespace even after its inode number has been reused, or 0 if it is unknown.
+   * The serial number of the container's mount namespace, or 0 if it is unknown. The kernel reuses the inode numbers of
+   * namespaces, so the serial number is needed to tell an old namespace from a new one.
    */
   readonly namespaceSerial: number;
   /** The device number of the container's root file system. It is 0 if that is unknown, or is not an overlay. */
@@ -75,8 +82,9 @@ export interface SlotIdentity extends MountFacts {
 }
 
 /**
- * One policy of a container, with the index and the generation of its map entry. The kernel's records and counters name
- * the container and the policy by these two numbers.
+ * The entry of the `containers` map for one policy of a container. `slot` is the entry's index, and `generation` grows
+ * each time that the index is reused. When the kernel reports an exec, it identifies the container and the policy by
+ * these two numbers.
  */
 export interface PolicySlot extends WantedPolicySlot {
   readonly slot: number;
@@ -141,8 +149,8 @@ function flagsOf(slot: Slot): number {
 }
 
 /**
- * Reads a container from the BPF maps by its index, and follows the links to its further policies as the eBPF program
- * does.
+ * Reads the container at index `slot` of the `containers` map. A container has one entry for each of its policies, and
+ * each entry points to the next. The function reads that whole chain, as the eBPF program does.
  */
 export function readSlot(maps: SlotMaps, slot: number, left = POLICIES_PER_CONTAINER): Slot | undefined {
   const container = maps.containers.lookup(u32(slot));

@@ -4,8 +4,8 @@ import type { Native } from './native.ts';
 import { listPins, pinDirectory, pinnedAbis, type PinDirectory } from './load/pins.ts';
 
 /**
- * The name of the BPF map whose keys are the cgroup IDs of containers. The name is the same in every version of the
- * maps' layout (`ABI_VERSION`); see bpf/maps.h.
+ * The name of the BPF map whose keys are the cgroup IDs of containers. Every version of the agent uses this name, so
+ * the map can be found even if another version created it. See bpf/maps.h.
  */
 const MAP = 'cgroups';
 const ID_BYTES = 8;
@@ -33,7 +33,8 @@ export async function boundCgroups(
     } finally {
       map.close();
     }
-    // Refusals are stored in the `containers` map, whose layout this agent knows only for its own ABI version.
+    // Next, find the containers whose start the previous agent rejected. Only the `containers` map shows that. Skip
+    // maps of another ABI version, because this agent does not know their layout.
     if (abi !== ABI_VERSION || !maps.includes(CONTAINERS_MAP)) continue;
     for (const cgroup of await refusedCgroups(native, pins)) bound.set(cgroup, 'refused');
   }

@@ -9,7 +9,10 @@ export interface EnforcerAttachment {
   readonly programs: readonly string[];
   readonly kind: 'lsm' | 'fmod_ret' | 'fmod_ret+copies';
   readonly reason: string;
-  /** Set if the kernel can skip the check on this node. The text explains the risk and how to remove it. */
+  /**
+   * Set if this node's kernel can occasionally let an exec run without calling the BPF program. The text explains the
+   * risk and how to remove it.
+   */
   readonly degraded?: string;
   readonly kernel: string;
   readonly pathBytesMax: number;
@@ -55,7 +58,10 @@ export interface ExecEvent extends Omit<ExecFacts, 'reason'> {
   readonly arguments?: RedactedArguments;
   /** The mode of the violated policy. Undefined for a learned exec. */
   readonly mode: 'monitor' | 'protect' | undefined;
-  /** Why the exec is not allowed. It is undefined for a learned exec of an ordinary file of the container. */
+  /**
+   * Why the exec is not allowed. An exec that is only recorded for learning has no reason, unless its executable is
+   * something other than an ordinary file of the container.
+   */
   readonly reason: ViolationReason | undefined;
   /** The executable is a host file, and `path` is its path on the host. */
   readonly foreignRoot?: true;
@@ -109,8 +115,8 @@ export interface KernelEnforcer {
    */
   outcomes(): Promise<Readonly<Record<string, bigint>>>;
   /**
-   * Returns how often the kernel skipped one of the agent's BPF programs. With the `fmod_ret` attachment, each skip may
-   * be an exec that ran unchecked.
+   * Returns how often the kernel skipped one of the agent's BPF programs, because that program was already running on
+   * the same CPU. If the exec check is attached as an `fmod_ret` program, each skip may be an exec that ran unchecked.
    */
   recursionMisses(): bigint;
   /**
@@ -119,7 +125,8 @@ export interface KernelEnforcer {
    */
   missesByProgram(): ReadonlyMap<string, bigint>;
   /**
-   * Returns the totals of the container at this index of the `containers` map. They are exact even if events were lost.
+   * Returns how many violations and learned execs the kernel has counted for the container at index `slot` of the
+   * `containers` map. The counts are exact even if the kernel had to drop some of its reports to the agent.
    */
   containerTotals(slot: number): { readonly violations: bigint; readonly learned: bigint };
   /**
@@ -130,24 +137,26 @@ export interface KernelEnforcer {
   /** Deletes a counter, so that the kernel sends an event again when that exec recurs. Throws a NativeError. */
   forgetSeen(key: RecordKey): void;
   /**
-   * Starts delivering events to `handlers`, beginning with those that are already buffered. Call this method once, as
-   * soon as `lookup` knows the running containers.
+   * Starts passing the execs that the kernel reports to `handlers`, beginning with those that are already buffered.
+   * `lookup` finds the container of each exec. So call this method once, as soon as `lookup` knows the running
+   * containers.
    */
   startEvents(lookup: ContainerLookup, handlers: ExecEventHandlers): void;
   /** Stops delivering events. Later events stay in the ring buffers, where the next agent reads them. */
   stopEvents(): Promise<void>;
   /**
-   * Calls `handler` with a container's index in the `containers` map when the container's counters change. The handler
-   * is not called again for that index until {@link rearm}. Call this method only once. Afterwards, read the counters
-   * of all containers, because `handler` may not be called for changes from before.
+   * Registers a `handler` that is called when the kernel has counted further execs for a container. It receives the
+   * container's index in the `containers` map, and is not called for that index again until {@link rearm} is called.
+   *
+   * Call this method only once. Then read the counters of all containers, because earlier changes may not be reported.
    */
   onMarked(handler: (slot: number) => void): Promise<void>;
   /**
-   * Re-enables the {@link onMarked} notification for one container. Call it before reading the container's counters, so
-   * that no change is missed. Throws a NativeError.
+   * Makes the kernel call the {@link onMarked} handler again when this container's counters next change. Call it before
+   * reading the counters, or a change just after the read would go unnoticed. Throws a NativeError on failure.
    */
   rearm(slot: number): void;
-  /** Returns whether the BPF program is still attached. It is not after someone has run `agent release` on the node. */
+  /** Returns whether the BPF program is still attached. The command `agent release`, for example, detaches it. */
   attached(): Promise<boolean>;
   /**
    * Runs a test exec, and returns a description of the problem if the kernel did not call the BPF program for it.
@@ -162,7 +171,10 @@ export interface KernelEnforcer {
    * maps until {@link commit} is called.
    */
   readonly pending: boolean;
-  /** Switches to the new maps after they have been filled. Execs are checked throughout the switch. */
+  /**
+   * Makes the kernel use the BPF maps that this agent has created, in place of the previous agent's maps. Call it once
+   * the new maps are filled. Execs are checked throughout the switch.
+   */
   commit(): Promise<void>;
   /** Stops reading from the kernel and closes the maps. The BPF program keeps enforcing unless `release` is true. */
   stop(options: { readonly release: boolean }): Promise<void>;

@@ -9,7 +9,10 @@ import type { CountFailure } from './failures.ts';
 import type { NativeObject } from './native.ts';
 import { listPins, type PinDirectory } from './load/pins.ts';
 
-/** The kernel hooks for which bpf/file_checks.h has a program. These names also appear in the paths of the pins. */
+/**
+ * The kernel hooks at which bpf/file_checks.h checks interpreters, libraries and scripts. These names are also part of
+ * the file names under which the programs are pinned in /sys/fs/bpf.
+ */
 export const FILE_HOOKS = ['interpreter', 'mmap', 'mprotect', 'open'] as const;
 export type FileHook = (typeof FILE_HOOKS)[number];
 
@@ -35,9 +38,9 @@ export function isFileHook(name: string): name is FileHook {
 
 export interface FileChecks {
   /**
-   * Declares which policy settings the caller needs, such as `libraries`, so that the BPF programs which check them are
-   * attached. `holder` is any value that identifies the caller, and a later call with the same `holder` replaces this
-   * one. The programs are attached or detached in the background.
+   * Requests the BPF programs that enforce certain policy fields. For example, if `checks` includes `libraries`, the
+   * programs at the `mmap` and `mprotect` hooks are attached. `holder` is any value that identifies the caller, and its
+   * next call replaces this request. Programs are attached and detached in the background.
    */
   require(holder: unknown, checks: readonly FlagSetting[] | undefined, purpose?: 'policy' | 'learning'): void;
   /** Resolves when exactly the required programs are attached. Rejects with the kernel's error. */
@@ -46,9 +49,9 @@ export interface FileChecks {
 
 export interface OwnedFileChecks extends FileChecks {
   /**
-   * Attaches the programs that check interpreters, libraries and scripts to a new set of BPF maps, and pins them in the
-   * directory `next`. It attaches the programs that are required now, and also those that the previous agent had pinned
-   * in the directory `replaced`.
+   * Attaches the programs that check interpreters, libraries and scripts when the BPF maps are being replaced. The
+   * programs use the new maps, and are pinned in the directory `next`. Besides the programs that are required now, it
+   * attaches those that the previous agent had pinned in the directory `replaced`.
    */
   prepare(next: PinDirectory, replaced: PinDirectory | undefined): Promise<void>;
   /** Declares that the maps pinned in `live` are in effect. Before this call, `reconcile` does nothing. */
@@ -71,8 +74,8 @@ export function createFileChecks(parts: {
   const { load, kind, log, countFailure } = parts;
   const holders = new Map(FILE_HOOKS.map((hook) => [hook, new Set<unknown>()]));
   /**
-   * The hooks to which this agent has attached a program. A program of the previous agent may come from another build,
-   * so it does not count as attached, and is replaced.
+   * The kernel hooks to which this agent has attached a program. Programs that the previous agent attached are left
+   * out, so that this agent replaces them. They may come from another build.
    */
   const attached = new Set<FileHook>();
   const learners = new Set<unknown>();

@@ -1,5 +1,5 @@
-// Waits until no BPF program can still be using a map value that the agent has replaced. Only then may the agent reuse
-// what the value referred to.
+// Waits until the BPF programs that are running now have finished. The agent needs this after it has changed a map,
+// because a running program may still hold the old value, such as a policy ID. That ID may be reused only afterwards.
 
 import type { Native } from './native.ts';
 
@@ -23,7 +23,8 @@ export function createGracePeriod(native: Pick<Native, 'waitForReaders'>): Grace
   return {
     passed() {
       if (running === undefined) return start();
-      // A wait that is already running may have started before the caller changed the map, so queue another one.
+      // A wait is already in progress, but it may have begun before the caller changed the map. It would then miss BPF
+      // programs that have read the old value since. So start another wait after it.
       next ??= running
         .catch(() => undefined)
         .then(() => {

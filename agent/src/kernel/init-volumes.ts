@@ -19,8 +19,8 @@ const NS_PER_MS = 1_000_000n;
 const { offsets: OFFSETS, size: SIZE } = INIT_VOLUMES_LAYOUT;
 
 /**
- * For each mount ID, the periods in which init containers wrote to that volume. The list is empty if the file system's
- * change times are not reliable.
+ * Maps the mount ID of a volume to the periods in which init containers wrote to it. The kernel compares a file's ctime
+ * with those periods. A volume has no periods if its file system does not update the ctime reliably.
  */
 export type InitMounts = ReadonlyMap<number, readonly Span[]>;
 

@@ -3,7 +3,10 @@
 
 import type { FileChecks } from './file-checks.ts';
 
-/** The policy settings whose BPF programs see libraries and interpreters. Learning attaches the same programs. */
+/**
+ * The policy fields that are enforced by watching which libraries and interpreters a container uses. Learning records
+ * the same files, so it attaches the same BPF programs.
+ */
 const LEARNED_CHECKS = ['libraries', 'denied'] as const;
 
 export interface LoadLearning {
@@ -26,8 +29,8 @@ export function createLoadLearning(fileChecks: FileChecks): LoadLearning {
         await fileChecks.reconcile();
         sinceMs = Math.min(sinceMs, Date.now());
       } catch {
-        // `reconcile` has logged the failure. `sinceMs` stays unchanged, so proposals say that libraries were not
-        // learned.
+        // The programs could not be attached, and `reconcile` has logged that. Leave `sinceMs` unchanged, so that
+        // proposals say that libraries were not learned.
       }
     },
     covers: (timeMs) => timeMs >= sinceMs,

@@ -11,7 +11,8 @@ export const CGROUP_LEVELS_MAX = 32;
 const OFFSETS = SETTINGS_LAYOUT.offsets;
 const KEY = new Uint8Array(4);
 /**
- * The value of the setting `shallowest_level`, the least depth of any container's cgroup, while no container is bound.
+ * The value of `shallowest_level` in the `settings` map while no container is bound. Otherwise that field holds the
+ * smallest depth of any container's cgroup.
  */
 const NO_LEVEL = 0xffff_ffff;
 const CODES: Readonly<Record<Override, number>> = {
@@ -25,20 +26,27 @@ const CODES: Readonly<Record<Override, number>> = {
  * agent's command line also writes to the map.
  */
 export interface NodeSettings {
-  /** Initializes the settings of new maps, with no override and no cgroup levels to search. */
+  /**
+   * Writes the initial values to a new `settings` map. The modes of policies are not overridden, and the range of
+   * cgroup depths at which the BPF program looks for containers is empty.
+   */
   reset(): void;
   override(): Override;
   setOverride(override: Override): void;
   /**
-   * Extends the range of cgroup depths at which the BPF program looks for containers. The root cgroup has depth 0.
-   * Throws a RangeError if the range would include the root, or span more than {@link CGROUP_LEVELS_MAX} levels.
+   * Makes the BPF program also look for containers at the cgroup depths `from` to `to`. For example, the cgroup `/a/b`
+   * has depth 2. Throws a RangeError if the resulting range includes depth 0, or has more than
+   * {@link CGROUP_LEVELS_MAX} levels.
    */
   coverLevels(from: number, to: number): void;
   /**
    * Sets the number by which the BPF program recognizes the agent's test exec (bpf/self_test.h). 0 disables the test.
    */
   setSelfTest(word: number): void;
-  /** Returns the number from `setSelfTest`, or its bitwise complement once the BPF program has seen the test exec. */
+  /**
+   * Returns the number that was passed to `setSelfTest`. If the BPF program has seen the agent's test exec since then,
+   * it has inverted all bits of that number.
+   */
   selfTest(): number;
   levels(): { readonly shallowest: number; readonly deepest: number } | undefined;
 }
@@ -46,7 +54,10 @@ export interface NodeSettings {
 export function createNodeSettings(map: NativeMap): NodeSettings {
   const read = (): DataView => viewOf(map.lookup(KEY) ?? new Uint8Array(SETTINGS_LAYOUT.size));
   const write = (view: DataView): void => map.update(KEY, new Uint8Array(view.buffer, view.byteOffset));
-  /** Returns the range of cgroup depths in the settings, or undefined if no container has been bound yet. */
+  /**
+   * Returns the range of cgroup depths at which the BPF program looks for containers. Returns undefined if no container
+   * has been bound yet.
+   */
   const levelsIn = (view: DataView): { shallowest: number; deepest: number } | undefined => {
     const shallowest = view.getUint32(OFFSETS.shallowest_level, true);
     const deepest = view.getUint32(OFFSETS.deepest_level, true);

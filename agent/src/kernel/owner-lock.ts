@@ -29,8 +29,8 @@ interface OwnerRecord {
 /**
  * Takes the lock that makes this process the only agent that enforces on this node. The kernel releases the lock when
  * the process exits.
- * @param wait makes the call wait for a held lock, and call `onWait` once; without it, a held lock is an
- * {@link OwnerBusyError}
+ * @param wait decides what happens if another agent holds the lock. If `wait` is given, the function calls `onWait`
+ *   once and waits. Otherwise it rejects with an {@link OwnerBusyError}.
  */
 export async function acquireOwnership(
   native: Pick<Native, 'tryLock'>,

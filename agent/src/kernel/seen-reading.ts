@@ -10,9 +10,9 @@ import { Mode, SEEN_KEY_LAYOUT, SEEN_VALUE_LAYOUT } from './gen/abi.ts';
 import type { NativeMap } from './native.ts';
 
 /**
- * Each read returns the counters whose timestamp is newer than the newest of the previous read, minus this overlap. The
- * overlap is needed because a preempted BPF program stores its timestamp late, and its update would otherwise be
- * missed.
+ * The agent reads only the exec counters that have changed since its previous read, and recognizes them by their
+ * timestamps. It looks back this much further, because a preempted BPF program can store an old timestamp late, and
+ * that change would otherwise be missed.
  */
 const OVERLAP_NS = 1_000_000_000;
 const HIGH_WORD = 2 ** 32;
@@ -57,7 +57,8 @@ export async function forgetLearned(map: Pick<NativeMap, 'entries' | 'deleteMany
   let found = 0;
   for (let index = 0; index < count; index++) {
     const key = keys.subarray(index * size, (index + 1) * size);
-    // The low byte of `mode_and_reason` is the policy's mode. Only learned execs have no mode.
+    // Skip the counters of violations. They have the policy's mode in the low byte of `mode_and_reason`, whereas the
+    // counters of learned execs have `MODE_NONE` there.
     if (key[SEEN_KEY_LAYOUT.offsets.mode_and_reason] !== Mode.MODE_NONE) continue;
     learned.set(key, found++ * size);
   }

@@ -32,7 +32,10 @@ export function toBlockEntries(tables: ReadonlyMap<number, ShellTable>): MapEntr
   return { keys, values: new Uint8Array(values.buffer), count };
 }
 
-/** Decodes entries of the `shell_tables` map, by allow-list ID. If a block is missing, the later blocks are ignored. */
+/**
+ * Decodes the `shell_tables` map, and returns the compiled shell commands of each allow-list by its ID. The commands
+ * are stored in numbered blocks. If a block is missing, the later blocks of that allow-list are ignored.
+ */
 export function fromBlockEntries(entries: MapEntries): Map<number, ShellTable> {
   const tables = new Map<number, ShellTable>();
   for (const [list, own] of Map.groupBy(pairsOf(entries), ([key]) => listOf(key))) {

@@ -19,8 +19,8 @@ const REMOTE_TYPES = /^(?:nfs|fuse|cifs|smb|ceph|lustre|autofs)/;
 /** What the agent has derived from a container's mounts about the files that the container can change. */
 export interface MountFacts {
   /**
-   * The IDs of the read-only mounts whose files the container can write through another mount; see
-   * {@link findWritableMounts}. If the field is absent, no volume of the container counts as read-only.
+   * The IDs of the read-only mounts whose files the container can still write through another mount. If the field is
+   * absent, the agent could not determine them, and trusts no volume to be read-only. See {@link findWritableMounts}.
    */
   readonly writableMounts?: readonly number[];
   /** Set if the container's root overlay refuses to rename the directories of the image. */
@@ -38,8 +38,9 @@ export interface FileLocation {
 export function createMountReader(): (pid: number, rootDevice: number) => MountFacts {
   const stores = new Map<string, FileLocation | undefined>();
   /**
-   * Finds a container's writable overlay layer on the host. Runtimes keep these layers at `STORE/ID/NAME`, so the
-   * location of `STORE` is cached, and the host's mounts are read only once for it.
+   * Finds where the writable overlay layer `upper` of a container lies on the host. A runtime keeps all such layers
+   * below one directory, as `<store>/<id>/<name>`. The location of `<store>` is cached, so that the host's mounts need
+   * not be read for each container.
    */
   const locate = (upper: string): FileLocation | undefined => {
     const store = posix.dirname(posix.dirname(upper));
@@ -64,10 +65,11 @@ export function createMountReader(): (pid: number, rootDevice: number) => MountF
 }
 
 /**
- * Returns the IDs of a container's read-only mounts whose files the container can still write, through a writable mount
- * or through the writable layer of its root. Returns undefined if none of the container's volumes may be trusted as
- * read-only. That happens if there are more such mounts than the BPF map can store, or if the process has changed its
- * root, which hides mounts.
+ * Returns the IDs of a container's read-only mounts whose files the container can still write. That is possible if the
+ * same files are also under a writable mount, or in the writable layer of the container's root.
+ *
+ * Returns undefined if no volume may be trusted as read-only. That happens if there are more such mounts than the BPF
+ * map can store, or if the process has changed its root directory, which hides mounts from the agent.
  * @param locate resolves a path on the host
  */
 export function findWritableMounts(
@@ -100,7 +102,8 @@ export function findWritableMounts(
 export function findMovableVolumes(mounts: readonly Mount[]): readonly string[] {
   const byMountPoint = new Map(mounts.map((mount) => [mount.mountPoint, mount]));
   const isMovable = ({ mountPoint }: Mount): boolean => {
-    // A mount point cannot be renamed. An ordinary parent directory can be, if the mount that contains it is writable.
+    // A mount point cannot be renamed, but the container can move it by renaming a parent directory. So walk up the
+    // path, and look for an ordinary directory that lies on a writable mount.
     let hasDirectory = false;
     for (let path = mountPoint; path.length > 1;) {
       path = posix.dirname(path);
@@ -185,24 +188,27 @@ function isWithin(path: string, directory: string): boolean {
 }
 
 /**
- * Guesses from the path names whether a mount gives access to `upper`, the writable layer of the container's root. The
- * guess is used only if that layer cannot be found on the host, because the runtime has its own mount namespace or
- * passes relative paths.
+ * Guesses from the path names whether a mount exposes the files of `upper`, the writable layer of the container's root.
+ * This is a fallback for when `upper` cannot be found on the host. That happens if the runtime has its own mount
+ * namespace, or uses relative paths.
  */
 function mayShow({ root }: Mount, upper: string): boolean {
   const layer = `/${upper.split('/').slice(-2).join('/')}/`;
   return root !== '/' && (`/${upper}/`.includes(`${root}/`) || `${root}/`.includes(layer));
 }
 
-/** Returns whether a mount is read-only and can hold programs. The runtime's masks over /proc and /sys do not count. */
+/**
+ * Returns whether a mount is read-only and allows its files to be executed. The mounts with which the container runtime
+ * hides or protects parts of /proc and /sys do not count.
+ */
 function isReadOnlyVolume({ options, type, root, mountPoint }: Mount): boolean {
   const isMask = type === 'proc' || (root === '/null' && /^\/(proc|sys)\//.test(mountPoint));
   return options.includes('ro') && !options.includes('noexec') && !isMask;
 }
 
 /**
- * Returns whether an option of an overlay mount is off. The kernel lists the option only if it differs from the overlay
- * module's parameter, so that parameter is the fallback.
+ * Returns whether an option of an overlay mount, such as `metacopy`, is off. The kernel lists the option for a mount
+ * only if it differs from the system's default. If it is not listed, the default is read from /sys/module/overlay.
  */
 function isOff(overlay: Mount, name: string): boolean {
   try {

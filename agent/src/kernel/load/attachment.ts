@@ -10,7 +10,10 @@ export interface Attachment {
   readonly programs: readonly string[];
   /** Why this attachment was chosen, for the log. */
   readonly reason: string;
-  /** Set if the kernel can skip the check on this node. The text explains the risk and how to remove it. */
+  /**
+   * Set if this node's kernel can occasionally let an exec run without calling the BPF program. The text explains the
+   * risk and how to remove it.
+   */
   readonly degraded?: string;
 }
 
@@ -53,8 +56,9 @@ type AttachmentFacts = Pick<
 >;
 
 /**
- * Returns whether the BPF LSM is active. It uses the kernel's list of security modules or, if that cannot be read,
- * whether a test program was called. That a program loads proves nothing: it also loads while the LSM is inactive.
+ * Returns whether the BPF LSM is active, according to the kernel's list of security modules. If that list cannot be
+ * read, it returns whether the kernel called a test program. Loading the test program would not be enough, because that
+ * also succeeds while the BPF LSM is inactive.
  */
 export function isBpfLsmActive(facts: Pick<NodeFacts, 'lsmList' | 'lsmCalled'>): boolean {
   return facts.lsmList?.split(',').includes('bpf') ?? facts.lsmCalled;
@@ -152,7 +156,10 @@ function describeDegradation(facts: AttachmentFacts): string {
   );
 }
 
-/** Returns advice on how to get an LSM program that is never skipped, or undefined if LSM programs do not load. */
+/**
+ * Returns what an administrator can do so that the kernel runs the agent's LSM program for every exec, such as "update
+ * to Linux 6.2 or later". Returns undefined if this kernel cannot load LSM programs at all.
+ */
 function withLsm(facts: AttachmentFacts): string | undefined {
   const { lsmProgram, lsmList } = facts;
   if (!lsmProgram.works) return undefined;
@@ -163,7 +170,10 @@ function withLsm(facts: AttachmentFacts): string | undefined {
   return `boot with ${bootOption(lsmList)}`;
 }
 
-/** Returns advice on how to turn preemption off, or undefined for Linux 7.0 and later, which always preempt. */
+/**
+ * Returns what an administrator can do to turn kernel preemption off, such as "boot with preempt=voluntary". Returns
+ * undefined for Linux 7.0 and later, where it cannot be turned off.
+ */
 function withoutPreemption(facts: AttachmentFacts): string | undefined {
   const version = parseKernelVersion(facts.release);
   const offers = facts.schedPreempt?.includes('voluntary') ?? obeysBootOption(facts);

@@ -121,8 +121,8 @@ export async function carryOverBindings(from: BindingMaps, to: BindingMaps): Pro
     const next = hasNext && extension ? slotsFrom(readU32(extension), left - 1) : [];
     return [{ slot, content, extension, policy: readU32(content, CONTAINER_LAYOUT.offsets.policy) }, ...next];
   };
-  // Collect the containers from both lookup maps. A refused container whose cgroup is unknown appears only in the map
-  // of mount namespaces.
+  // Collect the containers from both `cgroups` and `namespaces`. If the agent rejected a container's start and did not
+  // find its cgroup, the container appears only in `namespaces`.
   const bound = [...new Set([...numbersIn(cgroups), ...numbersIn(namespaces)])]
     .map((slot) => slotsFrom(slot))
     .filter((slots) => slots.length > 0);
@@ -157,8 +157,8 @@ export async function carryOverBindings(from: BindingMaps, to: BindingMaps): Pro
   ] as const) {
     for (const [key, slot] of pairsOf(entries)) if (slots.has(readU32(slot))) map.update(key, slot);
   }
-  // The map `pattern_hints` refers to allow-lists by their IDs. Unlike the policy IDs, those IDs are not renumbered, so
-  // the map can be copied as it is.
+  // Copy the map `pattern_hints` unchanged. It refers only to allow-list IDs, and those are the same in the new maps.
+  // Only the policy IDs were renumbered above.
   const hints = from.patternHints?.lookup(u32(0));
   if (hints !== undefined) to.patternHints?.update(u32(0), hints);
   const settings = from.settings.lookup(u32(0));
@@ -173,8 +173,8 @@ interface ListEntry {
 }
 
 /**
- * Copies the `wanted` allow-lists, the smallest first, and returns the IDs of those that do not fit. An allow-list is
- * copied completely or not at all.
+ * Copies the allow-lists with the `wanted` IDs from the old BPF maps to the new ones, the smallest first. An allow-list
+ * is copied completely or not at all. Returns the IDs of the allow-lists that did not fit.
  */
 async function carryOverLists(
   from: BindingMaps,

@@ -20,8 +20,8 @@ const SHARES: ReadonlyMap<number, number> = new Map([
 ]);
 const SHARE_OF_LONGEST = 64;
 /**
- * The size of the `policies` map is `--capacity` divided by this number, but at least `CONTAINERS_MAX`. Each entry is
- * one policy ID. A container uses one ID for each of its policies, and its replicas share those IDs.
+ * The size of the `policies` map is `--capacity` divided by this number, but at least `CONTAINERS_MAX`. A container
+ * needs one entry of that map for each of its policies, and replicas of the container share those entries.
  */
 const PATHS_PER_POLICY_ID = 4;
 /**

@@ -63,13 +63,14 @@ export async function setOverrideOnNode(
             'use the command of the agent that runs there, or release the node',
     );
   }
-  // A running agent may have read the settings just before this write, and would then write the old override back. So
-  // wait, check that the override is still set, and otherwise write it again.
+  // A running agent updates the `settings` map by reading it and writing it back, which can undo this write. So wait
+  // briefly after writing, and write again if the override is gone.
   for (let write = 0; write < WRITES_MAX; write++) {
     withSettings(native, pinRoot, (settings) => settings.setOverride(override));
     await delay(AGENT_WRITE_MS);
     if (withSettings(native, pinRoot, (settings) => settings.override()) !== override) continue;
-    // Touch the pin directory to notify a running agent. Otherwise the agent notices the change within a minute.
+    // A running agent watches this directory, so updating its timestamp makes the agent notice the override at once. If
+    // that fails, the agent still notices it within a minute.
     await utimes(pinDirectory(pinRoot, ABI_VERSION).path, new Date(), new Date()).catch(() => undefined);
     return;
   }

@@ -123,9 +123,9 @@ export function gatherNodeFacts(native: Native, sources: FactSources): NodeFacts
 }
 
 /**
- * Returns whether the kernel has the fix of Linux 6.2 that keeps it from skipping LSM programs. For an older kernel, it
- * detects a backport by looking for the function that the fix added: first in the BTF, and then in the slower
- * /proc/kallsyms, because BTF from an old pahole omits static functions.
+ * Returns whether the kernel has the fix from Linux 6.2 that keeps it from skipping LSM programs. An older kernel may
+ * have a backport, which shows in a function that the fix added. The function is looked up in the kernel's BTF first.
+ * Some BTF omits static functions, so the slower /proc/kallsyms is searched next.
  */
 function hasLsmReentry(native: Native): boolean {
   const kernel = parseKernelVersion(release());

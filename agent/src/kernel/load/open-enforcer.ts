@@ -75,9 +75,10 @@ interface Opened {
 /**
  * Takes over the BPF program that the previous agent pinned, or attaches a new one. The caller must hold the lock from
  * `acquireOwnership`. If this function fails, the previous program continues to enforce.
- * - Pinned maps with the same ABI version and capacity are kept. A program from another build is replaced, without a
- *   moment in which execs go unchecked.
- * - Other pinned maps are copied into new maps. If not everything fits, the old maps stay in effect until `commit()`.
+ * - If the pinned maps have this agent's ABI version and capacity, they are kept. If the pinned program comes from
+ *   another build, it is replaced, and execs are checked throughout.
+ * - Otherwise their content is copied into new maps. If it does not all fit, the kernel keeps using the old maps until
+ *   the caller has filled the new ones and called `commit()`.
  */
 export async function openEnforcer(options: OpenOptions): Promise<KernelEnforcer> {
   const { native, log, attachment, pinRoot = DEFAULT_PIN_ROOT } = options;
@@ -96,7 +97,8 @@ export async function openEnforcer(options: OpenOptions): Promise<KernelEnforcer
     (await openOverPinnedMaps(options, plan, live, build)) ??
     (await openWithNewMaps(options, plan, live, build));
   const maps = createKernelMaps(opened.maps, plan);
-  // The previous agent may not have stored all learned execs, so the kernel must report them again.
+  // The kernel reports each learned exec only once, and the previous agent may have exited before it saved them all. So
+  // make the kernel forget which ones it has reported.
   await forgetLearned(maps.seen);
   const described = describeAttachment(options, plan, opened.adopted);
   if (opened.adopted !== 'adopted' && opened.commit !== undefined) {
@@ -192,8 +194,9 @@ async function openWithNewMaps(
     const target = createKernelMaps(maps, plan);
     createNodeSettings(target.settings).reset();
     const isWhole = replaced === undefined || (await carryOver(options, replaced, target));
-    // If some containers could not be copied, the previous maps stay in effect for now. The agent reads its allow-lists
-    // from the new maps all the same, so add the entries that older agents did not write in this case too.
+    // If all containers were copied, switch to the new maps now. Otherwise the old maps stay in effect, but the agent
+    // still reads its allow-lists from the new maps. So convert those allow-lists to the current format in that case
+    // too.
     await (isWhole ? commit() : completeLists(options, plan, maps));
     return {
       maps,
@@ -209,9 +212,9 @@ async function openWithNewMaps(
 }
 
 /**
- * Loads the BPF program with new maps, except that it reuses the pinned map `entering_marks`. That map identifies the
- * processes of probes and `kubectl exec`, and its size does not depend on `--capacity`. Copying it would not be enough,
- * because the previous program keeps adding processes to it until that program is replaced.
+ * Loads the BPF program with new maps, but reuses the previous agent's map `entering_marks`, which identifies the
+ * processes of probes and `kubectl exec`. A copy would miss processes, because the previous program keeps adding them
+ * until it is replaced. Reuse is possible because the size of that map does not depend on `--capacity`.
  */
 async function loadWithMarksOf(
   replaced: PinDirectory | undefined,
@@ -239,8 +242,8 @@ async function loadWithMarksOf(
 }
 
 /**
- * Adds the entries that the current BPF program needs and that older agents did not write: those for shell commands,
- * and those for files in ConfigMap and Secret volumes. Failures are logged and counted.
+ * Converts the allow-lists that an older agent left in the kernel to the format of the current BPF program. This
+ * affects shell commands, and paths in ConfigMap and Secret volumes. Errors are logged and counted, and are not thrown.
  */
 async function completeLists(
   { log, countFailure }: OpenOptions,
@@ -361,8 +364,9 @@ function createMaps({ native, objectPath }: OpenOptions, { maxEntries, keySizes 
 }
 
 /**
- * Opens the pinned maps, and pins any optional map that an older agent lacked. Returns undefined if a required map is
- * missing, or if a map differs from its definition in the object file.
+ * Opens the BPF maps that the previous agent pinned. If an older agent did not have one of the `OPTIONAL_MAPS`, that
+ * map is created and pinned. Returns undefined if any other map is missing, or if a map's type or size is not what this
+ * agent needs.
  */
 function openMatchingMaps(
   options: OpenOptions,

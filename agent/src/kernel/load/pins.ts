@@ -88,8 +88,9 @@ export async function markBuild(directory: PinDirectory, digest: string): Promis
 }
 
 /**
- * Removes the `build_` directory, which says that all links of one build are pinned. If the agent is interrupted
- * afterwards, the next agent finds no such directory and replaces the links.
+ * Removes the marker directory `build_<hash>`, which says that the attached BPF programs are complete and all come from
+ * that build. Call it before replacing them. If the agent is killed midway, the next agent finds no marker and replaces
+ * them again.
  */
 export async function unmarkBuild(directory: PinDirectory): Promise<void> {
   const names = (await namesIn(directory.path)) ?? [];
@@ -130,8 +131,8 @@ export async function removeAllPins(root: string): Promise<string[]> {
 }
 
 /**
- * Makes the prepared `_next` directory the active one, and removes all other pin directories. It is safe to call this
- * function again after an interruption.
+ * Finishes a replacement of the BPF maps. It removes the old directories of pinned programs and maps, and then renames
+ * the `_next` directory, which holds the new ones, into their place. After an interruption, it can be called again.
  */
 export async function promoteNext(root: string, abi: number): Promise<void> {
   const next = pinDirectory(root, abi, 'next');

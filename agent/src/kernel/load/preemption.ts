@@ -1,8 +1,8 @@
 import type { NodeFacts } from './node-facts.ts';
 
 /**
- * The kernel's preemption model, which says when a task inside the kernel may be interrupted. The agent treats
- * `unknown` like a kernel that preempts.
+ * The kernel's preemption model, which says when a task inside the kernel may be interrupted. If the model is
+ * `unknown`, the agent assumes that a task can be interrupted at any time.
  */
 export type Preemption = 'none' | 'voluntary' | 'full' | 'lazy' | 'unknown';
 
@@ -46,7 +46,7 @@ export function obeysBootOption({ version, schedPreempt, kernelConfig }: Preempt
   );
 }
 
-/** Whether another task may run while an agent program is interrupted on the same CPU. */
+/** Whether the kernel may interrupt one of the agent's BPF programs to run another task on the same CPU. */
 export function mayPreempt(preemption: Preemption): boolean {
   return preemption !== 'none' && preemption !== 'voluntary';
 }

@@ -30,7 +30,10 @@ export interface Finding {
     | 'hook'
     | 'bpffs'
     | 'key-size';
-  /** `missing` means that the agent cannot run on this node. `limited` means that it runs with a limitation. */
+  /**
+   * Whether the node meets this requirement. With `limited`, the agent runs but has a limitation. With `missing`, the
+   * agent cannot run on this node.
+   */
   readonly state: 'ok' | 'limited' | 'missing';
   /** The result in words. Unless the state is `ok`, it includes the remedy. */
   readonly sentence: string;

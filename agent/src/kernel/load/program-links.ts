@@ -4,8 +4,9 @@ import type { NativeObject } from '../native.ts';
 import { listPins, markBuild, unmarkBuild, type PinDirectory } from './pins.ts';
 
 /**
- * Attaches and pins the new programs, and only then detaches the old ones, which stay attached if that fails. The agent
- * keeps no descriptor of a link, so removing the pins detaches the programs even while the agent runs.
+ * Replaces the attached BPF programs. It attaches and pins the new programs first, so the old ones stay attached if
+ * that fails. Only the pins keep the programs attached, because the agent closes its own descriptors. So removing the
+ * pins detaches the programs even while the agent runs.
  */
 export async function replaceLinks(
   directory: PinDirectory,

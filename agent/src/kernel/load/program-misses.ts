@@ -13,8 +13,10 @@ export interface ProgramMisses {
   /** How often the kernel skipped any program that can deny. */
   readonly total: bigint;
   /**
-   * How often the kernel skipped each program, by name. Skips are left out while a program was attached only for
-   * learning. The exec check can be attached in several copies, and an exec ran unchecked only if all were skipped. The
+   * For each BPF program, by name, how often the kernel skipped it instead of running it. Skips do not count while a
+   * program is attached only for learning.
+   *
+   * The exec check can be attached in several copies, and an exec ran unchecked only if all copies were skipped. The
    * checks of interpreters and libraries have no copies, so each of their skips is a missed check.
    */
   readonly byProgram: ReadonlyMap<string, bigint>;
@@ -22,7 +24,10 @@ export interface ProgramMisses {
 
 export interface MissSources {
   readonly execPrograms: readonly string[];
-  /** Reads the kernel's count of skips for a program. Returns undefined while the program is not attached. */
+  /**
+   * Returns how often the kernel has skipped the named BPF program instead of running it. Returns undefined while the
+   * program is not attached.
+   */
   readonly read: (name: string) => { readonly id: number; readonly misses: bigint } | undefined;
   /**
    * Returns the kernel hooks, such as `mmap`, at which a policy has needed a check at any time since the previous call.

@@ -88,8 +88,9 @@ export function createRunningEnforcer(parts: RunningEnforcerParts): KernelEnforc
         },
         { maxBatch: maxEntries },
       );
-      // The kernel sends one notification when a container's counters change, and no more until the agent re-enables
-      // it. Do that for every container now, because the previous agent may have exited before it did so.
+      // Re-enable the notifications of all containers. The kernel notifies the agent once when a container's counters
+      // change, and then stays silent until the agent re-enables that. The previous agent may have exited before doing
+      // so.
       const slots = Uint32Array.from({ length: maxEntries }, (_, slot) => slot);
       await maps.slotMarks.updateMany(
         new Uint8Array(slots.buffer),

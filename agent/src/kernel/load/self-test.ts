@@ -23,9 +23,9 @@ export async function testProgram(
   let failure: Error | undefined;
   for (let attempt = 0; attempt < ATTEMPTS; attempt++) {
     if (attempt > 0) await delay(PAUSE_MS);
-    // The test process gets a random name of four ASCII characters, which the settings hold as one 32-bit number. The
-    // BPF program answers by inverting the bits of that number. The inverted bytes are not ASCII, so an answer cannot
-    // be mistaken for another test's name.
+    // Give the test process a random name of four ASCII characters, and write those four bytes to the `settings` map.
+    // When the BPF program sees an exec by that name, it inverts the bits in the map. Inverted bytes are not ASCII, so
+    // that answer cannot be confused with the name from another test.
     const name = randomBytes(3).toString('base64url');
     const word = Buffer.from(name).readUInt32LE();
     settings.setSelfTest(word);
