@@ -53,8 +53,8 @@ export function formatCommandHelp(spec: CommandSpec, path: string, layout: Help)
 }
 
 /**
- * Wraps help text in place of commander's own wrapping. An indented line is a command or a file to copy, so it is never
- * wrapped.
+ * Wraps help text to `width` columns. An indented line is left as it is, because it holds a command or a part of a file
+ * that the user may copy. This function replaces the wrapping of the commander library.
  */
 export function wrapHelpText(text: string, width: number): string {
   const layout = new Help();
@@ -104,7 +104,11 @@ export function formatOperand({ name, optional = false, repeated = false }: Oper
   return optional ? `[${inner}]` : `<${inner}>`;
 }
 
-/** Returns the end of the top-level help: the everyday, further and older commands, and then the exit codes. */
+/**
+ * Returns the last part of the plugin's main help page. That part lists the commands under the headings "Everyday
+ * commands" and "Further commands", and then the exit codes. `includesOlder` adds the commands that are kept only for
+ * existing scripts.
+ */
 export function formatTiers(
   root: CommandSpec,
   { includesOlder }: { readonly includesOlder: boolean },

@@ -70,7 +70,8 @@ export async function runProgram(
       const flags = kubeFlags(program.opts());
       setClusterOptions(toClusterOptions(flags));
       const context = withUserTexts(openContext(flags), terminal, command.args);
-      // If a parent command has an option of the same name, commander stores the value there, so parents are read too.
+      // If a parent command has an option of the same name, the commander library stores the value on the parent. So
+      // read the options of the parent commands too.
       const options = createCommandOptions(command.optsWithGlobals());
       const run = await load();
       exitCode = (await run(context, command.args, options)) ?? EXIT_OK;
@@ -89,8 +90,9 @@ export async function runProgram(
 }
 
 /**
- * Wraps a command's context so that `Screen.keepWhole` sees the operands and every API response. The screen then knows
- * the paths and shell commands that it must not break when it wraps a message.
+ * Keeps paths and shell commands from being split across lines when messages are wrapped to the terminal's width. To
+ * tell `screen` which texts those are, this function passes it the command's operands. The returned context also passes
+ * it every response of the API server.
  */
 function withUserTexts(
   context: CommandContext,
@@ -98,8 +100,8 @@ function withUserTexts(
   operands: readonly string[],
 ): CommandContext {
   if (screen === undefined) return context;
-  // An operand can be a setting such as `allowedShellCommands+=TEXT`. Messages print only TEXT, so strip the name of
-  // the setting before passing the text to the screen, which then never breaks it.
+  // `keepWhole` protects a text from being split across lines. For an operand such as `allowedShellCommands+=TEXT`,
+  // messages print only TEXT, so remove the part before TEXT.
   screen.keepWhole({ arguments: operands.map((operand) => operand.replace(/^\w+[+-]?=/, '')) });
   return {
     ...context,
@@ -126,7 +128,8 @@ function usageError(error: CommanderError, program: Command, args: readonly stri
   const [message = '', ...more] = error.message.replace(USAGE_PREFIX, '').split('\n');
   const command = commandOf(program, args);
   const remedy = `see ${fullName(command)} --help`;
-  // The user may have left out a group, as in `ack` for `policy ack` or `protect web` for `policy protect web`.
+  // The user may have left out the first word of a command, as in `ack` for `policy ack`. Look for such longer
+  // commands, so that the error can suggest them.
   const elsewhere =
     error.code === 'commander.unknownCommand' && (command === program || more.length === 0)
       ? [...findInGroups(command, message), ...findInGroups(program, `'${command.name()}'`)]

@@ -1,5 +1,6 @@
-// This file sorts the commands into the three lists of the top-level help: everyday, further and older commands. Each
-// command is in exactly one list, and an entry such as `protect` includes its subcommands.
+// This file sorts the commands into the three lists of the main help page: everyday commands, further commands, and
+// older commands that are kept for scripts. Each command is in exactly one list. Listing a command such as `protect`
+// also covers its subcommands.
 
 /** The commands that cover the everyday jobs. The top page of the help lists them first. */
 export const EVERYDAY: readonly string[] = [

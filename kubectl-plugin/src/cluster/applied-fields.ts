@@ -53,16 +53,17 @@ function findChanged(before: Json, after: Json, path: FieldPath): FieldPath[] {
 }
 
 /**
- * Returns whether the policy's rules came from a client-side or server-side apply. This is false for Helm 3, which uses
- * neither and only compares its own revisions.
+ * Returns whether the policy's allow-lists or other rules were written by a client-side or server-side apply. The
+ * result is false for a policy that Helm 3 installed, because Helm 3 uses neither kind of apply.
  */
 export function hasApplyRecord(object: Stored): boolean {
   return readAppliedFile(object) !== undefined || findApplier(object) !== undefined;
 }
 
 /**
- * Returns the manifest of the last client-side apply, from its annotation. Returns undefined if there is none, or if
- * the manifest sets neither rules nor exceptions, for example only the mode.
+ * Returns the manifest that the last client-side `kubectl apply` stored in the policy's last-applied-configuration
+ * annotation. Returns undefined if there is no such manifest. A manifest that has neither container rules nor
+ * exceptions, such as one that sets only the mode, is ignored too.
  */
 export function readAppliedFile(object: Stored): Json | undefined {
   const applied = readLastApplied(object);
@@ -74,8 +75,9 @@ export function readAppliedFile(object: Stored): Json | undefined {
 }
 
 /**
- * Returns the policy with the fields at `paths` copied into its last-applied-configuration annotation, so that the next
- * client-side apply removes them unless its file has them. A policy that was never applied gets the annotation too.
+ * Returns the policy with the fields at `paths` copied into its last-applied-configuration annotation. The next
+ * client-side `kubectl apply` then treats those fields as its own, and removes them if they are missing from the
+ * applied file. If the policy was never applied, the annotation is created.
  */
 export function withLastApplied(object: Stored, paths: readonly FieldPath[]): KubeObject {
   let applied = readLastApplied(object);
@@ -88,10 +90,11 @@ export function withLastApplied(object: Stored, paths: readonly FieldPath[]): Ku
 }
 
 /**
- * Returns the policy with its `managedFields` rewritten. The spec fields that the plugin has written, in this or an
- * earlier command, then belong to the tool that applies the policy server-side, such as Argo CD. Returns undefined if
- * there is no such tool or field. The result must be sent in a write of its own, because the API server assigns every
- * changed field to the client that changed it.
+ * Returns the policy with new `managedFields`, in which the spec fields that the plugin wrote belong to the tool that
+ * applies the policy server-side, such as Argo CD. Returns undefined if no tool applies the policy, or if the plugin
+ * owns no spec field.
+ * The result must be sent in a separate request that changes no spec field. Otherwise the API server would make the
+ * plugin the owner of the changed fields again.
  * @param before the policy before the command changed it
  */
 export function withFieldsOfApplier(object: Stored, before: Stored): KubeObject | undefined {
@@ -100,14 +103,14 @@ export function withFieldsOfApplier(object: Stored, before: Stored): KubeObject 
 }
 
 /**
- * Returns the spec fields and containers that are missing from the file which a tool such as Argo CD applies, and that
- * other clients have written. This happens if the tool did not create the policy and applies only a part of it. The
- * tool must not become the owner of the returned parts, because its next apply would remove them.
+ * Returns the spec fields and containers that a tool such as Argo CD must not take ownership of. They exist if another
+ * client created the policy, and the tool's file holds only a part of the policy. If the tool owned the other parts
+ * too, its next apply would delete them.
  */
 function findUnappliedParts(object: Stored): FieldPath[] {
   const written = recordOf(listWriters(object).map(specFieldsOf).reduce(joinFields, undefined));
-  // In `managedFields`, the key `.` marks the client that created the spec. If none of the clients that wrote by update
-  // or patch has that key, the applying tool created the policy, and its file covers all of it.
+  // In `managedFields`, the client that created the spec has the key `.`. If `written` lacks that key, the policy was
+  // created by an apply. The applied file then describes the whole policy, so no part is missing from it.
   if (written['.'] === undefined) return [];
   const applied = recordOf(specFieldsOf(findApplier(object) ?? {}));
   const containers = Object.keys(recordOf(written[CONTAINERS])).map((key) => [CONTAINERS, key]);
@@ -129,8 +132,9 @@ export function listOtherOwners(object: Stored): FieldsEntry[] {
 }
 
 /**
- * Returns the object with the spec fields of `writers` moved, in `managedFields`, to the tool that applies it
- * server-side. The fields in `kept` stay with their owners. Returns undefined if there is no such tool or no writer.
+ * Changes the owner of spec fields in a copy of the object's `managedFields`. The fields that `writers` own go to the
+ * tool that applies the object server-side, such as Argo CD. The fields in `kept` keep their owners. Returns undefined
+ * if no tool applies the object, or if `writers` is empty.
  */
 export function withPassedFields(
   object: Stored,
@@ -163,10 +167,10 @@ export function withPassedFields(
 }
 
 /**
- * Returns the `managedFields` entry of the client that applies the policy's rules server-side, if there is one. Callers
- * make that client the owner of further rules. So a client that applies only single fields, such as the mode, does not
- * count, because its next apply would remove those rules. A tool such as Argo CD is preferred to `kubectl`, so that one
- * manual apply does not displace the tool. Among equal candidates, the latest apply wins.
+ * Finds the client that maintains the policy's container rules by server-side apply, and returns its item of
+ * `managedFields`. A client that applies only other fields, such as the mode, does not count.
+ * If several clients qualify, a tool such as Argo CD is preferred to `kubectl`, so that one manual apply does not
+ * displace the tool. Otherwise the client with the latest apply is chosen.
  */
 export function findApplier(object: Stored): FieldsEntry | undefined {
   const appliers = (object.metadata.managedFields ?? []).filter((entry) => {
@@ -182,9 +186,9 @@ export function findApplier(object: Stored): FieldsEntry | undefined {
 }
 
 /**
- * Returns whether the policy is currently maintained by client-side apply. The owner of the last-applied-configuration
- * annotation shows that: `kubectl apply --server-side` takes the annotation over, and the next client-side apply takes
- * it back.
+ * Returns whether the policy's most recent apply was a client-side apply. This is read from the field manager that owns
+ * the last-applied-configuration annotation. `kubectl apply --server-side` becomes the owner of that annotation, and a
+ * later client-side apply becomes its owner again.
  */
 function isAppliedOnClient({ metadata }: Stored): boolean {
   const keys = ['f:metadata', 'f:annotations', `f:${LAST_APPLIED}`];
@@ -209,8 +213,9 @@ export function specFieldsOf({ fieldsV1 }: { readonly fieldsV1?: unknown }): unk
 }
 
 /**
- * Returns the union of two field sets in the FieldsV1 format of `managedFields`. In that format, owning a field itself
- * is written as `{}`, or as the key `.` if the set also contains members of the field.
+ * Returns the union of two sets of fields in the FieldsV1 format of `managedFields`. For example, `{"f:a": {}}` and
+ * `{"f:a": {"f:b": {}}}` give `{"f:a": {".": {}, "f:b": {}}}`. The key `.` says that the set contains the field `a`
+ * itself, and not only its member `b`.
  */
 function joinFields(one: unknown, other: unknown): unknown {
   if (!isJsonObject(one) || !isJsonObject(other)) return one ?? other;

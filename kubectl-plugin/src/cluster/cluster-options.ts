@@ -6,8 +6,9 @@ import { shellWord } from '../output/shell-word.ts';
 import type { KubeFlags } from './kube-flags.ts';
 
 /**
- * Returns the options that suggested commands need to reach the cluster that the user selected. The lists are empty if
- * the user relied on the current context. They never contain a real token or password.
+ * Returns the options, such as `--context`, to add to the kubectl and helm commands that the plugin suggests. They make
+ * those commands reach the same cluster as the plugin. No options are needed if the user relied on the current context.
+ * The options never contain a real token or password.
  */
 export function toClusterOptions(flags: KubeFlags): ClusterOptions {
   const { kubeconfig, context, cluster } = flags;
@@ -16,12 +17,12 @@ export function toClusterOptions(flags: KubeFlags): ClusterOptions {
   if ((kubeconfig ?? context ?? cluster ?? server ?? proxyUrl) === undefined)
     return { kubectl: [], config: [], helm: [] };
 
-  // If the user gave `--token` with `--server` or `--cluster`, suggested commands get `--token` too, with the word
-  // `TOKEN` in place of the secret. Without that option, they would send the context's credentials to a cluster for
-  // which those are not meant.
+  // If the user combined `--token` with `--server` or `--cluster`, the commands that the plugin suggests need `--token`
+  // too. Otherwise they would send the credentials of the current context to a different cluster. The word `TOKEN` is
+  // printed instead of the secret.
   const token = flags.token !== undefined && (server ?? cluster) !== undefined ? 'TOKEN' : undefined;
-  // Helm has no equivalent of `--cluster` and `--proxy-url`. The suggested command therefore gets the stand-in
-  // `CONTEXT`, so that it fails until the user fills in a context, instead of changing the wrong cluster.
+  // Helm has no options like `--cluster` and `--proxy-url`, so a suggested helm command could change the wrong cluster.
+  // To prevent that, the command gets the word `CONTEXT` as its context. It fails until the user replaces that word.
   const needsOwnContext = (cluster ?? proxyUrl) !== undefined;
   return {
     kubectl: toWords({

@@ -40,16 +40,19 @@ function namespacesOf(configurations: readonly KubeObject[]): readonly string[] 
 }
 
 export interface Components extends Readonly<Record<ComponentName, Pod[]>> {
-  /** A message that is set if Runtime Enforcer is absent or no controller is ready, so that statuses may be stale. */
+  /**
+   * A warning that the statuses of policies may be out of date. It is set if Runtime Enforcer is not installed, or if
+   * no controller pod is ready.
+   */
   readonly outage: string | undefined;
   /** The names of the nodes that have an agent pod, whether or not that pod is ready. */
   readonly installedNodes: ReadonlySet<string>;
 }
 
 /**
- * Lists the pods of the agent, the controller and the debugger, without those that Kubernetes has already replaced. The
- * newest ready controller comes first, because it best shows the current settings. Throws an ApiError if the user may
- * not list pods in all namespaces.
+ * Lists the pods of the agent, the controller and the debugger. Pods that Kubernetes has already replaced are left out.
+ * The newest ready controller pod comes first, because its arguments best show the current configuration.
+ * @throws ApiError if the user may not list pods in all namespaces
  */
 export async function findComponents(client: ApiClient): Promise<Components> {
   const [labelled, configurations = []] = await Promise.all([
@@ -65,8 +68,8 @@ export async function findComponents(client: ApiClient): Promise<Components> {
  */
 export function toComponents(labelled: readonly Pod[], configurations: readonly KubeObject[]): Components {
   const homes = namespacesOf(configurations);
-  // A tenant can copy our labels, so only pods in the namespace of the webhook's Service count. If no webhook
-  // configuration names a namespace, pods in any namespace are accepted.
+  // A tenant can put Runtime Enforcer's labels on its own pods. So accept only pods in `homes`, the namespaces of the
+  // Services that our admission webhooks call. If no such namespace is known, accept pods in any namespace.
   const pods = labelled.filter(
     ({ metadata }) => homes.length === 0 || homes.includes(metadata.namespace ?? ''),
   );
@@ -75,7 +78,8 @@ export function toComponents(labelled: readonly Pod[], configurations: readonly 
   const controller = select('controller')
     .filter((pod) => !isLeftover(pod))
     .sort(compareControllers);
-  // A controller that runs outside the cluster has neither a pod nor a Service, and must not count as an outage.
+  // The controller can run outside the cluster, where it has no pod and no webhook Service. So report a missing
+  // controller only if a controller pod or a webhook Service exists.
   const isExpected = controller.length > 0 || homes.length > 0;
   let outage: string | undefined;
   // After an uninstallation, kubelet can report the deleted pods as ready for minutes. So check whether all pods are
@@ -94,9 +98,9 @@ export function toComponents(labelled: readonly Pod[], configurations: readonly 
 }
 
 /**
- * Returns whether a pod has ended but is still listed. An evicted pod of a Deployment stays as `Failed` or `Succeeded`,
- * and a deleted pod stays while its node is unreachable. Both outlast upgrades, and show an old image and old
- * arguments.
+ * Returns whether a pod has ended although the API server still lists it. That happens to an evicted pod, and to a
+ * deleted pod on an unreachable node. Such a pod can remain after an upgrade, so its image and its arguments may be out
+ * of date.
  */
 function isLeftover(pod: Pod): boolean {
   return isFinished(pod) || (isTerminating(pod) && !isReady(pod));
@@ -134,7 +138,9 @@ interface ExemptNamespaces {
 }
 
 /**
- * Reads the exempt namespaces from the controller's arguments. Both lists are empty if the user may not list its pods.
+ * Returns the namespaces to which no cluster policy applies, as given by the controller's `--exempt-namespaces`.
+ * `byAll` has the namespaces that every controller pod exempts, and `byAny` those that at least one pod exempts. Both
+ * lists are empty if the user may not list the controller's pods.
  */
 export async function findExemptNamespaces(client: ApiClient): Promise<ExemptNamespaces> {
   const pods = (await findComponents(client).catch(ignoreForbidden))?.controller ?? [];

@@ -36,9 +36,10 @@ interface Credential {
 /** A client-go credential plugin: the `exec` entry of a kubeconfig user. */
 export interface CredentialProgram extends Authenticator {
   /**
-   * Runs the credential program if no valid credential is cached. Call it before a request, so that the login does not
-   * count towards the request's timeout. If the server rejects the credential, call `expire` on the result. The program
-   * then runs once more, even if several requests were rejected.
+   * Runs the kubeconfig's credential program, unless a valid credential is cached. Call this before each request, so
+   * that the time for the login does not count towards the request's timeout.
+   * If the server rejects the credential, call `expire` on the result to make the program run again. Several requests
+   * that expire the same credential cause only one new run.
    */
   ready(): Promise<{ expire(): void }>;
 }
@@ -78,7 +79,8 @@ export function createCredentialProgram(options: CredentialProgramOptions): Cred
     const awaited = run;
     const cached = await awaited;
     if (cached.endsAtMs > Date.now()) return cached;
-    // The credential has expired. If another request has already started the program again, share that run.
+    // The cached credential has expired, so the credential program must run again. If `run` has changed, another
+    // request has already started the program, and this request waits for the same result.
     if (run === awaited) run = undefined;
     run ??= startRun();
     return await run;

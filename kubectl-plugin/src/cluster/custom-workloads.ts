@@ -6,10 +6,10 @@ import { UsageError } from '../base/plugin-error.ts';
 import { POD_TEMPLATE, type WorkloadResource } from './workloads.ts';
 
 /**
- * Finds a custom resource by API discovery. Its `kind` includes the group, as in `Rollout.argoproj.io`.
- *
- * @param type as for kubectl: `rollout`, `ro` or `rollouts.argoproj.io`
- * @throws UsageError if several groups have such a resource
+ * Looks up a custom resource type through API discovery. The `kind` of the result includes the API group, as in
+ * `Rollout.argoproj.io`.
+ * @param type a name that kubectl would accept, such as `rollout`, `ro` or `rollouts.argoproj.io`
+ * @throws UsageError if several API groups have a resource of that name
  */
 export async function findCustomWorkload(
   client: ApiClient,

@@ -46,9 +46,11 @@ const POLICY_KINDS: ReadonlySet<string | undefined> = new Set([
 ]);
 
 /**
- * Wraps a connection so that it warns when a command changes the spec of an object that a tool such as Argo CD applies
- * from a repository. For a policy, the warning includes the file to commit. With `showsChange`, it includes a diff
- * instead. The wrapper recognizes such objects in GET responses, so a command must read an object before changing it.
+ * Returns a connection that warns when a command changes the spec of an object that is managed from git, for example by
+ * Argo CD. For a policy, the warning prints the file to commit. If `showsChange` is true, the warning prints a diff
+ * instead.
+ * The connection learns from GET responses which objects are managed from git. So a command gets the warning only if it
+ * reads the object before changing it.
  */
 export function withGitWarnings(
   connection: Connection,
@@ -112,8 +114,9 @@ function isFromFile(object: Stored): boolean {
 }
 
 /**
- * Returns a sentence on whether the tool that manages the object will undo the plugin's change. Helm 3 usually will
- * not, because it patches a custom resource only with the difference between its own revisions.
+ * Returns a sentence that tells the user whether a tool such as Argo CD or Helm will undo what the plugin just did to
+ * the object. Helm 3 usually leaves an edited policy alone, because it writes only the fields that changed in the
+ * chart.
  */
 function describeFate(object: Stored, write: 'changed' | 'deleted'): string {
   const title = `${object.kind ?? 'object'} ${quote(object.metadata.name)}`;
@@ -152,14 +155,15 @@ export async function toFileLines(policy: Stored): Promise<readonly Verbatim[]> 
     import('@runtime-enforcer/api/schema/yaml-text'),
     import('@runtime-enforcer/api/resources/exported-policy'),
   ]);
-  // An object that the plugin has edited can have undefined fields, which the round trip through JSON removes.
+  // After an edit by the plugin, the policy can have fields whose value is undefined. Converting it to JSON and back
+  // removes those fields before the YAML is written.
   const stored = JSON.parse(JSON.stringify(withoutTracking(policy))) as Stored;
   return toVerbatimLines(escapeInQuotes(yamlText(toExported(stored))));
 }
 
 /**
- * Returns a copy of the object without the labels and annotations by which Argo CD, Flux or Helm track it. With them,
- * the tool could take the copy for one of its own objects and prune it.
+ * Returns a copy of the object without the labels and annotations by which Argo CD, Flux or Helm track it. If the copy
+ * kept them, the tool could mistake the copy for an object that it manages, and delete it.
  */
 export function withoutTracking<T extends Stored>(object: T): T {
   const isOfArgo = findTool(object) === 'Argo CD';

@@ -169,9 +169,10 @@ export interface ObjectHandle<T extends KubeObject = Stored> extends NamespacedN
   readonly get: () => Promise<T>;
   readonly create: (body: KubeObject) => Promise<unknown>;
   /**
-   * Reads the object, applies `change` and writes the result. After a conflict, `change` runs again on the current
-   * object, and a PluginError is thrown if conflicts persist. If a tool applies a policy server-side, a second write
-   * makes that tool the owner of the changed spec fields.
+   * Reads the object, passes it to `change`, and writes the result. After a write conflict, it starts again, and it
+   * throws a PluginError if the conflicts persist.
+   * If a tool such as Argo CD applies the policy server-side, a second request makes that tool the owner of the changed
+   * fields in `managedFields`. The tool can then still change or remove those fields.
    */
   readonly update: (change: Change) => Promise<KubeObject>;
   readonly remove: () => Promise<unknown>;
@@ -185,7 +186,10 @@ export function objectAt<T extends KubeObject = Stored>(
 ): ObjectHandle<T> {
   const isClusterWide = resource === CLUSTER_POLICIES;
   const reference = { resource, namespace: isClusterWide ? undefined : namespace, name };
-  /** Updates the object. If the spec changed, the returned `result` is the object as it was before the write. */
+  /**
+   * Applies `edit` to the object and saves it. Returns the saved object as `object`. If the spec changed, it also
+   * returns the previous object as `result`.
+   */
   async function write(edit: Change) {
     let fieldManager = PLUGIN_MANAGER;
     const decide = (current: KubeObject) => {
@@ -259,8 +263,9 @@ export function policyOf(object: KubeObject): WorkloadPolicy {
 }
 
 /**
- * Parses a WorkloadPolicy like {@link policyOf}, for callers that do not need its rules. If the spec cannot be read, it
- * returns a stand-in (an "outline") whose field `unreadable` has the reason, so that the policy is not overlooked.
+ * Parses a WorkloadPolicy, for callers that do not need its allow-lists. Unlike {@link policyOf}, it accepts a spec
+ * that cannot be parsed, so that the policy is not overlooked. The result is then an "outline": a policy with empty
+ * rules, whose field `unreadable` holds the parse error.
  */
 export function policyOrOutlineOf(object: KubeObject): WorkloadPolicy {
   return withCurrentObservation(readable(object, parseWorkloadPolicy, workloadPolicyStatus, toPolicyOutline));
@@ -273,8 +278,8 @@ export function clusterPolicyOrOutlineOf(object: KubeObject): ClusterWorkloadPol
 }
 
 /**
- * Parses a WorkloadPolicy or, if the object has no namespace, a cluster policy. A policy whose spec cannot be read is
- * returned as a stand-in whose field `unreadable` has the reason.
+ * Parses a WorkloadPolicy, or a cluster policy if the object has no namespace. If the spec cannot be parsed, the result
+ * is a policy with empty rules, whose field `unreadable` holds the parse error.
  */
 export function anyPolicyOf(object: KubeObject): WorkloadPolicy | ClusterWorkloadPolicy {
   return object.metadata.namespace === undefined
@@ -403,8 +408,9 @@ function readable<T extends { readonly status?: unknown }>(
 }
 
 /**
- * Returns an error message if the plugin cannot parse one of a policy's temporary exceptions, although the status shows
- * that the controller has read temporary exceptions. They are then in force, so the plugin must not ignore them.
+ * Returns an error message if a policy has a temporary exception that the plugin cannot parse. This is reported only if
+ * the policy's status shows that the controller has read temporary exceptions. The exception may then be in force, so
+ * ignoring it would give the user a wrong picture of the policy.
  */
 function findLaterExceptions({ kind = 'object', metadata, status }: KubeObject): string | undefined {
   if (recordOf(status)['observedTemporaryExceptions'] === undefined) return undefined;

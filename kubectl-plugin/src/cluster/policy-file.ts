@@ -83,7 +83,10 @@ export function isMeantAsPolicy({ group, kind }: Manifest): boolean {
   return group === GROUP || kind === '' || kind.toLowerCase() === WORKLOAD_POLICY_KIND.toLowerCase();
 }
 
-/** Returns the only policy of a file, or the one called `name`. Throws like {@link policiesFromFile}. */
+/**
+ * Reads one policy from a file. If the file has several policies, the policy called `name` is chosen. Throws a
+ * PluginError if the file is invalid, or if none of its several policies has that name.
+ */
 export async function policyFromFile(
   file: string,
   terminal: Pick<Terminal, 'note' | 'screen'>,

@@ -61,8 +61,9 @@ export async function findPolicyName(place: Place, operand: string): Promise<str
 }
 
 /**
- * Returns a connection whose namespace has a copy of the named cluster policy. A command with `-A` needs that when the
- * cluster policy does not select the user's current namespace. If there is no copy, the connection is unchanged.
+ * Returns a connection that points to a namespace in which the named cluster policy has a copy. A command with `-A`
+ * needs such a namespace, and the user's current namespace may have no copy. If no namespace has a copy, `connection`
+ * is returned unchanged.
  */
 export async function inNamespaceOf(connection: Connection, operand: string): Promise<Connection> {
   const copies = await listPolicyCopies(connection.client, policyName(operand), undefined);

@@ -89,14 +89,17 @@ async function listPods({ client, namespace }: Connection, proposal: WorkloadPol
 
 function toRunningPod(pod: Pod): RunningPod {
   const createdMs = createdMsOf(pod);
-  // A container that is not running counts as still starting, so its start time is set to infinity.
+  // A container that is not running has yet to start, so its start time is set to infinity, later than any real time.
   const starts = (pod.status?.containerStatuses ?? []).map(
     (status) => Date.parse(status.state?.running?.startedAt ?? '') || Number.POSITIVE_INFINITY,
   );
   return { name: pod.metadata.name, createdMs, startedMs: Math.max(createdMs, ...starts) };
 }
 
-/** Returns the learned paths that were not run within `unusedFor`, such as `14d`, and that no running pod needs. */
+/**
+ * Returns the paths of a proposal whose programs have not been started for the duration `unusedFor`, such as `14d`.
+ * Programs that a running pod needed at its start, and the programs of probes and hooks, never count as unused.
+ */
 export async function findUnused(
   connection: Connection,
   proposal: WorkloadPolicyProposal,

@@ -19,15 +19,21 @@ import {
 interface OwnedField {
   /** The keys that lead to the field in `managedFields`: `f:NAME` for a field, and `v:VALUE` for an item of a set. */
   readonly keys: FieldPath;
-  /** The field names that lead from the spec to the field. For an item of a set, they lead to the set. */
+  /**
+   * The path of the field below `spec`, such as `['defaultRules', 'executables', 'allowed']`. For one item of a list,
+   * it is the path of the list.
+   */
   readonly path: FieldPath;
   readonly text: string;
 }
 
 export interface HeldFields {
-  /** The fields that are in force in the cluster, although the last applied file does not have them. */
+  /** The policy fields that are missing from the last applied file, but are still in force in the cluster. */
   readonly removed: readonly string[];
-  /** The fields that the file has too, but that would stay in force if a commit removed them. */
+  /**
+   * The policy fields that are in the applied file, and that a second field manager also owns. Removing such a field
+   * from the file would not remove it from the cluster.
+   */
   readonly shared: readonly string[];
 }
 
@@ -52,8 +58,8 @@ export function findHeldFields(policy: Stored): HeldFields | undefined {
 }
 
 /**
- * Returns a warning about fields that a sync cannot remove. The text has no final full stop. The caller must escape
- * unprintable characters before printing.
+ * Returns a warning about policy fields that a tool such as Argo CD cannot remove, because another field manager owns
+ * them. The text has no final full stop. The caller must escape unprintable characters before printing it.
  */
 export function describeHeldFields({ removed, shared }: HeldFields): string {
   const parts = [
@@ -67,8 +73,8 @@ export function describeHeldFields({ removed, shared }: HeldFields): string {
 }
 
 /**
- * Returns the policy with all spec fields recorded as applied by the tool that applies its file, such as Argo CD. The
- * tool's next sync then removes every field that the file lacks.
+ * Returns a copy of the policy in which the tool that applies the policy's file, such as Argo CD, owns all spec fields.
+ * Once that copy is saved, the tool's next sync removes every field that is not in the file.
  */
 export function withHandedOverFields(policy: Stored): KubeObject | undefined {
   if (findApplier(policy) !== undefined) return withPassedFields(policy, listOtherOwners(policy));
@@ -80,8 +86,9 @@ export function withHandedOverFields(policy: Stored): KubeObject | undefined {
 }
 
 /**
- * Returns the spec fields that other clients wrote and that the file of the last client-side apply lacks. Such an apply
- * replaces whole lists, but never removes a field that was not in an earlier file.
+ * Returns the spec fields that a client-side `kubectl apply` would never remove, because another client wrote them and
+ * they are not in the last applied file. Single items of a list do not count, because such an apply replaces the whole
+ * list.
  */
 function findUnrecorded(policy: Stored): OwnedField[] {
   const file = readAppliedFile(policy);
@@ -91,8 +98,8 @@ function findUnrecorded(policy: Stored): OwnedField[] {
 }
 
 /**
- * Lists the spec fields that are named in `sets`, which are field sets from the policy's `managedFields`. Fields with
- * their default value are left out, because a file does not need to mention them.
+ * Converts sets of fields from a policy's `managedFields` to a flat list of spec fields. A field that has its default
+ * value is left out, because it makes no difference whether the policy's file contains that field.
  */
 function listOwnedFields(policy: Stored, sets: readonly unknown[]): OwnedField[] {
   if (sets.length === 0) return [];

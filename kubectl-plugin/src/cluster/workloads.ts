@@ -85,7 +85,8 @@ export function splitWorkload(operand: string): Readonly<{ type: string; name: s
  */
 export function findBuiltInWorkload(type: string): WorkloadResource | undefined {
   const [name = '', ...group] = type.toLowerCase().split('.');
-  // A group with a dot, as in `deployments.example.com`, belongs to a custom resource and not to a built-in type.
+  // The API groups of built-in workloads, `apps` and `batch`, have no dot. So a type such as `deployments.example.com`
+  // is a custom resource.
   if (group.filter((part) => part !== 'v1').length > 1) return undefined;
   return WORKLOADS.find(({ singular, plural, short }) => [singular, plural, short].includes(name));
 }

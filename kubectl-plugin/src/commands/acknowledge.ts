@@ -31,8 +31,8 @@ export const acknowledge = createWriteCommand(EDITING, async (context, [operand,
     operand === undefined
       ? await listObjects(client, POLICIES, isEverywhere ? undefined : namespace)
       : await findPolicies(connection, operand);
-  // The name of a cluster policy can stand for two policies: its enforced copy, which comes first, and the copy for its
-  // trial. Each numbers its violations separately, so the IDs are looked up only in the first.
+  // If the user named a cluster policy that has a trial, `objects` holds two copies of it: first the enforced copy, and
+  // then the trial's copy. The same violation ID can occur in both copies, so IDs refer only to the first.
   const chosen = ids.length > 0 ? objects.slice(0, 1) : objects;
   const targets = chosen
     .map((object) => selectViolations(object, ids.length > 0 ? ids : (filter ?? (() => true))))

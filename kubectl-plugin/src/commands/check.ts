@@ -74,8 +74,8 @@ export const check: RunCommand = async ({ terminal, flags }, _operands, options)
   }));
   terminal.screen?.keepWhole(manifests.map(({ data }) => data));
   const [policies, workloads] = [findPolicies(manifests), findWorkloads(manifests)];
-  // A credential in a policy is only printed as a warning. If it were reported as a finding, `--strict` would fail on
-  // files that earlier releases passed.
+  // Warn if a policy contains a password or a token. The warning is printed directly and does not count as a result of
+  // the check. Otherwise `--strict` would now fail on files that passed with earlier releases.
   for (const policy of [...policies.namespaced, ...policies.cluster]) {
     for (const clause of describeListedCredentials(policy.spec))
       terminal.note(escapeUnprintable(`warning: ${titleOf(policy)}: ${clause}`));
@@ -170,8 +170,9 @@ function describeSummary({ ok, failed, warning, skipped }: Summary): string {
 }
 
 /**
- * Checks the image of `--image` when the files contain no workload. The files may have only one policy that is bound by
- * a label. The image must also pass any namespace-wide policy and cluster policy in the files.
+ * Checks the image of `--image` against the policies in the files, for the case that the files contain no workload.
+ * Without a workload, no label selects a policy. So the files may contain at most one WorkloadPolicy without
+ * `binding.allPods`. The image must also pass the `allPods` policy and the cluster policy, if the files have them.
  */
 async function checkImage(
   all: ManifestPolicies,
@@ -204,7 +205,8 @@ async function checkImage(
   }));
   const ofCluster = checked.find((each) => each.policy === implicit.clusterWide);
   const analysis = analyze(createContainerView(await reader.read(given.image)));
-  // A cluster policy serves many images, so it is no problem if this image lacks one of its allowed paths.
+  // Check that the allowed paths exist in the image. Skip that for a cluster policy, whose paths may be meant for other
+  // images.
   const pathFindings =
     policy === implicit.clusterWide ? [] : checkPaths(rules.executables, container, [analysis]);
   return toReport(policy, [
@@ -288,8 +290,8 @@ function printAcknowledgements(terminal: Terminal, reports: readonly Report[]): 
 }
 
 /**
- * Formats the reports as JUnit XML. A test case is named by its container and path where it has a path, so that its
- * name is the same whether it passes or fails. JUnit has no warnings, so warnings are reported as skipped.
+ * Formats the reports as JUnit XML. A test case about a path is named after the container and the path, so that it
+ * keeps its name whether it passes or fails. JUnit has no warnings, so a warning becomes a skipped test case.
  */
 function toJunit(reports: readonly Report[]): string {
   const toCase = (finding: Finding) => {

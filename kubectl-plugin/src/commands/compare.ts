@@ -83,8 +83,8 @@ export const diffProposal: RunCommand = async ({ terminal, connect }, [operand =
 };
 
 /**
- * Returns the policy's spec without its temporary exceptions. Those are compared separately, because applying a file
- * usually leaves them unchanged.
+ * Returns the policy's spec without its temporary exceptions. Applying a file usually leaves temporary exceptions as
+ * they are, so comparing them with the rest of the spec would show changes that will not happen.
  */
 function lastingRules({ spec }: WorkloadPolicy): WrittenRules {
   return { ...spec, exceptions: lastingExceptions(spec.exceptions) };

@@ -21,7 +21,10 @@ import { kubectlPrefix } from '../base/programs.ts';
 
 const DEFAULT_IMAGE = `localhost/runtime-enforcer/agent:${PRODUCT_VERSION}`;
 const LINUX_NODES = 'kubernetes.io/os=linux';
-/** The first two releases both report this version, so `--rollback-to` calls the second one `0.1.0+2`. */
+/**
+ * The version number that both of the first two releases report. To name the second of those releases, the user passes
+ * `--rollback-to 0.1.0+2`.
+ */
 const FIRST_VERSION = '0.1.0';
 
 interface Report {

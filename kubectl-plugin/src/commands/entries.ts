@@ -22,14 +22,14 @@ import { resolveWorkloadOption } from '../views/workloads/workload-names.ts';
 import { pluginPrefix } from '../base/programs.ts';
 
 /**
- * The flags that `policy allow --from-violations` rejects when it acts on all workloads of a namespace or cluster,
- * because it then allows only shell commands.
+ * The options that cannot be used when `policy allow --from-violations` acts on a whole namespace or cluster. That form
+ * of the command allows only shell commands, and these options concern other permissions.
  */
 const SINGLE_FLAGS = ['allow-drift', 'foreign-root', 'pattern', 'library', 'add-container'];
 
 /**
- * Implements `policy allow`, which adds programs to a container's allow-list. With `--from-violations`, it adds the
- * rules that allow the recorded violations.
+ * Implements `policy allow`, which adds programs to a container's allow-list. With `--from-violations`, the command
+ * reads the policy's violations, and changes the policy so that it allows those execs.
  */
 export const allow: RunCommand = async (context, operands, options) => {
   const hasScope = (options.text('workload') ?? options.text('image')) !== undefined;
@@ -93,8 +93,9 @@ const setInNamespace = createRuleCommand('change', ([container = '', ...texts], 
 );
 
 /**
- * Implements `policy set`, which changes a setting of a container. With `-A` and `violationArguments`, it turns the
- * recording of the arguments of violations on or off for a whole cluster policy.
+ * Implements `policy set`, which changes a field of a container's rules, such as `drift=Deny`. The form `policy set
+ * POLICY '*' violationArguments=Record -A` is a special case. It makes a whole cluster policy record the arguments of
+ * violations, and the value `Omit` turns that off again.
  */
 export const set: RunCommand = async (context, operands, options) => {
   const [operand = '', ...change] = operands;
@@ -152,8 +153,8 @@ function createRuleCommand(
       const isTemporary = readPeriod(options, now()).exception?.until !== undefined;
       const given = await connect();
       const connection = isEverywhere ? await inNamespaceOf(given, operand) : given;
-      // The end of a temporary exception is computed with the API server's clock. The plugin learns that clock from a
-      // response, so one request must be sent first.
+      // The end time of a temporary exception must follow the API server's clock. `now()` uses that clock only after
+      // the first response from the server, so send a request here and discard its result.
       if (isTemporary) await findPolicies(connection, operand);
       const update = { verb, request, addsContainer, isEverywhere, ...readPeriod(options, now()) };
       const planFor = async (name: string) => await planRuleUpdate(connection, { ...update, name }, terminal);

@@ -105,16 +105,25 @@ interface Question extends ExplainedPod {
 interface Explanation {
   readonly exec: JudgedExec;
   readonly verdict: ExecVerdict;
-  /** Warnings that the program was found running in the container, or that the container ran unchecked for a time. */
+  /**
+   * Warnings that the program may have run whatever the policy says. Either an agent found the program already running
+   * in the container, or the container's execs were not checked for a time.
+   */
   readonly undenied: readonly string[];
-  /** What the stored violations show about this exec. Undefined if the exec is allowed, or no violation is stored. */
+  /**
+   * What the violations in the policies' statuses show about the exec that the user asked about. It is undefined if the
+   * exec is allowed, or if no such violation was recorded.
+   */
   readonly evidence: ViolationEvidence | undefined;
   /** The pods of the namespace. They are fetched only if `evidence` is set. */
   readonly pods: NamespacePods;
-  /** The advice on how to allow the exec, for each policy that does not allow it. */
+  /** For each policy that does not allow the exec, the changes to that policy that would allow the exec. */
   readonly nextSteps: readonly Advice[];
   readonly allowCommands: readonly string[];
-  /** The advice for the stored violations in `evidence`, rather than for the exec that the user described. */
+  /**
+   * The policy changes that would allow the recorded violations in `evidence`. They can differ from `nextSteps`, which
+   * is based only on the user's description of the exec.
+   */
   readonly storedSteps: readonly StoredAdvice[];
   readonly releaseSteps: readonly Paragraph[];
 }
@@ -141,8 +150,8 @@ export const explain: RunCommand = async (context, [operand = '', pathText = '',
     caller,
     command,
   });
-  // For a library, `--changed` is taken to mean a new file, because applications often unpack new libraries and rarely
-  // modify those of the image.
+  // `--changed` can mean that a file was created or that it was modified. For a library, assume that it was created,
+  // because applications often unpack new libraries and rarely modify the libraries of the image.
   if (options.flag('changed')) exec.fileState = options.flag('library') ? 'Created' : 'Modified';
   if (options.flag('library')) exec.loadedAs = 'Library';
   const verdict = judgeExec(exec);
@@ -245,22 +254,23 @@ async function findNextSteps(
   };
   const [placed = exec] = await withImageReasons(client, namespace, [exec]);
 
-  // An exception in a cluster policy also applies to its trial. So if both reject the exec, the advice for the cluster
-  // policy fixes both, and the trial is left out.
+  // `objecting` holds the policies that do not allow the exec. If it holds both a cluster policy and its trial, suggest
+  // a change only for the cluster policy. An exception that is added there applies to the trial too.
   const coversTrial = objecting.some((each) => managerOf(each) !== undefined && !isTrial(each));
   const policies = coversTrial ? objecting.filter((each) => !isTrial(each)) : objecting;
   const nextSteps = policies.flatMap((policy) => adviseNow(policy, neighbours, [placed]));
-  // The path may be a symbolic link, and an allow-list must contain the link's target. If no violation shows that
-  // target, the only safe guess is the same path below /usr, such as /usr/bin/ls for /bin/ls.
+  // An allow-list must name the target of a symbolic link, and the user's path may be such a link. If no violation
+  // reveals the target, it has to be guessed. The only safe guess is the same path below /usr, such as /usr/bin/ls for
+  // /bin/ls.
   const targets = resolvedPath === path ? basis.link.possible : [];
   const twin = targets.find((each) => each === `/usr${path}`);
   const isTargetUnknown = targets.length > 0 && twin === undefined;
   const evidence = new NamespaceEvidence(neighbours).find(basis.records);
   const records = await withImageReasons(client, namespace, evidence?.records ?? []);
   const storedSteps = policies.flatMap((policy) => adviseNow(policy, neighbours, records));
-  // If a workload's shells have been denied since it rolled out a new version, `adviseOnReleases` returns steps that
-  // replace the usual suggestion to record arguments. So call it only if `nextSteps` has that suggestion, which is not
-  // the case when the user has given the exec's command line.
+  // If the command of a denied shell is unknown, `nextSteps` suggests recording the arguments of violations. Only in
+  // that case does `adviseOnReleases` look for a better suggestion. If the denials began with a new version of the
+  // workload, it suggests monitor mode, so that recording the commands needs no further failed rollout.
   const isUnknown = nextSteps.some(({ options }) => options.some(({ kind }) => kind === 'record'));
   return {
     storedSteps,
@@ -313,7 +323,8 @@ function* adviceOn(explanation: Explanation, pod: Pod, namespace: string): Gener
   yield* remarksOn(verdict, path);
   if (exec.volume?.initMedium === 'memory' && verdict.basis.objecting.length > 0)
     yield 'note: init containers fill this volume, but initFiles covers only an emptyDir on disk. Remove "medium" from the volume';
-  // The advice on debugging needs a real pod. A pod template and a deleted pod are recognized by their missing UID.
+  // Explain how to debug the container only if the pod really exists. `pod` can also be made up from a pod template, or
+  // from the violations of a deleted pod. It then has no UID.
   const podExists = pod.metadata.uid !== undefined;
   if (verdict.outcome === 'denied' && podExists && mayBeKubectlExec(verdict.basis.file, pod)) {
     const subject = { labels: exec.labels, isProductPod: exec.isProductPod === true, nowMs: exec.nowMs };
@@ -352,7 +363,7 @@ interface ExplainedPod {
   readonly pod: Pod;
   /** The workload that the pod belongs to. It is undefined if the pod no longer exists. */
   readonly podWorkload?: PodWorkload;
-  /** This is set only if the user named a workload, such as `deploy/web`, rather than a pod. */
+  /** The workload that the user asked about, such as `deploy/web`. It is absent if the user named a pod. */
   readonly workload?: WorkloadReference;
 }
 
@@ -393,8 +404,9 @@ function parseSubject(operand: string) {
 }
 
 /**
- * Reconstructs a deleted pod, or a pod of a deleted workload, from its stored violations. The result has only a name,
- * the policy label and container names. Returns undefined if no violation matches `isOwn`.
+ * Builds a stand-in for a pod that no longer exists, from the violations that the policies recorded for that pod. The
+ * stand-in has only the pod's name, its policy label and the names of its containers. `isOwn` selects the pod's
+ * violations. Returns undefined if there are none.
  */
 async function recallPod(
   connection: Connection,

@@ -129,8 +129,8 @@ export const exportPolicies: RunCommand = async ({ terminal, connect }, operands
 };
 
 /**
- * Adds the cluster policies that the operands name to `all`. An operand names a cluster policy if it has that type
- * prefix, as in `clusterworkloadpolicy/NAME`, or if `all` has no policy with its name.
+ * Fetches the cluster policies that the user asked to export, and adds them to `all`. An operand of the form `cwp/NAME`
+ * always means a cluster policy. A plain name means a cluster policy only if `all` has no policy of that name.
  */
 async function addClusterPolicies(
   client: ApiClient,
@@ -148,8 +148,9 @@ async function addClusterPolicies(
 }
 
 /**
- * Returns true if no tool such as Argo CD or Helm manages the policy. Otherwise it warns that the policy is left out,
- * because an exported file and the tool's own source would undo each other's changes.
+ * Returns whether no tool such as Argo CD or Helm manages the policy. For a managed policy, it also prints a warning
+ * that the export skips the policy. An exported file would be a second source for that policy, and the two sources
+ * would overwrite each other.
  */
 function isUnmanaged({ note }: Terminal, object: KubeObject): boolean {
   const tool = findTool(object);

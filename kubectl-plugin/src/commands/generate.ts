@@ -111,8 +111,9 @@ class WorkloadDrafter {
   readonly drafts = new Map<string, Draft>();
   readonly errors: string[] = [];
   /**
-   * The image analyses so far, keyed by `NAMESPACE/POLICY/CONTAINER`. Containers of several workloads can share one
-   * allow-list, so `--restrict` must derive its rules on callers and arguments from all of their analyses.
+   * The results of analyzing each container's image, keyed by `NAMESPACE/POLICY/CONTAINER`. A key has several results
+   * if several workloads share a policy. `--restrict` needs all of them to decide which programs only scripts and
+   * probes may start.
    */
   readonly #analyses = new Map<string, readonly Analysis[]>();
   readonly #options: DrafterOptions;
@@ -150,8 +151,8 @@ class WorkloadDrafter {
   }
 
   /**
-   * Adds a container's rules to the draft policy called `name`, and returns the warnings. If the policy would become
-   * invalid, it throws and changes nothing.
+   * Adds an allow-list for `container` to the generated policy called `name`. Returns the warnings to show for that
+   * container. If the policy would become invalid, this method throws and leaves the policy unchanged.
    */
   #addContainer(namespace: string, name: string, container: string, analysis: Analysis): readonly string[] {
     const { extent, settings, isRestricting, policies } = this.#options;

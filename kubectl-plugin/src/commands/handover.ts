@@ -45,8 +45,9 @@ export const handOver = createWriteCommand(EDITING, async ({ connect }, [operand
 });
 
 /**
- * Returns a handle for the policy that the operand names. As in other commands, a name without a type prefix means the
- * cluster policy if the namespace has no policy of that name.
+ * Returns a handle for reading and writing the policy that the user named. `cwp/NAME` means a cluster policy. A plain
+ * name means the WorkloadPolicy in the current namespace. If that does not exist, the cluster policy of the same name
+ * is used.
  */
 async function findHandle(connection: Connection, operand: string): Promise<ObjectHandle> {
   const ofCluster = objectAt(connection, CLUSTER_POLICIES, policyName(operand));

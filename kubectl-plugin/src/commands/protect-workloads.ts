@@ -95,7 +95,8 @@ export const protectWorkloads = createWriteCommand(ROLLING, async (context, oper
 
 function findRequestedStep(workload: WorkloadDetails, request: ProtectRequest): WorkloadStep {
   const { row } = workload;
-  // `protect` never lowers protection, so `--mode monitor` on a protected workload only points to `unprotect`.
+  // The command `protect` never weakens protection. If the user passes `--mode monitor` for a workload that is already
+  // protected, change nothing and suggest `unprotect` instead.
   if (request.namesMonitor && isDenying(workload))
     return manual(
       'the policy is already in protect mode, and protect never lowers protection',
@@ -128,9 +129,9 @@ function isDenying({ own }: WorkloadDetails): boolean {
 }
 
 /**
- * Warns of the workloads whose next start may be denied, because no start was monitored under the rules that will be
- * enforced. Only two kinds of workloads are checked: those that switch to protect mode, and protected ones that get
- * stricter rules.
+ * Warns about workloads whose next pod may fail to start. That is a risk if no pod has yet started in monitor mode
+ * under the rules that will be enforced. A workload is checked only if the command switches it to protect mode, or
+ * makes its rules stricter while it is in protect mode.
  */
 async function previewStarts({ client }: Connection, { planned }: WorkloadPlan): Promise<readonly Note[]> {
   const checked: CheckedWorkload[] = [];
@@ -143,7 +144,8 @@ async function previewStarts({ client }: Connection, { planned }: WorkloadPlan):
     const rulesSinceMs = isRestricted ? Infinity : rulesSinceOf(own.metadata);
     checked.push({ title, namespace: row.namespace, pods, template: object?.template, rulesSinceMs });
   }
-  // The plan already warns about workloads without pods, so the warning about restarts skips them.
+  // Leave workloads without pods out of the warning about restarts, because the command already prints another warning
+  // for them.
   const running = checked.filter(({ pods }) => pods.length > 0);
   return [...previewRestarts(running), ...(await previewFirstStarts(client, checked))];
 }
@@ -216,7 +218,8 @@ async function select(
   const isOpening = options.text('for') !== undefined;
   const wanted = new Map<string, WorkloadReference>();
   for (const operand of operands) {
-    // A single pod may be named only together with `--for`. `splitWorkload` is called because it throws for a pod.
+    // An operand such as `pod/debug` is valid only together with `--for`. Without `--for`, `splitWorkload` is called
+    // just to throw the error for such an operand.
     if (!isOpening) splitWorkload(operand);
     const named = await resolveWorkload(operand, connect);
     wanted.set(operandOf(named), named);
@@ -264,10 +267,10 @@ function findRow(all: readonly Candidate[], { kind, name }: WorkloadReference): 
 }
 
 /**
- * Finds the workload for an operand of `unprotect --for` that is not in the list `all`, by looking at the pods that the
- * operand names. Returns undefined if it names no pod.
- * @throws PluginError if the operand is only a part of a workload, such as one pod of a Deployment, because an
- * exception can only name the whole workload
+ * Finds the workload that an operand of `unprotect --for` refers to, when no workload in `all` has that name. It looks
+ * up the pods that belong to the operand, and returns their workload. Returns undefined if there is no such pod.
+ * @throws PluginError if the operand is only a part of a workload, such as one pod of a Deployment. Temporary monitor
+ * mode is an exception in the policy, and an exception can only name a whole workload.
  */
 async function findOpened(
   { client, namespace }: Connection,

@@ -58,8 +58,9 @@ export const unprotectCluster = createWriteCommand(PROTECTING, async ({ connect 
 });
 
 /**
- * Implements `unprotect namespace`. Without `--mode` or `--for`, the command waits for the nodes only if `--wait` is
- * given, because scripts that were written for earlier releases rely on that.
+ * Implements `unprotect namespace`. If neither `--mode` nor `--for` is given, the command does not wait until the nodes
+ * have loaded the change, unless the user passes `--wait`. Scripts for earlier releases expect that form of the command
+ * to return at once.
  */
 export const unprotectNamespaces: RunCommand = async (context, operands, options) => {
   const names = [...new Set(operands.map(namespaceName))];

@@ -155,8 +155,8 @@ function pathColumns(
 ): Column<ReviewedPath>[] {
   const age = (time: string | undefined) =>
     time === undefined ? '' : formatAge(now.getTime() - Date.parse(time));
-  // The table lists concerns about each path. It omits a concern that all paths share, because that would not help to
-  // distinguish them. Concerns that are warnings, and `unused`, are always shown.
+  // A concern is a remark that the table prints beside a path, such as `unused`. A remark that applies to every path is
+  // hidden, because it would not help to tell the paths apart. Warnings and `unused` are always shown.
   const isWorthShowing = (concern: Concern): boolean =>
     WARNINGS.has(concern) ||
     concern === 'unused' ||
@@ -197,9 +197,10 @@ function describeDetails({ paths, patterns, conditions }: Review): readonly stri
 }
 
 /**
- * Yields the notes and warnings that are printed below the table of the review. One of them says that learning may have
- * missed the programs that a workload runs only on an empty persistent volume. It is left out with `--add-draft`,
- * because that option adds the programs that the image is likely to start.
+ * Yields the notes and warnings that `proposal review` prints below its table.
+ * A container with a persistent volume gets a warning that learning may have missed programs, such as those that run
+ * only on an empty volume. `--add-draft` (`hasDraft`) suppresses that warning, because that option adds the programs
+ * that the image is likely to start.
  */
 function* findingNotes(
   { proposal, podSpec, full, containers, patterns, risks }: Review,

@@ -48,7 +48,7 @@ import { describeDisplaced } from '../views/violations/displaced-violations.ts';
 
 interface PolicySimulation extends Simulation {
   readonly policy: string;
-  /** The namespace that the file gives the policy. It is set only if the file contains several policies. */
+  /** The `metadata.namespace` of the simulated policy in its file. It is set only if the file has several policies. */
   readonly namespace: string | undefined;
   readonly mode: PolicyMode;
 }
@@ -95,7 +95,10 @@ export const simulatePolicy: RunCommand = async ({ terminal, flags, connect, now
   return simulations.some(({ violating }) => violating.execs > 0) ? EXIT_FINDING : EXIT_OK;
 };
 
-/** Yields a warning for each fact that the simulation had to assume because the recorded execs lack it. */
+/**
+ * Yields warnings about what the simulation had to guess. For example, the record of an exec may not show whether the
+ * file had been changed, or which program was the caller.
+ */
 function* findAssumptions(spec: WrittenRules, { execs }: Simulation, nowMs: number): Generator<string> {
   if (execs.some((exec) => isStateAssumed(rulesForRecord(spec, exec, nowMs), exec)))
     yield 'the records do not show whether some files were changed, so the simulation treats those files as unchanged files of the image';

@@ -76,8 +76,9 @@ async function markUncheckedContainers(
   if (judged.every(({ state }) => state !== 'unknown')) return judged;
   const agents = (await findComponents(client).catch(ignoreForbidden))?.agent ?? [];
   const facts = { agents: { ok: true, value: agents }, boundPods: { ok: true, value: pods } } as const;
-  // An agent that is not ready may still be running, and its metrics would show that. Fetching the metrics can take
-  // seconds for each agent, so ask only on the nodes where a container seems to have started without an agent.
+  // An agent that is not ready may still be checking containers, and only its metrics show that. Fetching them can take
+  // seconds for each agent. So first find the nodes on which a container seems to have started without an agent, and
+  // fetch the metrics only there.
   const silent = new Set(
     findStartedWithoutAgent({ ...facts, agentMetrics: new Map() }).map(({ agent }) => nodeOf(agent)),
   );

@@ -117,8 +117,8 @@ async function suitesOf(file: string, output: Output, nowMs: number): Promise<re
     const { apiVersion, kind, metadata } = unchecked<KubeObject>(document.data);
     const [group] = textOf(apiVersion).split('/');
     const isTest = textOf(kind).toLowerCase() === POLICY_TEST_KIND.toLowerCase();
-    // Documents that are not tests are skipped. An unknown kind in our API group is probably a misspelt PolicyTest, so
-    // it is kept, and its validation reports the mistake.
+    // Skip documents that are not a PolicyTest. A document in Runtime Enforcer's API group with an unknown kind is
+    // probably a misspelt PolicyTest. Keep that document, so that its validation reports the mistake.
     if (group === GROUP ? OTHER_KINDS.includes(textOf(kind)) : group !== '' || !isTest) continue;
     const name = textOf(metadata?.name) || shown;
     output.screen?.keepWhole(document.data);
@@ -139,14 +139,15 @@ async function documentsOf(file: string, shown: string): Promise<readonly Resour
   if (!namesKind && !NAMES_GROUP.test(text)) return [];
   const yaml = readYaml(content);
   if (yaml.ok) return resourceDocuments(yaml.documents);
-  // A file that is not valid YAML may be a template of a policy, so it is an error only if it looks like a test.
+  // The file is not valid YAML. It may be a template, such as a policy in a Helm chart, so skip it silently. Report the
+  // syntax error only if the text looks like a PolicyTest.
   if (!namesKind && !/^\s*execs\s*:/m.test(text)) return [];
   const [error] = yaml.errors;
   const place = error === undefined ? shown : `${shown}:${error.line}:${error.column}`;
   throw new PluginError(`${place}: ${error?.message ?? 'invalid YAML'}`, error?.remedy);
 }
 
-/** Reports a test that cannot run as a failed case, so that the others still run. */
+/** Converts the error that kept a PolicyTest from running to a failed test case, so that the other tests still run. */
 function notRun(error: unknown): PolicyTestCase {
   if (!(error instanceof PluginError)) throw error;
   const { message, remedy } = error;

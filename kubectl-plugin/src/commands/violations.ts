@@ -163,8 +163,9 @@ function toSelectors(name: string | undefined, kind: 'policy' | 'clusterPolicy')
 }
 
 /**
- * Sets `deniedBy` on each violation that a policy in monitor mode only reported, if one of the `others` shows that a
- * policy in protect mode denied the same exec.
+ * Marks the violations that a policy in monitor mode let pass, but that a second policy in protect mode denied. Each
+ * such row gets the name of the second policy in `deniedBy`.
+ * @param others the violations of the policies that are not being listed
  */
 function withDenials(
   rows: readonly ViolationRow[],
@@ -182,8 +183,9 @@ function withDenials(
 }
 
 /**
- * Returns the requested violations of one policy, or prints an error and returns undefined if its status cannot be
- * read. The spec is not parsed, so that a spec field from a newer release does not hide the violations.
+ * Returns the violations of one policy that match the user's filters. If the policy's status cannot be parsed, it
+ * prints an error and returns undefined. The spec is not parsed, so the violations are listed even if a newer release
+ * wrote a spec field that this plugin does not know.
  */
 function rowsOf(
   object: KubeObject,
@@ -224,8 +226,8 @@ async function watchViolations(
     );
     if (changed.length === 0) return;
     for (const row of changed) seen.delete(rowKey(row));
-    // One exec can violate several policies. If it was already printed for one policy, print it again only if that
-    // policy merely reported it, and the policy that has just changed denied it.
+    // One exec can violate several policies, and should normally be printed once. It is printed a second time only if
+    // the first line came from a policy in monitor mode, and another policy now turns out to have denied the exec.
     const rows = mergeAcrossPolicies([...seen.values(), ...changed]).filter((row) => !seen.has(rowKey(row)));
     for (const row of changed) seen.set(rowKey(row), row);
     if (rows.length === 0) return;

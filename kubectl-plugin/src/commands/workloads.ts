@@ -58,9 +58,9 @@ export const workloads: RunCommand = async ({ terminal, connect, now }, _operand
   const states = STATES.filter((state) => wanted.length === 0 || wanted.includes(state));
   const showsAllMonitored =
     states.includes('monitored') && (policy ?? options.text('selector')) === undefined;
-  // Returns whether the output would show the note that no rule can allow a workload's shell commands. The slow check
-  // for that note is skipped otherwise. The default table prints the note as a warning, but not for a workload whose
-  // readiness it shows.
+  // Finding out that a workload runs shell commands which no policy can list is slow. So that check runs only if its
+  // result would be printed, and `showsNote` decides this. The result is always printed, except in the default table
+  // for a workload whose readiness for protect mode is shown.
   const showsNote = ({ readiness }: ListedWorkload): boolean =>
     format?.kind !== 'table' || format.wide || readiness === undefined;
   const found = namespaces
@@ -91,8 +91,8 @@ export const workloads: RunCommand = async ({ terminal, connect, now }, _operand
   const headers = !options.flag('no-headers');
   if (format === undefined) terminal.write(formatCsv(rows, CSV_COLUMNS, { headers }));
   else {
-    // If workloads have only their own policies, the column OWN ALLOW-LIST would repeat the column STATE. So it is
-    // shown only if a policy of the namespace or of the cluster applies to some workload.
+    // Show the column OWN ALLOW-LIST only if a namespace-wide policy or a cluster policy applies to some workload.
+    // Otherwise that column would only repeat the column STATE.
     const hasSharedPolicy = rows.some(({ policies }) => policies.some(({ role }) => role !== 'named'));
     const columns = WORKLOAD_COLUMNS.slice(namespace === undefined ? 0 : 1).filter(
       ({ title }) => hasSharedPolicy || title !== 'OWN ALLOW-LIST',

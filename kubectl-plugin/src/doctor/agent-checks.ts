@@ -61,8 +61,8 @@ export function checkAgents(facts: ClusterFacts): readonly Finding[] {
       describeUnreadyAgent(agent, facts);
     findings.push({ ...base, subject: `agent ${objectKey(agent)} on node ${nodeOf(agent)}`, ...cause });
   }
-  // If admission refuses to create the agent's pods, the finding about that already explains the nodes without an
-  // agent.
+  // If the API server refuses to create the agent's pods, `doctor` already reports that error. Do not also report each
+  // node that lacks an agent.
   if (refusals.length > 0) return findings;
   const covered = new Set([...agents.value.map(nodeOf), ...unreachable]);
   for (const node of itemsOf(nodes)) {
@@ -134,8 +134,9 @@ function whyNotReady(agent: Pod, samples: readonly Sample[], advice: string): Ca
 }
 
 /**
- * Returns the problems between an agent and the kernel or the container runtime that its metrics show. The metrics show
- * these problems before the readiness probe fails.
+ * Reads an agent's metrics, and returns the faults that keep the agent from enforcing policies. Examples are a detached
+ * eBPF program, and a lost connection to the container runtime. The metrics show such a fault before the agent's
+ * readiness probe fails.
  */
 function enforcementFailures(agent: Pod, samples: readonly Sample[], advice: string): Cause[] {
   const { name, namespace = '' } = agent.metadata;
@@ -285,7 +286,10 @@ function overrideIn(samples: readonly Sample[]): string | undefined {
   return override === '' || override === 'none' ? undefined : override;
 }
 
-/** Returns whether the metrics of the node's agent show that `agent override` has replaced the mode of all policies. */
+/**
+ * Returns whether someone has used the command `agent override` on a node, which replaces the mode of all policies
+ * there. The answer is read from the metrics of the node's agent.
+ */
 export function showsOverride(facts: ClusterFacts, nodeName: string): boolean {
   return itemsOf(facts.agents).some((agent) => {
     if (nodeOf(agent) !== nodeName || !isReady(agent)) return false;
@@ -319,7 +323,10 @@ export function checkRuntimes({ nodes }: ClusterFacts): readonly Finding[] {
   });
 }
 
-/** Returns one line for each distinct container runtime configuration, taken from node statuses and agent metrics. */
+/**
+ * Returns lines that describe the nodes' container runtimes: their version, their cgroup driver, and whether NRI is on.
+ * Nodes with the same description share one line.
+ */
 export function runtimeLines({ nodes, agents, agentMetrics }: ClusterFacts): readonly string[] {
   const agentOn = new Map(itemsOf(agents).map((agent) => [nodeOf(agent), agent]));
   const runtimes = itemsOf(nodes).map((node) => {
@@ -330,7 +337,8 @@ export function runtimeLines({ nodes, agents, agentMetrics }: ClusterFacts): rea
     const known = (label: string): string => (labels?.get(label) ?? '') || 'not known';
     const identity =
       runtime === undefined ? 'not known' : `${runtime.name} ${runtime.version ?? '(version not known)'}`;
-    // A connected agent proves that NRI is on. A disconnected agent can have other causes, so NRI is then "not known".
+    // If the agent is connected to the runtime, NRI must be on. If the agent is not connected, NRI is not necessarily
+    // off, because the connection can fail for other reasons.
     const nri = valueOf(samples, 'nri_connected') === 1 ? 'on' : 'not known';
     const validator = runtime !== undefined && hasValidator(runtime) === false ? 'none' : 'not known';
     const drivers = `OCI runtime ${known('oci_runtime')}, cgroup driver ${known('cgroup_driver')}`;

@@ -20,8 +20,9 @@ interface ChartValues {
 }
 
 /**
- * Returns a problem's message together with the Helm command that repairs it. If another tool installed the chart, the
- * message names the values to set instead, and the command only shows which tool that is.
+ * Adds repair instructions to the description of a problem that applying the Helm chart again would fix. The repair is
+ * normally a `helm upgrade` command. If another tool installed the chart, the message tells the user to apply the chart
+ * with that tool, and the command helps to identify the tool.
  * @param problem one or more whole sentences
  */
 export function withChartRepair(
@@ -44,9 +45,9 @@ export function withChartRepair(
 }
 
 /**
- * Returns the `helm upgrade` command if the chart's webhook configurations and admission policies all name the same
- * release. Other objects are not consulted, because CRDs outlast their release, and tenants can forge namespaced
- * objects.
+ * Returns the `helm upgrade` command for the installed Helm release. The release is read from the chart's webhook
+ * configurations and admission policies, and the result is undefined if they disagree. Other objects are not reliable:
+ * CRDs remain after their release is uninstalled, and a tenant can forge namespaced objects.
  */
 function findUpgradeCommand({ webhooks, admissionPolicies }: ClusterFacts): string | undefined {
   const objects = [...itemsOf<Stored>(webhooks), ...itemsOf<Stored>(admissionPolicies)];

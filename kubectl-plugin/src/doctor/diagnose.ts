@@ -32,7 +32,8 @@ const INSTALLATION_CHECKS = [
 ];
 
 /**
- * The parts of the cluster snapshot that RBAC may hide from the user. `doctor` warns about each that it cannot read.
+ * The kinds of objects that RBAC may forbid the user to list, as keys of `ClusterFacts`. `doctor` warns if it cannot
+ * read one of these kinds.
  */
 const RESTRICTED_FACTS = [
   'customResources',
@@ -63,9 +64,9 @@ function reportNotInstalled(): Finding {
 const RANK: Readonly<Record<Severity, number>> = { error: 0, warning: 1, note: 2 };
 
 /**
- * Runs all checks of `doctor` and returns their findings, the most severe first. Objects that could not be read cause a
- * warning.
- * @param namespace the user's namespace, which is suggested to a user who may not check the whole cluster
+ * Runs all checks of `doctor` and returns the problems found, the most severe first. The result includes a warning if
+ * some objects could not be read.
+ * @param namespace the user's namespace. A user who may not read the whole cluster is told to check this namespace.
  */
 export function diagnose(facts: ClusterFacts, namespace = 'default'): readonly Finding[] {
   const blind = checkPermissions(facts, namespace);
@@ -79,8 +80,8 @@ export function diagnose(facts: ClusterFacts, namespace = 'default'): readonly F
 }
 
 /**
- * Warns about the kinds of objects that could not be read. All kinds that RBAC hides share one finding, because they
- * have the same cause.
+ * Warns about the kinds of objects that `doctor` could not read. If RBAC forbids the user to list several kinds, one
+ * warning names them all.
  */
 function checkPermissions(facts: ClusterFacts, namespace: string): readonly Finding[] {
   const base = {

@@ -89,7 +89,8 @@ function describeOpening(
   if (namespace !== undefined && (container ?? image) === undefined) {
     const operand = workload ? `${workloadOperand(workload)} -n ${namespace}` : `namespace ${namespace}`;
     repair = `${pluginPrefix()} unprotect ${operand} --for 0`;
-    // `unprotect` refuses a workload that does not exist, so `policy monitor` is suggested if no container matches.
+    // The suggested `unprotect` command would fail if the workload no longer exists. So if the workload has no
+    // containers, suggest `policy monitor`, which can end temporary monitor mode too.
     const name = isNamespaced(policy) ? policy.metadata.name : `cwp/${policy.metadata.name}`;
     if (workload && findCovered(containers, opening, opening).length === 0)
       repair = monitorCommand(name, namespace, workload, '0');
@@ -140,8 +141,8 @@ function checkStored(policy: Policy): Finding[] {
 }
 
 /**
- * Reports credentials in the rules of a policy. These are only notes, because enforcement works and the exit code of
- * `doctor` should not change.
+ * Reports passwords and tokens that are written in a policy. They get the severity `note`, because the policy is still
+ * enforced, and a warning would change the exit code of `doctor`.
  */
 function checkCredentials(policy: Policy): Finding[] {
   return Array.from(describeListedCredentials(policy.spec), (message) => ({

@@ -28,15 +28,16 @@ export function separateExcludedNodes(facts: ClusterFacts): ClusterFacts {
 }
 
 function readPlacement(facts: ClusterFacts): AgentPlacement | undefined {
-  // The list of excluded nodes comes from the controller's arguments, and only the webhook configurations show which
-  // namespace the real controller is in. Without them, a tenant's pod could pass for the controller, and its arguments
-  // could exclude nodes from the checks.
+  // The controller's argument `--agent-placement` says which nodes need no agent. Trust that argument only if the
+  // webhook configurations could be read, because they identify the real controller. Otherwise a tenant's pod could
+  // pose as the controller, and hide nodes from `doctor`.
   if (itemsOf(facts.webhooks).length === 0) return undefined;
   const flag = controllerFlag(facts, 'agent-placement');
   try {
     return flag === undefined ? undefined : parseAgentPlacement(flag);
   } catch {
-    // The controller cannot start with an invalid value, and another check reports that it is not ready.
+    // Ignore an invalid `--agent-placement`. The controller cannot start with such a value, so another check already
+    // reports that the controller is not ready.
     return undefined;
   }
 }

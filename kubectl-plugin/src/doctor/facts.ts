@@ -124,7 +124,7 @@ export type Known<T> =
   | { readonly ok: true; readonly value: T }
   | { readonly ok: false; readonly why: string; readonly isForbidden?: boolean };
 
-/** Turns a clause that another command prints within a sentence into a sentence of its own. */
+/** Turns a clause into a sentence, by capitalizing it and adding a full stop unless it ends in `.` or `:`. */
 export function toSentence(clause: string): string {
   return `${clause.charAt(0).toUpperCase()}${clause.slice(1)}${/[.:]$/.test(clause) ? '' : '.'}`;
 }

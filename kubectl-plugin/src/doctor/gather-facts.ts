@@ -227,14 +227,16 @@ async function tryWebhook(client: ApiClient, controllers: readonly Pod[]): Promi
       query: { dryRun: 'All' },
       body: { apiVersion: API_VERSION, kind: WORKLOAD_POLICY_PROPOSAL_KIND, metadata, spec: {} },
       timeoutMs: WEBHOOK_TIMEOUT_MS,
-      // The webhook would warn that the proposal's made-up workload does not exist, which would confuse the user.
+      // This test proposal belongs to a workload that does not exist. Hide the webhook's warning about that, because it
+      // would confuse the user.
       ignoresWarnings: true,
     });
     return undefined;
   } catch (error) {
     if (!(error instanceof ApiError)) throw error;
     const { serverMessage } = error;
-    // A denial by the webhook shows that the API server can call it.
+    // Neither of these errors is a failure to reach the webhook. If the CRD is missing, the webhook was never called.
+    // If the webhook denied the request, the API server did reach it.
     if (isMissingKind(error) || /workloadpolicyproposals\S+ denied/.test(serverMessage)) return undefined;
     const cause = /failed calling webhook \S+workloadpolicyproposals\S+ (.*)/.exec(serverMessage)?.[1];
     if (cause === undefined) throw error;
@@ -275,7 +277,8 @@ async function scrape(client: ApiClient, agent: Pod): Promise<Known<string>> {
   const read = async (scheme: string): Promise<string> =>
     await readText(client, `${pods}/${encodeURIComponent(scheme + target)}/proxy/metrics`, signal);
   try {
-    // HTTPS is tried first. If that fails, plain HTTP is tried, which an agent without certificates serves.
+    // Try HTTPS first. If that fails, try plain HTTP, because an agent without certificates serves its metrics that
+    // way.
     const value = await read('https:').catch(async (error: unknown) => {
       if (signal.aborted) throw error;
       return await read('');
@@ -290,7 +293,8 @@ async function scrape(client: ApiClient, agent: Pod): Promise<Known<string>> {
 }
 
 /**
- * Turns the error for a missing CRD into an empty list, and rethrows others. `checkCustomResources` reports the CRD.
+ * Returns an empty list if a list request failed because the CRD is not installed, and rethrows any other error. The
+ * missing CRD is reported separately, by `checkCustomResources`.
  */
 export function ignoreMissingKind(error: unknown): readonly KubeObject[] {
   if (isMissingKind(error)) return [];

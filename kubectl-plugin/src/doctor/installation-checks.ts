@@ -29,8 +29,8 @@ const WITHOUT_CONTROLLER =
 export function checkCustomResources(facts: ClusterFacts): readonly Finding[] {
   const { customResources } = facts;
   if (!customResources.ok) return [];
-  // The CRD of cluster policies is required only if the installed CRDs know `binding.allPods`. An earlier release that
-  // lacks this field has no cluster policies either.
+  // Early releases have no CRD for cluster policies, so its absence is not an error there. Such a release is recognized
+  // by its WorkloadPolicy CRD, which lacks the field `binding.allPods`.
   const hasAllPods = customResources.value.some(({ spec }) => {
     const ofSpec = spec?.versions[0]?.schema?.openAPIV3Schema?.properties?.['spec'];
     return ofSpec?.properties?.['binding']?.properties?.['allPods'] !== undefined;
@@ -131,8 +131,8 @@ export function checkCertificates(facts: ClusterFacts): readonly Finding[] {
     }));
   });
   const ofSecrets = itemsOf(secrets).flatMap((secret) => {
-    // The controller checks the Secrets that it generates at least every 30 seconds. If such a Secret is bad
-    // nevertheless, restarting the controller is the suggested repair.
+    // The controller checks the certificates in its own Secrets at least every 30 seconds. A bad certificate here means
+    // that the controller has not replaced it, so suggest restarting the controller.
     const repair = `${kubectlPrefix()} rollout restart deployment -n ${secret.metadata.namespace ?? ''} -l ${componentSelector('controller')}`;
     return checkCertificate(secret.data?.['tls.crt'], nowMs, {
       subject: `Secret ${objectKey(secret)}`,
@@ -169,7 +169,8 @@ function kindOf({ webhooks }: WebhookConfiguration): string {
 
 const DAY_MS = 86_400_000;
 /**
- * `doctor` warns about a certificate that expires within this time. Renewal is due much earlier, so it must be failing.
+ * `doctor` warns if a certificate expires within this time. Certificates are normally renewed much earlier, so such a
+ * certificate shows that its renewal is failing.
  */
 const WARNING_MS = 7 * DAY_MS;
 

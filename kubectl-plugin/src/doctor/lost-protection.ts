@@ -65,15 +65,16 @@ export function findLostProtection(policy: WorkloadPolicy, facts: ClusterFacts):
 }
 
 /**
- * Returns the workload for which a policy in protect mode was made, if that workload now starts pods without the
- * policy.
+ * Finds a workload that has lost its protection. Returns the workload for which `policy` was written, if the policy is
+ * in protect mode and the workload's pod template does not name it. Otherwise returns undefined.
  */
 function findUnboundWorkload(
   policy: WorkloadPolicy,
   workloads: readonly KnownWorkload[],
 ): KnownWorkload | undefined {
   const { metadata, spec } = policy;
-  // Only protect mode matters here, and policies that bind pods by themselves need no label in the pod template.
+  // A policy in monitor mode gives no protection that could be lost. A policy with `autoBind`, `allPods` or
+  // `namespaceDefault` applies even if the pod template has no policy label.
   if (spec.mode !== 'protect' || spec.binding.autoBind || isImplicit(policy)) return undefined;
   if (metadata.deletionTimestamp !== undefined) return undefined;
   const target = spec.binding.workload ?? workloadOfProposal(metadata.name);
@@ -87,8 +88,8 @@ function findUnboundWorkload(
 }
 
 /**
- * Returns whether a workload is still creating pods. A Job does not count, because its pod template cannot be changed
- * and it ends by itself.
+ * Returns whether a workload will create further pods, so that a missing policy label is worth reporting. The answer
+ * for a Job is always false, because a Job ends by itself and no label can be added to its pod template.
  */
 function startsPods({ resource, object }: KnownWorkload): boolean {
   if (resource.kind === 'Job' || object.metadata.deletionTimestamp !== undefined) return false;

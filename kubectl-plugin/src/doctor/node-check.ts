@@ -82,8 +82,8 @@ export function parseCheckOutput(text: string, node: Node): NodeFinding[] {
 function toFinding({ name, state, sentence }: CheckedProperty, node: Node): NodeFinding {
   if (name === 'bpffs' && node.spec?.providerID?.startsWith('kind://') === true) return MOUNTED_ON_KIND;
   const [check, message] = [`node-${name}`, `${name}: ${sentence}`];
-  // If the kernel hook is only "limited", execs can pass unchecked, which deserves a warning. Other limitations, such
-  // as a missing NRI validator, are common and get a note.
+  // The node has this feature only in part, or its state is unknown. For the kernel hook, that means that execs may go
+  // unchecked, so it is a warning. Limits of other features, such as NRI's validator, are common and get only a note.
   if (state !== 'missing') return { check, severity: name === 'hook' ? 'warning' : 'note', message };
   const step = findPlatformStep(node, name);
   const advice = step === undefined ? '' : ` For this platform: ${step}.`;

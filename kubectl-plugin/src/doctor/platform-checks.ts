@@ -64,8 +64,8 @@ export function checkRefusedAgents(facts: ClusterFacts): readonly Finding[] {
       .filter((each) => each.involvedObject.uid === uid)
       .toSorted((one, other) => compareText(one.lastTimestamp ?? '', other.lastTimestamp ?? ''))
       .at(-1);
-    // The Event about a refused agent pod stays for an hour after its cause is removed. So ignore the Event if all
-    // nodes have an up-to-date agent pod.
+    // An Event that says that an agent pod could not be created remains for an hour after the problem is fixed. So
+    // ignore the Event if every node now has an up-to-date agent pod.
     const isComplete =
       hasAgents &&
       (numberOf(status?.updatedNumberScheduled) ?? 0) >= (numberOf(status?.desiredNumberScheduled) ?? 0);
@@ -73,7 +73,7 @@ export function checkRefusedAgents(facts: ClusterFacts): readonly Finding[] {
     const base = { severity: 'error', subject: `DaemonSet ${objectKey(daemonSet)}` } as const;
     const level = /violates PodSecurity "(\w+)/.exec(event.message ?? '')?.[1];
     if (level === undefined) {
-      // If an agent was created after the refusal, the cause has been removed.
+      // If an agent pod was created after the Event about the rejected pod, the problem has already been fixed.
       const isPast = itemsOf(facts.agents).some(
         ({ metadata }) =>
           Date.parse(metadata.creationTimestamp ?? '') > Date.parse(event.lastTimestamp ?? ''),

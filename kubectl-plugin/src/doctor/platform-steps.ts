@@ -11,8 +11,8 @@ interface PlatformStep {
 }
 
 /**
- * Repairs for failed node checks on known platforms. The agent's general advice is to change the node, but such a
- * change does not last where the platform manages the node's configuration.
+ * Instructions for repairing a node that fails `agent check`, for platforms that manage the configuration of their
+ * nodes. `agent check` itself tells the user to edit the node, but such a platform would undo that edit.
  */
 const STEPS: readonly PlatformStep[] = [
   {
@@ -40,7 +40,10 @@ const STEPS: readonly PlatformStep[] = [
   },
 ];
 
-/** Returns the platform-specific advice for a failed check of `agent check`, or undefined if there is none. */
+/**
+ * Returns instructions for repairing a node on its particular platform, such as AKS, or undefined if there are none.
+ * @param check the name of the test in `agent check` that the node failed, such as `nri`
+ */
 export function findPlatformStep(node: Node, check: string): string | undefined {
   const { osImage = '', kernelVersion = '', architecture = '' } = node.status?.nodeInfo ?? {};
   return STEPS.find(

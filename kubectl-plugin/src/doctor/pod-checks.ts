@@ -13,7 +13,10 @@ import type { JudgedPod } from '../views/pods/pod-protection.ts';
 import { type ClusterFacts, type Finding, itemsOf, type Problem } from './facts.ts';
 import { kubectlPrefix, pluginPrefix } from '../base/programs.ts';
 
-/** The most workloads with the same problem that get a finding each. More are merged into one finding. */
+/**
+ * `doctor` reports each workload separately if at most this many have the same problem. Otherwise it reports them
+ * together.
+ */
 const MAX_LISTED_WORKLOADS = 5;
 
 /**
@@ -52,7 +55,7 @@ export function checkPods(facts: ClusterFacts): readonly Finding[] {
 
 type PodName = Pick<JudgedPod, 'namespace' | 'podName' | 'workloadKind' | 'workloadName'>;
 
-/** Returns the subject of a finding: the pod's name if there is one pod, and otherwise the count and their workload. */
+/** Names the pods that a problem concerns, as in `Pod shop/web-1` or `3 pods of Deployment shop/web`. */
 function podsSubject(pod: PodName, count: number): string {
   const { namespace, podName, workloadKind, workloadName } = pod;
   return count === 1
@@ -61,8 +64,9 @@ function podsSubject(pod: PodName, count: number): string {
 }
 
 /**
- * Returns the repair command for a pod whose policy does not exist. It promotes or exports the proposal of the same
- * name if there is one, and otherwise unbinds the workload or deletes the pod.
+ * Returns the command that `doctor` suggests for a pod whose label names a missing policy. If a proposal has the name
+ * of that policy, the command turns the proposal into the policy. Otherwise the command removes the label from the
+ * workload, or deletes the pod or its Job.
  */
 function repairWithoutPolicy(pod: JudgedPod, { proposals, workloads }: ClusterFacts): string {
   const { namespace, podName, policyName, workloadKind, workloadName } = pod;
@@ -86,7 +90,10 @@ function repairWithoutPolicy(pod: JudgedPod, { proposals, workloads }: ClusterFa
     : `${pluginPrefix()} unbind ${owner.resource.singular}/${workloadName} -n ${namespace}`;
 }
 
-/** Reports pods whose NRI required-plugins annotation is invalid, or makes only some containers wait for the agent. */
+/**
+ * Checks the pod annotation that lists the NRI plugins without which the runtime must not start a container. Reports a
+ * pod if the annotation is invalid, or if it requires the agent for only some of the pod's containers.
+ */
 export function checkRequiredPlugins({ podObjects, owners }: ClusterFacts): readonly Finding[] {
   const problems = itemsOf(podObjects).flatMap((pod) => {
     const { name: podName, namespace = '' } = pod.metadata;

@@ -9,13 +9,17 @@ export const CHANGE_GRACE_MS = 2 * 60_000;
 /** The time that a node may take to join, pull the image and start its agent. */
 const START_GRACE_MS = 5 * 60_000;
 /**
- * The longest time that passes between a pod's start time and its first conditions, both of which the kubelet sets. If
- * an unready pod's condition Ready changed later than that, the pod must have been ready in between.
+ * The tolerance for treating two timestamps of a pod as the same moment. The kubelet sets a pod's start time and its
+ * first Ready condition within this time of each other. So if Ready became false later than that, the pod must have
+ * been ready before.
  */
 const SAME_MOMENT_MS = 2_000;
 
 const LEAVING_TAINT = /^(?:ToBeDeletedByClusterAutoscaler|karpenter\.sh\/disrupt(?:ed|ion))$/;
-/** Matches the taints that Kubernetes, cloud providers, autoscalers and network plugins remove from a new node. */
+/**
+ * Matches the taints that a new node has only until it is set up. Kubernetes, cloud providers, autoscalers and network
+ * plugins use such taints.
+ */
 const STARTUP_TAINT = /^(?:node\.(?:cloudprovider\.)?kubernetes\.io|karpenter\.sh)\/|agent-not-ready$/;
 
 /** Returns whether a timestamp is less than `graceMs` old. A missing or invalid timestamp is not recent. */
@@ -32,7 +36,8 @@ export function isLeaving(name: string, { nodes }: ClusterFacts): boolean {
 }
 
 /**
- * Returns whether a node was created recently and has only startup taints, so that its agent is still expected to come.
+ * Returns whether a node is still joining the cluster, so that it is normal for it to have no agent yet. Such a node
+ * was created recently, and has no taints except those that are removed when its setup ends.
  */
 export function isJoining(name: string, facts: ClusterFacts): boolean {
   const node = findNode(name, facts.nodes);

@@ -10,10 +10,11 @@ import { kubectlPrefix } from '../base/programs.ts';
 interface SelectedKind {
   readonly kind: string;
   /**
-   * The prefix of the server's selector fields for this kind. `rule` means `ruleSelector` and `ruleNamespaceSelector`.
+   * The start of the names of the Prometheus fields that select this kind of object. For example, `rule` stands for
+   * `ruleSelector` and `ruleNamespaceSelector`.
    */
   readonly prefix: string;
-  /** The key of this kind below the chart value `monitoring`, such as `serviceMonitor`. */
+  /** The chart value below `monitoring` that configures this kind of object, such as `serviceMonitor`. */
   readonly value: string;
   readonly serverKinds: readonly string[];
 }
@@ -40,11 +41,17 @@ const OPENSHIFT_STEP =
 /** A reason why a Prometheus server does not select one of the chart's monitors or rules. */
 interface Obstacle {
   readonly text: string;
-  /** The `--set-string` values that make the server select the object. Empty if the server or namespace must change. */
+  /**
+   * The chart values, for `--set-string`, that make Prometheus select the object. The list is empty if no chart value
+   * helps, because Prometheus or the namespace must be changed instead.
+   */
   readonly values: readonly string[];
 }
 
-/** Reports the chart's monitors and rules that no server selects, with what each server requires. */
+/**
+ * Reports the chart's ServiceMonitors, PodMonitors and PrometheusRules that no Prometheus server selects. The report
+ * says what each server would require, such as a label.
+ */
 export function checkPrometheusSelectors(facts: ClusterFacts): readonly Finding[] {
   const check = 'prometheus';
   if (!facts.monitoring.ok)
@@ -152,8 +159,8 @@ function describeUnmet(unmet: readonly Requirement[]): string {
 }
 
 /**
- * Returns the chart values that add the labels which a selector requires. Returns none if adding labels cannot meet all
- * requirements.
+ * Returns the chart values that give an object the labels which a Prometheus selector requires, such as
+ * `monitoring.serviceMonitor.labels.release=prom`. Returns an empty list if adding labels cannot satisfy the selector.
  */
 function toChartValues(value: string, unmet: readonly Requirement[]): string[] {
   const values: string[] = [];

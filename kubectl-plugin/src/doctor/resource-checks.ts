@@ -102,7 +102,12 @@ function checkSecondOwners({ policyObjects, clusterPolicies }: ClusterFacts): re
   });
 }
 
-/** Reports unused policies, policies that another policy supersedes, and policies whose workload has lost its label. */
+/**
+ * Reports three problems of policies:
+ * - No pod or workload uses the policy.
+ * - The policy should apply to a whole namespace, but another policy already has that role.
+ * - The policy is in protect mode, but its workload no longer has the policy label.
+ */
 function checkPolicies(facts: ClusterFacts): readonly Finding[] {
   const { policies, pods, workloads } = facts;
   const used = pods.ok && workloads.ok ? namedPolicies(pods.value, workloads.value) : undefined;
@@ -140,7 +145,8 @@ function adviseOnUnused(
 ): Cause {
   const message = 'No pod or workload uses the policy.';
   const target = spec.binding.workload ?? workloadOfProposal(name);
-  // `doctor` does not fetch custom workloads and ReplicaSets, so it does not know whether this workload exists.
+  // `doctor` does not fetch custom resources or ReplicaSets, so it cannot tell whether such a workload still exists. It
+  // therefore only names the workload, and suggests neither binding it nor deleting the policy.
   if (target !== undefined && (target.kind.includes('.') || target.kind === 'ReplicaSet'))
     return { message: `${message} The policy was written for ${target.kind} ${target.name}.` };
   const found = workloads.find(
@@ -197,7 +203,10 @@ function checkProposals({ proposals }: ClusterFacts): readonly Finding[] {
   });
 }
 
-/** Reports containers whose learning may be incomplete. These are only notes, because a proposal enforces nothing. */
+/**
+ * Reports containers for which learning may have missed programs. These reports have the lowest severity, `note`,
+ * because an incomplete proposal denies nothing.
+ */
 function checkLearning({ proposals, workloads }: ClusterFacts): readonly Finding[] {
   const podSpecs = new Map(
     itemsOf(workloads).map(({ resource, object }) => [

@@ -32,7 +32,8 @@ import { findDeniedFiles } from './rollback-files.ts';
 import { kubectlPrefix } from '../base/programs.ts';
 
 /**
- * A field, or a value of a field, that was added after the first release. If `path` is `spec`, the whole kind is new.
+ * A field of our CRDs, or one value of a field, that the first release did not have. It was added in the release
+ * `since`. The path `spec` means that the whole CRD is new.
  */
 export interface NewField {
   readonly kind: string;
@@ -54,9 +55,10 @@ export function fieldsAfter(version: string): readonly NewField[] {
 }
 
 /**
- * Implements `doctor --rollback-to VERSION`. It reports the objects in all namespaces that use a field or a shell
- * command which that version does not accept, the violations that its controller would discard, and the files that it
- * would deny although they are allowed now.
+ * Implements `doctor --rollback-to VERSION`, which reports what a rollback to that version would break:
+ * - policies and proposals with a field or a shell command that the older version does not accept
+ * - violations that the older controller would delete
+ * - files that are allowed now, but that the older version would deny
  */
 export async function checkRollback(
   client: ApiClient,
@@ -87,7 +89,10 @@ export async function checkRollback(
   return findings.filter((finding) => finding !== undefined);
 }
 
-/** Reports a policy that this release cannot parse, because an earlier release cannot parse it either. */
+/**
+ * Reports a policy that this release cannot parse. A rollback would not fix such a policy, because the earlier release
+ * cannot parse it either.
+ */
 export function findUnreadable(object: KubeObject): Finding | undefined {
   const { kind = '' } = object;
   if (kind === PROPOSALS.kind) return undefined;
@@ -106,7 +111,8 @@ export function findUnreadable(object: KubeObject): Finding | undefined {
 const TEMPORARY_SINCE = '0.4.0';
 
 /**
- * Returns whether a release predates temporary exceptions. It ignores their annotation, so they end with the rollback.
+ * Returns whether the release `version` is too old to support temporary exceptions. Such a release ignores the
+ * annotation that stores them, so a rollback to it ends all temporary exceptions.
  */
 export function lacksTemporaryExceptions(version: string): boolean {
   const { versions } = FIELD_VERSIONS;
@@ -118,9 +124,9 @@ export function lacksInitFiles(version: string): boolean {
 }
 
 /**
- * Reports temporary exceptions that set `initFiles`, if the older release does not know that field. Its CRDs would drop
- * the field from a spec, but temporary exceptions are stored in an annotation, where the field stays. That release
- * would then reject all temporary exceptions of the policy.
+ * Reports a policy with a temporary exception that sets `initFiles`, if the release `version` does not know that field.
+ * After a rollback, that release would reject all temporary exceptions of the policy. The API server cannot drop the
+ * unknown field, because temporary exceptions are stored in an annotation.
  */
 function findTemporaryInitFiles(policy: KubeObject, version: string): Finding | undefined {
   if (lacksTemporaryExceptions(version) || !lacksInitFiles(version)) return undefined;
@@ -145,8 +151,8 @@ export function findNewExceptions(policy: KubeObject, fields: readonly NewField[
 }
 
 /**
- * Reports the exceptions that a rollback would change or end. All policies share one finding, because one command
- * repairs them all.
+ * Reports the policies with exceptions that would lose a field, or would end, in a rollback to `version`. One report
+ * names all those policies, because a single command repairs them all.
  */
 function findChangingExceptions(
   policies: readonly KubeObject[],
@@ -180,8 +186,9 @@ function findChangingExceptions(
 }
 
 /**
- * What the controller of each early release understands of a status: the last entry of `VIOLATION_REASONS` that it
- * knows, and whether it keeps separate records for violations that differ in their caller.
+ * Describes, for each early release, which violations its controller can keep in a policy's status. The controller
+ * knows the reasons in `VIOLATION_REASONS` up to `lastReason`. If `hasCallers` is false, it cannot tell apart two
+ * violations that differ only in their caller.
  */
 const OLDER_CONTROLLERS: ReadonlyMap<string, { lastReason: ViolationReason; hasCallers: boolean }> = new Map([
   ['0.1.0', { lastReason: 'NoPolicy', hasCallers: false }],
@@ -190,8 +197,9 @@ const OLDER_CONTROLLERS: ReadonlyMap<string, { lastReason: ViolationReason; hasC
 ]);
 
 /**
- * Reports the violations that a rollback would delete from a policy's status. An older controller discards a whole
- * status that has a value unknown to it, and keeps only one of several records that it cannot distinguish.
+ * Reports the violations that a rollback would delete from a policy's status. That can happen in two ways. If one
+ * violation has a reason that the older controller does not know, the controller deletes all violations. And if the
+ * controller cannot tell several violations apart, it keeps only one of them.
  */
 export function findStatusLoss(policy: KubeObject, version: string): Finding | undefined {
   const controller = OLDER_CONTROLLERS.get(version.replace(/^v/, ''));

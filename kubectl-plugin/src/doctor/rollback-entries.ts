@@ -1,5 +1,6 @@
-// This file finds the entries of `allowedShellCommands` that release 0.4.0 refuses. That release has the field, so its
-// CRDs keep such entries after a rollback, but its agent and controller then reject the whole object.
+// This file finds the shell commands in `allowedShellCommands` that release 0.4.0 considers invalid. The CRDs of 0.4.0
+// have that field, so the API server keeps those commands after a rollback. The agent and the controller of 0.4.0 then
+// reject the whole policy or proposal.
 import {
   distinctNamespaces,
   toPolicyCopy,
@@ -34,8 +35,9 @@ export function isRefusedEntry(entry: string, version: string): boolean {
 }
 
 /**
- * Reports each shell command in an object that release 0.4.0 refuses, and reports if the shell commands together exceed
- * that release's limits. Returns nothing for a rollback to another version.
+ * Checks the shell commands of a policy or proposal before a rollback to release 0.4.0. Reports each command that 0.4.0
+ * considers invalid, and reports if all commands together exceed the size limits of 0.4.0. For any other `version`, the
+ * result is empty.
  */
 export function findRefusedEntries(object: KubeObject, version: string): Finding[] {
   if (version.replace(/^v/, '') !== RELEASE) return [];
@@ -80,8 +82,8 @@ export function findRefusedEntries(object: KubeObject, version: string): Finding
 }
 
 /**
- * Returns the WorkloadPolicies that agents load for an object, which for a cluster policy are its copies. Returns none
- * for a proposal, or for an object that this release cannot parse either.
+ * Returns the WorkloadPolicies that the agents would load for an object. For a cluster policy, these are its copies in
+ * the namespaces. The list is empty for a proposal, and for an object that cannot be parsed.
  */
 function loadedPolicies(object: KubeObject): WorkloadPolicy[] {
   const withoutStatus = { ...object, status: undefined };
@@ -92,7 +94,8 @@ function loadedPolicies(object: KubeObject): WorkloadPolicy[] {
   if (object.kind !== CLUSTER_POLICIES.kind) return [];
   const parsed = parseClusterWorkloadPolicy(withoutStatus);
   if (!parsed.ok) return [];
-  // A trial only adds shell commands. So check the size limits with the trial adopted, when the policy is largest.
+  // Adopting a trial can add shell commands to the policy, but removes none. So the policy is largest after the
+  // adoption, and that version must fit the size limits.
   const largest = withTrialAdopted(parsed.value);
   return Array.from(distinctNamespaces(largest), (namespace) => toPolicyCopy(largest, namespace));
 }

@@ -32,12 +32,15 @@ import { valuesAt } from './field-paths.ts';
 import { FIELD_VERSIONS } from './gen/field-versions.ts';
 import { pluginPrefix } from '../base/programs.ts';
 
-/** The only release that these checks cover. Earlier releases deny the same files, but get no such warnings. */
+/**
+ * The checks in this file run only for a rollback to this release. Earlier releases deny the same files, but a rollback
+ * to one of them gets no warning.
+ */
 const RELEASE = '0.5.0';
 
 /**
- * The field paths of all `executables` sections, for each kind of resource. They are found by looking for the field
- * `initFiles`, which is part of such a section.
+ * The path of every `executables` field in each of our CRDs. `FIELD_VERSIONS` lists the field `initFiles` inside each
+ * `executables`, so the paths are derived from that field.
  */
 const RULE_PLACES = FIELD_VERSIONS.fields
   .filter(({ path }) => path.endsWith('.initFiles'))
@@ -110,8 +113,8 @@ function settingsOf(policy: KubeObject): Settings[] {
 }
 
 /**
- * Warns about a workload whose init containers fill a volume. The pod spec does not show whether the files are
- * programs, so a workload that only reads them as data gets the warning too.
+ * Warns that release 0.5.0 would deny the programs that a workload's init containers leave on a volume. The pod spec
+ * does not show whether those files are programs, so the warning also appears if they are only data.
  */
 function findInitFiles(checked: CheckedContainer): Finding | undefined {
   const { volumes } = readInitLayout(checked.pod.spec ?? {});
@@ -168,23 +171,28 @@ function titleOf({ pod, workload = { kind: 'Pod', name: pod.metadata.name } }: C
   return `${workload.kind} ${pod.metadata.namespace ?? ''}/${workload.name}`;
 }
 
-/** Returns the `policy monitor` command that keeps a container's workload, or else its image, in monitor mode. */
+/**
+ * Returns a `policy monitor` command that keeps a container in monitor mode. The command names the container's workload
+ * or its image. Returns undefined if neither is suitable.
+ */
 export function keepMonitorCommand(checked: CheckedContainer): string | undefined {
   const scope = scopeOfContainer(checked);
   return scope && policyCommand('monitor', checked, [], scope);
 }
 
 /**
- * Returns the workload or the image that an exception should name, so that it covers this container in future pods too.
- * For a Job, whose name changes, that is the image. Returns undefined if neither would do.
+ * Chooses whether an exception for this container should name its workload or its image. The exception must also cover
+ * future pods, so a Job, whose name changes, is identified by its image. Returns undefined if no suitable workload or
+ * image is known.
  */
 export function scopeOfContainer({ workload, image = '' }: CheckedContainer): NarrowScope | undefined {
   return narrowestScope({ workloadKind: workload?.kind ?? '', workloadName: workload?.name ?? '', image });
 }
 
 /**
- * Returns a `policy VERB` command line for the policy that checks a container, limited to `scope`. If that policy is a
- * copy of a cluster policy, the command names the cluster policy.
+ * Returns a command line such as `policy monitor web --workload deploy/web -n shop`, which changes the policy of a
+ * container. If that policy is a copy of a cluster policy, the command names the cluster policy.
+ * @param scope the workload or the image to which the command limits its change
  */
 export function policyCommand(
   verb: string,

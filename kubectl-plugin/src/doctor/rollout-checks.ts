@@ -26,8 +26,8 @@ interface PolicyIssue extends NodeIssue {
 }
 
 /**
- * Returns whether all of a policy's issues are problems of whole nodes, such as a detached eBPF program. Those are
- * reported once for each node, and not again for each policy.
+ * Returns whether a policy is not enforced only because of faults that affect whole nodes, such as a detached eBPF
+ * program. `doctor` reports such a fault once for the node, and not again for each policy.
  */
 function isFailedByNodes(policy: WorkloadPolicy): boolean {
   const issues = issuesOf(policy);
@@ -35,12 +35,13 @@ function isFailedByNodes(policy: WorkloadPolicy): boolean {
 }
 
 /**
- * Reports policies that nodes cannot load or do not confirm, with one finding for each cause.
- * @param explained the findings about the installation. A node that has an error there is not reported again.
+ * Reports policies that a node could not load, or has not confirmed loading. Each cause is reported once.
+ * @param explained the problems already found in the installation. A node with an error there is not reported again.
  */
 export function checkRollouts(facts: ClusterFacts, explained: readonly Finding[]): readonly Finding[] {
   const policies = itemsOf(facts.policies);
-  // Failed copies of a cluster policy are skipped, because `checkClusterPolicies` reports them in one finding.
+  // Report the policies that a node could not load. Skip the copies of a cluster policy, because `checkClusterPolicies`
+  // reports all those copies together.
   const managers = new Set<string | undefined>(
     itemsOf(facts.clusterPolicies).map(({ metadata }) => metadata.name),
   );
@@ -66,7 +67,8 @@ export function checkRollouts(facts: ClusterFacts, explained: readonly Finding[]
       ),
     );
   const controller = itemsOf(facts.controllers).find(isReady);
-  // Without a controller, every status is out of date. Another check reports the missing controller.
+  // If no controller is ready, the status of every policy is out of date, so skip the checks for outdated statuses.
+  // Another check reports the missing controller.
   if (facts.controllers.ok && controller === undefined) return [...failed, ...unreadable];
   const stale = policies.filter(
     (each) => !isReported(each) && !statusErrorOf(each) && isOverdue(each, facts),
@@ -138,7 +140,10 @@ export function aboutPolicy({ metadata: { namespace, name } }: WorkloadPolicy, m
   return { check: 'policies', severity: 'error', subject, message, repair };
 }
 
-/** Finds cluster policies that are invalid, have failed in a namespace, or apply nowhere. */
+/**
+ * Reports cluster policies that are invalid, that could not be put into force in a namespace, or that apply to no
+ * namespace.
+ */
 export function checkClusterPolicies(facts: ClusterFacts): readonly Finding[] {
   return itemsOf(facts.clusterPolicies).flatMap((object): readonly Finding[] => {
     const { name } = object.metadata;

@@ -17,8 +17,8 @@ interface RunningProgram {
 }
 
 /**
- * Reports programs that an agent found running although protect mode denies them. Each namespace gets at most one
- * warning for the programs that are not from the image, and one note for the others.
+ * Reports programs that are still running although a policy in protect mode would now deny their start. In each
+ * namespace, the programs that are not files of the image share one warning. The other programs share one note.
  */
 export function checkRunningPrograms(facts: ClusterFacts): readonly Finding[] {
   const isSuspicious = ({ record }: RunningProgram): boolean =>
@@ -51,8 +51,8 @@ export function checkRunningPrograms(facts: ClusterFacts): readonly Finding[] {
 }
 
 /**
- * Returns the unacknowledged violations in protect mode for programs that an agent found already running, unless their
- * pod has ended.
+ * Lists the programs that an agent found already running although a policy in protect mode does not allow them. They
+ * are read from the policies' unacknowledged violations. Programs of pods that have ended are left out.
  */
 function listRunningPrograms({ policies, boundPods }: ClusterFacts): RunningProgram[] {
   const pods = new Map(itemsOf(boundPods).map((pod) => [objectKey(pod), pod]));

@@ -13,7 +13,10 @@ import { isLeaving, isNew, servedNodes } from './progress.ts';
 
 const DEFAULT_TAINT = 'runtimeenforcer.kubewarden.io/agent-not-ready';
 
-/** Reports nodes that still have the startup taint although their agent is ready. `checkAgents` reports the others. */
+/**
+ * Reports nodes that still have the taint which keeps pods away until the agent has started, although their agent is
+ * ready. A node whose agent is not ready is reported by `checkAgents` instead.
+ */
 export function checkStartupTaints(facts: ClusterFacts): readonly Finding[] {
   const [controller] = itemsOf(facts.controllers);
   if (controller === undefined) return [];
@@ -85,8 +88,8 @@ function requiresAgent({ metadata, spec }: Pod): boolean {
 }
 
 /**
- * Returns whether the chart value `admission.requireNriPlugin` leaves a pod out, because a node may need the pod before
- * its agent can start.
+ * Returns whether a node may need this pod before the node's agent can start, such as a static pod or a pod on the host
+ * network. The chart value `admission.requireNriPlugin` makes pods wait for the agent, but exempts these pods.
  */
 function isEssential(pod: Pod, exemptNamespaces: readonly string[]): boolean {
   const { namespace = '', annotations } = pod.metadata;

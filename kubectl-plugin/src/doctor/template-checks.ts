@@ -1,5 +1,6 @@
-// This file has two checks of what workloads and policies ask for: a pod template that names a missing policy, and a
-// policy with `autoBind` whose workload has pods without the label. The pods' own states reveal neither problem.
+// This file has two checks of `doctor` for problems that the state of a pod does not reveal:
+// - A workload's pod template names a policy that does not exist.
+// - A policy has `autoBind`, which adds the policy label to new pods, but some pods of its workload lack the label.
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { toPolicyKey } from '@runtime-enforcer/api/resources/policy-key';
 import { workloadOfProposal } from '@runtime-enforcer/api/resources/workload';
@@ -16,7 +17,10 @@ import { toWorkloadObject } from '../views/workloads/workload-pods.ts';
 import { type Cause, type ClusterFacts, type Finding, itemsOf, type KnownWorkload } from './facts.ts';
 import { pluginPrefix } from '../base/programs.ts';
 
-/** The name suffix of an admission policy that the chart installs if it cannot bind pods automatically. */
+/**
+ * The end of the name of a ValidatingAdmissionPolicy that the chart installs only if `autoBind` is not available.
+ * `doctor` looks for that object to find out whether `autoBind` can work in this cluster.
+ */
 const NO_AUTO_BIND = '-no-auto-bind';
 
 /** Reports pod templates that name a missing policy, unless `checkPods` already reports pods of that workload. */
@@ -62,8 +66,8 @@ export function isActiveAndUnowned(job: KubeObject): boolean {
 }
 
 /**
- * Reports policies with `autoBind` whose workload has pods without the policy label, such as pods older than the
- * policy.
+ * Reports policies that have `autoBind`, but do not apply to all pods of their workload. `autoBind` adds the policy
+ * label only when a pod is created, so a pod that is older than the policy, for example, lacks the label.
  */
 export function checkAutoBinding(facts: ClusterFacts): readonly Finding[] {
   const running = itemsOf(facts.unlabelledPods).filter(

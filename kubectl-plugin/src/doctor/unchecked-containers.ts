@@ -25,7 +25,7 @@ interface Unchecked {
 type AgentEvidence = Pick<ClusterFacts, 'agents' | 'agentMetrics' | 'boundPods'>;
 
 export function checkUncheckedContainers(facts: ClusterFacts): readonly Finding[] {
-  // Collect the pods that the check `unbound-pods` already reports, so that they are not reported again here.
+  // `checkPods` already reports some pods as not enforced. Collect their names, so that they are not reported twice.
   const named = new Set<string>();
   for (const { namespace, podName, enforcement, enforcementProblem } of itemsOf(facts.pods))
     if (enforcement.state === 'notEnforced' && enforcementProblem === undefined)

@@ -84,21 +84,21 @@ export function draftContainer({ view, starts, failures, gaps }: Analysis, exten
 }
 
 /**
- * Returns whether a warning from the analysis of an image can be dropped, because `rules` allow every program that the
- * analysis may have missed there. For example, the analysis cannot determine which programs a process supervisor
- * starts, but `imageFiles: All` allows them all.
+ * Returns whether a warning that the analysis of an image may have missed programs can be dropped. That is the case if
+ * `rules` allow all those programs anyway. For example, the analysis cannot tell which programs a process supervisor
+ * starts, but `imageFiles: All` allows every program of the image.
  */
 export function isClosed({ closedBy }: Gap, rules: Partial<ExecutableRules>, view: ContainerView): boolean {
   const isUnchecked = rules.otherMountNamespaces === 'unchecked';
   if (closedBy === 'otherMountNamespaces') return isUnchecked;
   if (closedBy === 'foreignRoot') return isUnchecked || rules.foreignRoot === 'Allow';
-  // The container starts a program that an init container has left on a volume, and the manifests do not show that
-  // program's content. Assume that it starts only other files of that volume, which needs `initFiles: Allow`, or files
-  // of the image, which are checked below.
+  // `initFiles` here means that the container starts a program which an init container put on a volume, so the program
+  // could not be analyzed. Assume that it starts only files of that volume and files of the image. The policy must
+  // allow both: the volume's files are checked here, and the image's files below.
   if (closedBy === 'initFiles' && rules.initFiles !== 'Allow') return false;
   if (closedBy === undefined || hasProgramsOnVolumes(view)) return false;
-  // A program in `allowedInScripts` may be started only by certain callers. The analysis may have missed such a start,
-  // so the warning stays.
+  // Keep the warning if the policy uses `allowedInScripts`. Only certain callers may start the programs in that list,
+  // so an exec that the analysis missed could still be denied.
   if (isEnabled(rules, 'allowedInScripts')) return false;
   const allowed = new Set(rules.allowed);
   return (

@@ -36,9 +36,9 @@ export interface DraftedRules {
 }
 
 /**
- * Returns a copy of a generated policy with a container's rules added. If the policy already has a container of that
- * name, the paths of both are merged. The rules on callers and arguments (`conditions`) are replaced instead, so the
- * caller must compute them for all containers of that name together.
+ * Returns a copy of a generated policy with the allow-list for the container `name` added. If the policy already has a
+ * list for that container, the two lists are merged. `conditions`, the limits on callers and arguments, is not merged
+ * but replaced. So it must already cover every container that shares this list.
  */
 export function addContainer(draft: Draft, name: string, { paths, gaps, conditions }: DraftedRules): Draft {
   const known = draft.containers.get(name);
@@ -105,8 +105,9 @@ function toObject({ name, namespace, mode, imageFiles, containers }: Draft): Rec
 }
 
 /**
- * Builds a container's `executables` with rules on callers and arguments. With `drift: Deny` it also sets `libraries:
- * Allow`, because the analysis does not find out which libraries a container loads.
+ * Builds the `executables` field of a container for `--restrict`, which also limits callers and arguments. If the
+ * result has `drift: Deny`, it also gets `libraries: Allow`. The analysis does not find out which libraries a container
+ * loads, so denying changed libraries could break the container.
  */
 function withConditions(paths: readonly string[], { restricted, commands, deniesDrift }: DraftedConditions) {
   return {

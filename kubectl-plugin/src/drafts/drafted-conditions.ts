@@ -21,7 +21,8 @@ const ONLY_HELPERS =
 
 export interface DraftedConditions {
   /**
-   * The paths for `allowedInScripts`. They include the interpreters of scripts, which a plain allow-list leaves out.
+   * The paths for the policy field `allowedInScripts`: programs that scripts, probes and hooks may start, but the
+   * application may not. The set includes the interpreters of scripts, which an ordinary allow-list leaves out.
    */
   readonly restricted: ReadonlySet<ExecutablePath>;
   readonly commands: readonly AllowedCommand[];
@@ -33,11 +34,12 @@ export interface DraftedConditions {
 }
 
 /**
- * Generates rules on callers and arguments. It divides the programs that containers start into two groups:
- * - The application, which stays on the plain allow-list.
- * - The restricted programs, which only scripts, probes and hooks need, and which go into `allowedInScripts`.
- * Every program of an entrypoint counts as the application, unless it is a known helper such as a shell or `mkdir`.
- * That is the safe guess, because an application that is restricted by mistake could start every restricted program.
+ * Decides which callers may start each program of a container. The programs are divided into two groups:
+ * - The application stays on the ordinary allow-list.
+ * - Programs that only scripts, probes and hooks need go into `allowedInScripts`. The application may not start them.
+ * Every program that the entrypoint leads to counts as the application, except known helpers such as shells and
+ * `mkdir`. That is the safe guess. Programs in `allowedInScripts` may start each other, so an application that was put
+ * there by mistake could start them all.
  * @param containers the containers that share one allow-list
  */
 export function draftConditions(containers: readonly Analysis[]): DraftedConditions {
@@ -49,9 +51,9 @@ export function draftConditions(containers: readonly Analysis[]): DraftedConditi
   );
   const open = new Map(application.map((call) => [call.path, call]));
   const texts: Call[] = [];
-  // The application must still be able to start the programs that it needs. If the exact arguments of such an exec are
-  // known, it becomes an allowed command. Otherwise the program is added to `open`, the unrestricted programs, and the
-  // loop later visits it too.
+  // `open` holds the programs that any caller may start, beginning with the application. Whatever those programs start
+  // must be allowed too. If the exact arguments of such an exec are known, allow only that command (`texts`). Otherwise
+  // add the started program to `open`, so that this loop also visits its execs.
   for (const caller of open.keys()) {
     for (const call of byCaller.get(caller) ?? []) {
       if (call.isExact && findCommandProblem(call) === undefined) texts.push(call);
@@ -79,8 +81,8 @@ export function draftConditions(containers: readonly Analysis[]): DraftedConditi
 }
 
 /**
- * Returns whether an exec starts a helper, such as a shell, a wrapper or `mkdir`, rather than the application. A script
- * counts as a helper, because the kernel sees its interpreter as the caller of what the script starts.
+ * Returns whether an exec starts a helper, such as a shell, `env` or `mkdir`, rather than the application itself. A
+ * script always counts as a helper. The kernel never sees a script as a caller, only the script's interpreter.
  */
 function isHelper({ command: [program = '', applet = ''], isScript }: Call): boolean {
   const name = isMultiCall(program) ? applet : basename(program);
@@ -102,8 +104,9 @@ function describeDrift(path: string, place: string): string {
 }
 
 /**
- * Generates the allow-list for each container of a pod. It also lists the execs in which both the caller and the
- * program would go into `allowedInScripts`. Throws the errors of {@link analyzeContainer}.
+ * Analyzes the image of each container of a pod, and generates an allow-list for it. Each result also has `calls`, the
+ * execs in which one helper program starts another, such as a shell that starts `mkdir`. Helper programs are those that
+ * would go into `allowedInScripts`. Throws the errors of {@link analyzeContainer}.
  */
 export async function draftPod(spec: PodSpec, reader: ImageReader) {
   const drafts = [];

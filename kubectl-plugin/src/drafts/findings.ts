@@ -62,9 +62,9 @@ export function checkPaths(
 }
 
 /**
- * Warns of paths in a cluster policy's `denied` and `allowedInScripts` that have no effect in an image because they
- * lead through a symbolic link. There is no warning if the link's target is listed too, as one policy serves many
- * images.
+ * Warns if a path in a cluster policy's `denied` or `allowedInScripts` leads through a symbolic link in this image.
+ * Such a path has no effect, because the kernel checks the link's target. If the policy lists the target too, there is
+ * no warning, because the other path may be meant for another image.
  */
 export function checkLinks(
   rules: ExecutableRules | undefined,
@@ -94,8 +94,9 @@ export function checkRules(warnings: Iterable<string>): readonly Finding[] {
 }
 
 /**
- * Returns a warning if a listed path leads through a symbolic link in one of the images, and otherwise undefined. For a
- * pattern, only the directory before its first wildcard is checked.
+ * Returns a warning if a path in a policy leads through a symbolic link in one of the images. Such a path never
+ * matches, because the kernel checks the link's target. For a pattern, only the directory before its first wildcard is
+ * checked.
  */
 function judgeLink(entry: ListEntry, effect: string, views: readonly ContainerView[]): Verdict | undefined {
   const end = isPattern(entry) ? entry.lastIndexOf('/', entry.indexOf('*')) : entry.length;

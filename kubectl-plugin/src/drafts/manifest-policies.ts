@@ -44,8 +44,8 @@ export interface PoliciesOfNamespace {
   readonly policies: readonly ManifestPolicy[];
   readonly implicit: NamespacePolicies<ManifestPolicy>;
   /**
-   * A warning for each cluster policy that may or may not select this namespace, because the manifests do not give the
-   * namespace's name or labels.
+   * A warning for each cluster policy for which the plugin cannot tell whether it selects this namespace. That happens
+   * if the manifests do not give the namespace's name or labels.
    */
   readonly doubts: readonly string[];
 }
@@ -129,8 +129,8 @@ function selectInNamespace(
 function toManifestPolicy(source: ManifestClusterPolicy, namespace: string): ManifestPolicy {
   const { status: _status, ...manifest } = source;
   const { metadata, spec } = toPolicyCopy(source, namespace);
-  // Give the copy an empty name, so that no pod label can refer to it. In a cluster, the controller likewise picks a
-  // name that no other policy has.
+  // Give the cluster policy's copy an empty name, so that it cannot be mistaken for a policy that a pod's label names.
+  // In a real cluster, the controller avoids that clash by choosing an unused name.
   return { ...manifest, spec, metadata: { ...metadata, name: '', annotations: source.metadata.annotations } };
 }
 

@@ -92,9 +92,9 @@ export function findTemplates(object: unknown, field = ''): readonly FoundTempla
 }
 
 /**
- * Returns whether a value is a pod template. The rules of policy engines can look like pods too, but have patterns in
- * place of images. So a value with containers counts only if it is stored under a key that ends in `template` or
- * `templateSpec`, or if a container has a valid image reference.
+ * Returns whether a value with a list of containers is really a pod template. The rules of admission tools such as
+ * Kyverno look similar, but have wildcards in place of images. So the value counts only if its key ends in `template`
+ * or `templateSpec`, or if one of its containers has a valid image reference.
  */
 function isTemplate(key: string, { spec }: PodTemplate): boolean {
   return listOf(spec?.containers).some(

@@ -13,7 +13,8 @@ const STATUS_LISTS = ['initContainerStatuses', 'containerStatuses', 'ephemeralCo
 
 export interface PastContainer extends WorkloadContainer {
   /**
-   * The digest of the running image's configuration. It is set only if the pod's status has no digest of the manifest.
+   * The image ID from the pod's status, which is the digest of the image's configuration. It is set only if the status
+   * lacks the digest by which the image could be pulled.
    */
   readonly imageId?: string;
 }
@@ -39,7 +40,8 @@ export async function listRolloutHistory(
     ),
   );
   const objects = lists.flat();
-  // A namespace's default policy, or a policy for all pods, can apply to any pod, so every object counts for those.
+  // Select the objects whose pods the policy applies to. A policy with `binding.namespaceDefault` or `binding.allPods`
+  // (`isImplicit`) can apply to any pod of the namespace, so it selects every object.
   const bound = new Set(
     objects.filter(
       (object) =>
@@ -48,8 +50,9 @@ export async function listRolloutHistory(
         isAutoBound(policy, object),
     ),
   );
-  // Add the owner, the siblings and the children of each object too. A pod may have got its policy label at admission,
-  // and an old revision may lack the label, so the label alone would miss related objects.
+  // Also select the objects that belong to the same workload: each object's owner, the owner's other objects, and the
+  // objects that it owns itself. They may lack the policy label. For example, an old ReplicaSet can predate the label,
+  // and a pod can get the label at admission while its Deployment has none.
   const byOwner = Map.groupBy(
     objects.filter(({ owner }) => owner !== ''),
     ({ owner }) => owner,

@@ -67,8 +67,8 @@ export function checkStarts(
       const status = verdict.status === 'failed' ? verdict.status : unmet.status;
       return { ...verdict, status, message: `${verdict.message}; it also ${unmet.message}` };
     }),
-    // Also check the command of a probe or hook whose program was not found, because the runtime may mount that
-    // program.
+    // The program of a probe or hook may be missing from the image because the runtime mounts it. So check that the
+    // policies allow the command of such a probe or hook too.
     ...handlersOf(view)
       .filter(([origin]) => !calls.some((call) => call.origin === origin))
       .flatMap(
@@ -86,8 +86,8 @@ function judgeStart(subject: Subject, start: Start): Verdict {
   const { policies } = subject;
   const { path, sources, isCertain, isInterpreter, mount, change } = start;
   const factsOf = (fileState: FileState): AttemptFacts => ({
-    // `decidePath` needs a caller. The container's first program is given, because no rule on callers applies to it, so
-    // only the path is checked here. `judgeCalls` checks the real callers.
+    // Only the path is checked here, but `decidePath` also needs a caller. Pass `FIRST_PROGRAM`, because a policy's
+    // limits on callers never apply to a container's first program. `judgeCalls` checks the real callers later.
     caller: FIRST_PROGRAM,
     fileState,
     loadedAs: isInterpreter ? 'Interpreter' : 'Program',
@@ -107,7 +107,8 @@ function judgeStart(subject: Subject, start: Start): Verdict {
     const duration = end === undefined ? '' : ` until an exception ends at ${end}`;
     return { path, status: 'ok', message: `is allowed${duration} ${from}` };
   }
-  // A command such as `chown` may leave the file untouched, so only warn if the unchanged file would be allowed.
+  // A command such as `chown` does not always change the file. So if the policies would allow the unchanged file,
+  // report a warning instead of a failure.
   const isOnlyChanged = change?.fileState === 'Modified' && objections('Image').length === 0;
   const problem = found.some(({ reason }) => reason === 'Denied') ? 'denied' : 'not allowed';
   const by = policies.length > 1 ? ` by ${found.map(({ policy }) => nameOf(policy)).join(' and ')}` : '';
@@ -122,9 +123,9 @@ function judgeStart(subject: Subject, start: Start): Verdict {
 }
 
 /**
- * Returns the earliest time at which the end of a temporary exception makes a policy deny something, or undefined if
- * that never happens.
- * @param objects returns whether the given rules deny the program in question
+ * Returns the earliest time at which a program stops being allowed because an exception ends. Returns undefined if that
+ * never happens.
+ * @param objects a function that returns true if a policy with the given rules would deny the program
  */
 function findEnd(subject: Subject, objects: (rules: EffectiveRules) => boolean): string | undefined {
   const { policies } = subject;
@@ -146,8 +147,9 @@ function judgeCalls(
   const unmet = policies.flatMap(({ policy, rules }) =>
     calls.flatMap((call) => {
       const listed = rules.executables?.allowedCommands ?? [];
-      // Language runtimes start a shell with different arguments, such as `sh -c CMD` or `/bin/sh -c -- CMD`. If the
-      // exact arguments are unknown, accept a listed command whose last argument is the same.
+      // The exact arguments with which a language starts a shell are not always known: they can be `sh -c CMD` or
+      // `/bin/sh -c -- CMD`. In that case, compare only the last argument, CMD, with the commands that the policy
+      // allows.
       const similar = listed.find(
         ({ command, startedBy }) =>
           !call.isExact && startedBy === 'Anyone' && command.at(-1) === call.command.at(-1),
@@ -170,9 +172,10 @@ function judgeCalls(
 }
 
 /**
- * Returns a "skipped" result if the user's `--ignore` covers a program that is missing from the image, such as one that
- * the runtime mounts. A program that is called by its bare name could be in any directory of `PATH`. An ignored
- * directory covers it only if a policy lists its path there, or every mistyped name would be ignored too.
+ * Returns the result "skipped" if a program is missing from the image, but the user has excused it with `--ignore`.
+ * A program that is called without a path, such as `nvidia-smi`, could be in any directory of `PATH`. Ignoring one of
+ * those directories excuses the program only if a policy also lists the program in that directory. Otherwise
+ * `--ignore /usr/bin` would hide every mistyped name.
  */
 function judgeIgnored({ policies, ignored }: Subject, { paths = [] }: Gap): Verdict | undefined {
   const isListed = (path: string) => {

@@ -40,8 +40,8 @@ export interface CheckOptions {
 }
 
 /**
- * For each set of container rules in a policy, the analyses of the containers that use those rules. An analysis is
- * undefined if the container's image could not be read.
+ * Maps each allow-list of a policy to the containers that use that list. Each container is represented by the analysis
+ * of its image, or by undefined if the image could not be read.
  */
 type Users = Map<ContainerRules, (Analysis | undefined)[]>;
 
@@ -108,7 +108,8 @@ async function checkWorkload(
     const { applied } = selectPolicies(subject, named, nearby.implicit);
     const policies = applied.filter(({ rules }) => rules.executables !== undefined);
     const invalid = describeInvalidName(container);
-    // A container without a name is accepted if a policy has default rules, because they cover any name that it gets.
+    // Report a container whose name a policy cannot use. A container with no name yet is accepted if a policy has
+    // `defaultRules`, because those apply whatever name the container gets later.
     if (invalid !== undefined && (container !== '' || policies.length === 0)) {
       findings.push({ check: 'container', status: 'failed', message: invalid });
       continue;
@@ -153,11 +154,11 @@ function writtenRulesOf({ spec }: ManifestPolicy, container: string): readonly C
   return [entry, usesDefault ? spec.defaultRules : undefined].filter((rules) => rules !== undefined);
 }
 
-/** The result of checking whether a policy applies to a workload, and which policy that is. */
+/** The result of checking which policy applies to a workload. */
 interface BindingFinding extends Pick<Finding, 'status' | 'message'> {
   /** The policy that the pods' label names, or should name. */
   readonly named?: ManifestPolicy | undefined;
-  /** The policy that applies to the workload's pods although no label names it. */
+  /** The policy that applies to the workload's pods without a policy label, such as a cluster policy. */
   readonly bound?: ManifestPolicy;
 }
 
@@ -216,7 +217,7 @@ function checkPolicy({ spec }: ManifestPolicy, users: Users): readonly Finding[]
   };
   const named = [...spec.rulesByContainer].flatMap(([container, rules]) => check(container, rules));
   if (spec.defaultRules === undefined || !users.has(spec.defaultRules)) return named;
-  // Default rules also apply to containers that the manifests do not show, such as injected sidecars. A path that is in
-  // none of the known images may be meant for those, so it is only a warning.
+  // A path in `defaultRules` that is in none of the images gets only a warning. It may be meant for a container that
+  // the manifests do not show, such as an injected sidecar.
   return [...named, ...check('defaultRules', spec.defaultRules).map(asWarning)];
 }

@@ -174,7 +174,8 @@ function listOciImages(index: unknown, files: ArchiveFiles): readonly ArchivedIm
       textOf(annotations?.['io.containerd.image.name']) ||
       textOf(annotations?.['org.opencontainers.image.ref.name']),
   );
-  // The index lists an image once for each of its tags, so merge the names that have the same digests.
+  // The archive's index lists an image once for each of its tags. Group the items by their digests, so that such an
+  // image becomes one image with several names.
   const images = new Map<string, ArchivedImage>();
   for (const [name, manifests] of byName) {
     const digests = manifests.map(({ digest }) => textOf(digest));
@@ -186,8 +187,8 @@ function listOciImages(index: unknown, files: ArchiveFiles): readonly ArchivedIm
         { manifests },
         (digest) => files(blobPath(digest)) !== undefined,
       );
-      // No platform's manifest is in the archive. List them again without skipping missing files, so that the user gets
-      // an error that names a missing file.
+      // If `listed` is empty, the archive holds the manifest of no platform. List the platforms again, this time
+      // without skipping missing files, so that the user gets an error that names a missing file.
       return await storedOf(listed.length > 0 ? listed : await listVariants(store, { manifests }), files);
     };
     images.set(key, { names, digests, variants });

@@ -11,14 +11,16 @@ export type Bytes = AsyncIterable<Buffer>;
 export const CHUNK_BYTES = 64 * 1024;
 export const MAGIC_BYTES = 4;
 /**
- * The size limit for a manifest or an image configuration. Registries limit manifests to 4 MiB, but not configurations.
+ * The size limit for an image's manifest or configuration. It is above the 4 MiB that registries allow for a manifest,
+ * because they set no such limit for a configuration.
  */
 const MAX_DOCUMENT_BYTES = 16 * 1024 * 1024;
 const DIGEST = /^(?:sha256:[0-9a-f]{64}|sha512:[0-9a-f]{128})$/;
 const DAMAGED = 'the image was damaged in storage or in transit; try again, then push or save it again';
 
 /**
- * Returns a valid digest unchanged, and otherwise throws a PluginError. Digests become parts of file paths and URLs.
+ * Returns `text` if it is a valid digest, and otherwise throws a PluginError. Digests are inserted into file paths and
+ * URLs, so an unchecked text such as `../x` could lead to another file.
  */
 export function parseDigest(text: string): string {
   if (DIGEST.test(text)) return text;
@@ -51,7 +53,7 @@ export async function* verify(
 export function compressionOf(start: Buffer): 'gzip' | 'zstd' | undefined {
   const magic = start.toString('hex', 0, MAGIC_BYTES);
   if (magic.startsWith('1f8b')) return 'gzip';
-  // The second magic number is that of a skippable frame, with which a zstd stream may also begin.
+  // A zstd stream begins either with a data frame (28b52ffd) or with a skippable frame (5x2a4d18, for any digit x).
   return /^(?:28b52ffd|5.2a4d18)$/.test(magic) ? 'zstd' : undefined;
 }
 

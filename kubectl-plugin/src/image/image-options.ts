@@ -25,8 +25,8 @@ export interface ImageOptions extends RegistryOptions {
   readonly platforms: readonly string[];
   readonly sources: readonly ImageSource[];
   /**
-   * The archives from `--image-archive`, searched before `sources`. If `image` is set, the archive is used for that
-   * image, whatever name the archive stores.
+   * The archive files that the user passed with `--image-archive`. Images are looked up in these before any other
+   * source. If `image` is set, the archive is used for that image, even if the archive stores it under another name.
    */
   readonly archives: readonly { readonly image: string | undefined; readonly path: string }[];
   /** The mirrors from `--registry-mirror`. The path of a mirror's URL is put in front of each repository name. */

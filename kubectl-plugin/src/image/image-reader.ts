@@ -45,9 +45,12 @@ export interface Image {
 
 /** Reads images by name, one at a time. Every error is a PluginError that names the image. */
 export interface ImageReader {
-  /** Reads an image for the first of the requested platforms for which it is available. */
+  /**
+   * Reads an image for one platform, such as `linux/amd64`. It uses the first requested platform that the image
+   * supports.
+   */
   read(name: string): Promise<Image>;
-  /** Reads an image once for each of the requested platforms for which it is available. */
+  /** Reads an image for every requested platform that it supports, and returns one result for each platform. */
   readAll(name: string): Promise<readonly Image[]>;
 }
 
@@ -124,7 +127,8 @@ async function openArchives({ archives }: ImageOptions, scratch: ScratchFile) {
 }
 
 /**
- * Returns the only image of an archive, or else the image with the name or tag of `reference`. Throws if there is none.
+ * Chooses the image to read from an archive. If the archive has several images, it chooses the image whose name or tag
+ * matches `reference`. Throws a PluginError if no image matches.
  */
 function selectImage(images: readonly ArchivedImage[], reference = ''): ArchivedImage {
   const isWanted = (name: string) => isSameImage(reference, name) || reference.endsWith(`:${name}`);

@@ -32,7 +32,10 @@ const LIMITS = {
   nameBytes: { most: 2 ** 28, text: '256 MiB of paths' },
   textBytes: { most: 2 ** 31, text: '2 GiB of scripts and configuration' },
 };
-/** The deepest allowed nesting of directories. Limiting the length of paths is not enough, as links can lead deeper. */
+/**
+ * The limit on how deeply the directories of an image may be nested. A limit on the length of paths would not be
+ * enough, because a short path can lead through a symbolic link into a deep directory.
+ */
 const MAX_DEPTH = 2_048;
 const MANY_MEMBERS = 2_000;
 const MAX_SCRIPT_BYTES = 1024 * 1024;
@@ -45,7 +48,10 @@ const APPLICATION_SOURCE = /\.(?:py|[cm]?js|awk|ini|toml|ya?ml)$|\/package\.json
 const NATIVE_ENTRY = /(?:[Ll]inux|native)[\w/.+-]*\.so[^a-z]?$/;
 const MAX_ENTRY_BYTES = 256;
 const DEPENDENCY = /\/(?:node_modules|lib\/python[\d.]*)\//;
-/** The node for every plain data file. Sharing one object means that such a file takes memory only for its name. */
+/**
+ * One shared object that represents every plain data file in the file tree. Sharing it saves memory, because only the
+ * name of each such file needs to be stored.
+ */
 const DATA_FILE: RegularFile = { kind: 'file', format: 'unknown', hasExecuteBit: false };
 
 type Counts = Record<keyof typeof LIMITS, number>;
@@ -53,7 +59,10 @@ type Count = (what: keyof Counts, amount?: number) => void;
 /** Writes a text to the temporary file to save memory, and returns a function that reads the text back. */
 type StoreText = (text: Buffer) => () => string;
 
-/** The file system after some layers of an image, and how much of each of the {@link LIMITS} those layers have used. */
+/**
+ * The file tree that results from the layers of an image that were read so far. `counts` holds running totals, such as
+ * the number of files, which must stay within {@link LIMITS}.
+ */
 export interface Tree {
   readonly root: Directory;
   readonly counts: Readonly<Counts>;
@@ -83,7 +92,8 @@ export async function applyLayer(lower: Tree, layer: Layer, scratch: ScratchFile
     counts[what] += amount;
     if (counts[what] > LIMITS[what].most)
       throw new LimitError(`its layers have more than ${LIMITS[what].text}`);
-    // While a large tree is built, V8 would enlarge its young generation by over 100 MiB. This flag stops that growth.
+    // Once the image turns out to have many files, stop V8 from enlarging the part of its heap for new objects. That
+    // part would otherwise grow by over 100 MiB while the file tree is built.
     if (what === 'members' && counts.members === MANY_MEMBERS)
       setFlagsFromString('--semi-space-growth-factor=1');
   };
@@ -110,8 +120,8 @@ export async function applyLayer(lower: Tree, layer: Layer, scratch: ScratchFile
       await source.return();
       throw error;
     }
-    // With a damaged layer, the decompressor fails first. Read the rest of the layer anyway, because a wrong size or
-    // digest makes a clearer error message.
+    // If the layer is damaged, the decompressor fails before the layer's size and digest have been checked. Read the
+    // rest of the layer so that this check runs, because its error message is clearer.
     await readStart(source, 0).catch(() => undefined);
     const cause = sourceError ?? error;
     if (cause instanceof PluginError || !(cause instanceof Error)) throw cause;
@@ -187,8 +197,8 @@ async function readMember(path: string, member: TarMember, store: StoreText): Pr
 }
 
 /**
- * Passes a Java archive through, and calls `onFound` if it contains the name of a native library for Linux. Searching
- * the raw bytes is enough, because neither the names of entries nor nested archives are compressed.
+ * Yields the bytes of a Java archive unchanged, and calls `onFound` if they contain the file name of a native Linux
+ * library. The archive need not be unpacked, because its file names and its nested archives are stored uncompressed.
  */
 async function* findNativeEntry(archive: Bytes, onFound: () => void): AsyncGenerator<Buffer> {
   for await (const chunk of archive) {

@@ -65,7 +65,10 @@ export async function withRegistryImage<Result>(
   }
 }
 
-/** The repository and the credentials for logging in to one host: the registry, or a host to which it redirects. */
+/**
+ * The login for one host from which an image is downloaded. That host is the registry, or a host to which the registry
+ * redirects.
+ */
 interface Account {
   readonly registry: string;
   readonly repository: string;
@@ -163,8 +166,9 @@ class RepositoryClient {
   }
 
   /**
-   * Finds the credentials for a host that asks for a login. A host reached by a redirect gets only the credentials
-   * stored for that host. Over plain HTTP it gets none, unless it is this machine or is listed in `--plain-http`.
+   * Finds the stored credentials for a host that asks for a login. After a redirect, the new host gets only its own
+   * credentials, never those of the registry. If the redirect uses plain HTTP, no credentials are sent, unless the new
+   * host is this machine or is listed in `--plain-http`.
    */
   async #findAccount({ origin, host, hostname, pathname, protocol }: URL): Promise<Account> {
     const { registry, repository } = this.#reference;
@@ -180,7 +184,8 @@ class RepositoryClient {
   }
 
   /**
-   * Returns the account for a host, to describe it in an error. It has no credentials if the host never asked for any.
+   * Returns the login that was used for a host, so that an error message can describe it. If the host never asked for a
+   * login, the result has no credentials.
    */
   #knownAccount({ origin, host }: URL): Account {
     const { registry, repository } = this.#reference;

@@ -30,8 +30,8 @@ export interface TarMember {
   /** The byte offset in the archive at which the member's content starts. */
   readonly offset: number;
   /**
-   * The member's content, which can be read only until the next member is requested. A sparse file ends at its first
-   * hole.
+   * The content of this file in the tar archive. It must be read before the next file is requested. For a sparse file,
+   * only the bytes before the first hole are returned.
    */
   readonly content: Bytes;
 }
@@ -144,8 +144,9 @@ async function readSparseStart(
 }
 
 /**
- * Reads the map that precedes the content of a sparse file in GNU format 1.0. Its lines are the number of regions, and
- * then the offset and length of each. Returns only the offsets and lengths in the first block.
+ * Reads the list of data regions that precedes a sparse file in GNU's tar format 1.0. The list has one number on each
+ * line: first the count of regions, and then the offset and the length of each region. The whole list is consumed, but
+ * only the offsets and lengths in its first 512 bytes are returned.
  */
 async function readSparseMap(input: Input): Promise<readonly string[]> {
   const first = (await input.read(BLOCK_BYTES)).toString('latin1').split('\n').slice(0, -1);

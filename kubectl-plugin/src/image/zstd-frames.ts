@@ -6,7 +6,8 @@ const CHECKSUM_FLAG = 0x04;
 const RUN_LENGTH_BLOCK = 1;
 
 /**
- * The next part of a zstd stream and its length: a little-endian number to read, bytes to skip, or the end of a frame.
+ * Describes the next part of a zstd stream and its length in bytes. A `number` is a little-endian integer to read,
+ * `content` is data to skip, and `end` marks the end of a frame.
  */
 type Field = readonly [kind: 'number' | 'content' | 'end', bytes: number];
 
@@ -23,7 +24,8 @@ export async function* splitZstdFrames(bytes: AsyncIterable<Buffer>): AsyncGener
   for await (const chunk of bytes) {
     let start = 0;
     let at = 0;
-    // The end of a frame is a field of zero bytes. The second condition handles it even if the chunk is used up.
+    // The marker for the end of a frame has length 0, so it needs no input. `readBytes === length` lets the loop handle
+    // that marker even if the chunk has no bytes left.
     while (at < chunk.length || readBytes === length) {
       const count = Math.min(length - readBytes, chunk.length - at);
       if (kind === 'number') value += chunk.readUIntLE(at, count) * 256 ** readBytes;
@@ -43,8 +45,8 @@ export async function* splitZstdFrames(bytes: AsyncIterable<Buffer>): AsyncGener
 }
 
 /**
- * Yields the fields of a zstd stream in order (RFC 8878, section 3.1). After a number, the caller passes its value
- * back.
+ * Yields the kind and length of each field that comes next in a zstd stream (RFC 8878, section 3.1). For a field of the
+ * kind `number`, the caller must read the number and pass it to `next()`, because it determines the later fields.
  */
 function* frameFields(): Generator<Field, never, number> {
   for (;;) {

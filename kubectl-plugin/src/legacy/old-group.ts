@@ -23,8 +23,9 @@ export const OLD_GROUP = 'security.rancher.io';
 export const OLD_POLICY_LABEL = `${OLD_GROUP}/policy`;
 
 /**
- * The label that requested a promotion up to Rancher's version 0.7, with the value `true`. In those versions, the label
- * `promoted-from` also had the extra prefix `workloadpolicy.`, which `OLD_PREFIX` accepts.
+ * The label that requested the promotion of a proposal in Rancher's versions up to 0.7, when it was set to `true`.
+ * Those versions also wrote the label
+ * `workloadpolicy.security.rancher.io/promoted-from`, which is why `OLD_PREFIX` accepts an optional `workloadpolicy.`.
  */
 const READY_LABEL = `${OLD_GROUP}/policy-ready`;
 const OLD_PREFIX = /^(workloadpolicy\.)?security\.rancher\.io\//;
@@ -90,7 +91,8 @@ export function withOldPaths(current: KubeObject, old: KubeObject): KubeObject |
 }
 
 /**
- * Returns the policy that a workload's pod template names in the old label, or undefined if it has the current label.
+ * Returns the policy that a workload's pod template names in the label of the old API group, `security.rancher.io`.
+ * Returns undefined if the template already has the current policy label.
  */
 export function oldTemplatePolicy(workload: KubeObject, resource: WorkloadResource): string | undefined {
   const labels = labelsOf(templateOf(workload, resource));

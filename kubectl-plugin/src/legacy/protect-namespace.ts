@@ -43,8 +43,8 @@ import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 const DEFAULTS = { ...PROTECTING, timeout: '2m' };
 
 /**
- * The command `unprotect-namespace NAMESPACE`. It stops every policy from being the namespace's default, and deletes
- * the policy that `protect-namespace` created.
+ * Implements `unprotect-namespace NAMESPACE`, after which pods without a policy label no longer get a default policy.
+ * It deletes the policy that `protect-namespace` created, and turns off `binding.namespaceDefault` in any other policy.
  */
 export const unprotectNamespace = createWriteCommand(
   { ...DEFAULTS, waits: false },
@@ -55,8 +55,8 @@ export const unprotectNamespace = createWriteCommand(
 );
 
 /**
- * The command `protect-namespace NAMESPACE`. It creates or updates a default policy for the namespace, which allows the
- * files of each image and the files on volumes that can hold scripts.
+ * Implements `protect-namespace NAMESPACE`, which creates or updates the policy for the namespace's pods that have no
+ * policy label. That policy allows the files of each image, and the files on volumes that can hold scripts.
  */
 export const protectNamespace = createWriteCommand(DEFAULTS, async (context, [operand = ''], options) => {
   const namespace = namespaceName(operand);
@@ -123,8 +123,9 @@ export const protectNamespace = createWriteCommand(DEFAULTS, async (context, [op
 });
 
 /**
- * Returns the policy that `protect-namespace` created earlier, if there is one. Throws a PluginError if another policy
- * is the namespace's default, or if a policy of that name exists with another purpose.
+ * Returns the policy that `protect-namespace` created earlier, if there is one. Throws a PluginError if a different
+ * policy already has `binding.namespaceDefault`. It also throws if the name that the command uses is taken by a policy
+ * with another purpose.
  */
 function findOwnPolicy({ objects, policies }: NamespaceState): KubeObject | undefined {
   const current = findNamespaceDefault(policies)?.metadata;
@@ -151,8 +152,8 @@ function findOwnPolicy({ objects, policies }: NamespaceState): KubeObject | unde
 }
 
 /**
- * Returns warnings for the workloads that name a policy of their own which is weaker than the namespace's default
- * policy. The default does not apply to those workloads.
+ * Warns about workloads whose own policy is weaker than the policy from `protect-namespace`. That policy applies only
+ * to pods without a policy label, so it does not make these workloads any stricter.
  */
 function weakerWorkloads(target: PreviewTarget): readonly string[] {
   return listPreviewed(target).flatMap(({ title, workload, pods, policies }) => {

@@ -29,8 +29,8 @@ export async function complete(
   if (found.source === 'files') return FILES;
   const asked = await candidatesOf(found, openContext);
   const candidates = [...found.candidates, ...asked]
-    // Tenants control some candidates, such as paths, and the shell inserts them unquoted. So candidates with special
-    // characters are dropped.
+    // The shell inserts a candidate into the command line without quotes, and a tenant can choose some candidates, such
+    // as paths. Drop candidates with special characters, because they could inject a shell command.
     .filter(({ word }) => word.startsWith(found.prefix) && isPlainWord(word))
     .slice(0, MAX_CANDIDATES);
   return candidates.map(lineOf).join('') + NO_FILES;

@@ -28,8 +28,8 @@ function isStartable(node: FileNode | undefined): boolean {
 }
 
 /**
- * Finds the program that an argument names, by path or through `PATH`. Options, which start with `-`, and paths on a
- * volume of unknown content never match.
+ * Returns the program that a command-line argument names, either as a path or as a name in `PATH`. Returns undefined
+ * for an argument that starts with `-`, and for a path on a volume whose files are not known.
  */
 export function findNamedProgram(scope: Scope, word: string): FoundFile | undefined {
   return /^[^-]/.test(word)
@@ -54,7 +54,8 @@ export function guessFromArguments(invocation: Invocation): readonly Effect[] {
     const found = findNamedProgram(invocation, first);
     if (found === undefined) {
       const followsVerb = /^(?:exec|run)$/.test(args[index - 1] ?? '');
-      // Tools such as `poetry run` and `bundle exec` add their own directory to `PATH`, so look in every `bin`.
+      // In `poetry run NAME` or `bundle exec NAME`, the tool adds a directory of its own to `PATH`. That directory is
+      // not known here, so look for NAME in every `bin` directory of the image.
       for (const path of followsVerb ? (binariesOf(invocation.root).get(argument) ?? []) : [])
         effects.push({ words: [path, ...rest], certainty: 'guess' });
       continue;
@@ -66,8 +67,8 @@ export function guessFromArguments(invocation: Invocation): readonly Effect[] {
       if (isPath) effects.push({ words: [first], certainty: 'guess' });
     } else if (isPath || !(SUBCOMMANDS.has(first) || (isValue && isUser(invocation, first)))) {
       effects.push({ words: [first, ...rest], certainty: 'guess' });
-      // The remaining arguments belong to the program that was just found, so stop. If its path was only the value of
-      // an option, a later argument may still name the real command.
+      // Stop searching, because the remaining arguments belong to the program that was just found. The exception is a
+      // path that follows an option, as in `--shell /bin/sh`. The real command may then come later.
       if (!isValue || !isPath) break;
     }
   }
@@ -75,7 +76,8 @@ export function guessFromArguments(invocation: Invocation): readonly Effect[] {
 }
 
 /**
- * Returns whether `/etc/passwd` has a user of this name. In `psql -U postgres`, `postgres` is a user, not a program.
+ * Returns whether the image's `/etc/passwd` has a user of this name. This keeps a user name, as in `psql -U postgres`,
+ * from being mistaken for a program.
  */
 function isUser(scope: Scope, name: string): boolean {
   return readFiles(scope, '/etc/passwd').some(({ text }) => `\n${text}`.includes(`\n${name}:`));

@@ -20,8 +20,8 @@ import { UNKNOWN, valueOf } from './values.ts';
 import { findMount } from './volumes.ts';
 
 /**
- * The limits for analyzing one command of a container:
- * - `stepsWithRepeats`: after this many steps, a function or script that was already followed is skipped.
+ * The limits for analyzing one command of a container. A step is one syntax node of a script, or one started program.
+ * - `stepsWithRepeats`: after this many steps, a function or script that was already analyzed is skipped.
  * - `steps`: after this many steps, the analysis stops.
  * - `depth`: the longest chain of programs that start each other.
  * - `nesting`: the deepest nesting of shell blocks and substitutions, counted across all calls.
@@ -41,11 +41,15 @@ export interface Exec extends Pick<Caller, 'place' | 'isCertain'> {
   readonly isInterpreter: boolean;
 }
 
-/** A predicted exec with its caller and its arguments, which a policy's rules on callers and arguments need. */
+/**
+ * An exec that the analysis of an image predicts. It includes the caller and the arguments, because a policy can limit
+ * both.
+ */
 export interface TracedCall extends Omit<Exec, 'change'> {
   readonly path: string;
   /**
-   * The caller: `FirstProgram`, `Runtime`, or the path of the calling program. For a script, that is its interpreter.
+   * Who makes the exec. This is `FirstProgram` for the container's first program, `Runtime` for a probe or a hook, and
+   * otherwise the path of the calling program. If a script makes the exec, the caller is the script's interpreter.
    */
   readonly caller: string;
   readonly command: readonly string[];
@@ -61,8 +65,8 @@ interface Call extends Caller {
    */
   readonly isGuess?: boolean;
   /**
-   * Whether the command is a script's interpreter, and the script's own arguments were already searched for program
-   * names. The interpreter gets the same arguments, so no programs are guessed from them again.
+   * True if the arguments of this command have already been searched for the names of programs. That happens for the
+   * interpreter of a script, which receives the script's arguments. They are then not searched a second time.
    */
   readonly isExplained?: boolean;
   /** If the command is an interpreter, the path of its script as it appears in the arguments. */
@@ -74,13 +78,13 @@ export class CommandTrace implements Tracer {
   readonly root: Directory;
   readonly branches: Tracer['branches'];
   /**
-   * The executed files by path. If a file is executed several times, the first exec that is certain to happen is
-   * preferred.
+   * The files that the command executes, keyed by path. Only one exec is kept for each file. If some execs of the file
+   * are certain to happen, the first of those is kept.
    */
   readonly execs = new Map<string, Exec>();
   /**
-   * The distinct execs, keyed by path, caller and arguments. If the same exec is found several times, the first
-   * occurrence that is certain to happen is preferred.
+   * The execs that the command makes, one for each combination of path, caller and arguments. If a combination occurs
+   * several times, an occurrence that is certain to happen replaces one that is not.
    */
   readonly calls = new Map<string, TracedCall>();
   readonly gaps: Gap[] = [];
@@ -180,8 +184,8 @@ export class CommandTrace implements Tracer {
       if (found.length === 0)
         this.#noteMissing(name, { ...call, isCertain: call.isCertain && paths.size === 0 });
     for (const words of commands) {
-      // Entrypoint scripts usually end in `exec "$@"`. A command that equals the container's own arguments therefore
-      // counts as certain, even if the script reaches it inside a branch.
+      // An entrypoint script usually ends in `exec "$@"`, which runs the container's own arguments. So if a command
+      // equals those arguments, treat it as certain to run, even if it is inside a branch of the script.
       const isArguments =
         call.isGuess !== true &&
         words.every((word, index) => word === this.#command.at(index - words.length));
@@ -204,16 +208,16 @@ export class CommandTrace implements Tracer {
   /** Finds the files that a command name may refer to, including files that an earlier command may have created. */
   #search(name: string, call: Call): readonly FoundFile[] {
     const found = searchPath(this.#scopeOf(call), name);
-    // The script may have replaced a file of the image with a link, but in a branch that does not run. Keep the image's
-    // original file as a candidate too.
+    // The simulated file system includes changes from branches of the script that may not run, such as a link that
+    // replaces a program. So also look the name up in the unchanged image.
     const original = searchPath({ root: this.#view.root, variables: call.variables }, name).filter(
       ({ path, node }) => !isUnknown(node) && found.every((file) => file.path !== path),
     );
     if (found.length > 0) return [...this.#files.withReplaced(found), ...original];
     const reach = name.includes('/') && call.isCertain && this.#counts.depth > 0 ? 'near' : 'written';
     // No known file has this name, so look for a file that an earlier command may have created. An archive that was
-    // unpacked into a directory of `PATH` could contain any name. So a name without a slash is attributed to such an
-    // archive only if the exec is certain to happen.
+    // unpacked into a directory of `PATH` could explain any name, even a mistyped one. So for a name without a slash,
+    // such an archive counts only if the exec is certain to happen.
     const created = listCandidates(this.#scopeOf(call), name)
       .filter(({ path, node }) => node === undefined && this.#files.creationOf(path, reach) !== undefined)
       .filter(({ path }) => name.includes('/') || call.isCertain || this.#files.isMentioned(path))
@@ -229,8 +233,8 @@ export class CommandTrace implements Tracer {
     { command: words, isExact }: Pick<TracedCall, 'command' | 'isExact'>,
   ): void {
     const caller = this.#caller;
-    // Cut off a long argument list, but keep one argument more than an entry of `allowedCommands` can have. The
-    // shortened command is then still too long to match any entry.
+    // Shorten a long argument list. Keep one argument more than a command in the policy field `allowedCommands` can
+    // have, so that the shortened list cannot match an allowed command by accident.
     const command = caller === RUNTIME ? words : words.slice(0, MAX_COMMAND_ARGUMENTS + 1);
     const key = JSON.stringify([path, caller, command, exec.isInterpreter]);
     const isScript = node?.kind === 'file' && node.format === 'script';
@@ -286,8 +290,9 @@ export class CommandTrace implements Tracer {
   }
 
   /**
-   * Follows the programs that a program starts because of its arguments, as in `env FOO=1 server`. Returns whether the
-   * arguments were analyzed, so that a script's interpreter need not analyze them again.
+   * Analyzes the programs that another program starts because of its arguments, such as `server` in `env FOO=1 server`.
+   * Returns true if the arguments were analyzed. For a script, that tells the caller not to analyze the same arguments
+   * again for the script's interpreter.
    */
   #followArguments(invocation: Invocation, script: string | undefined, call: Call): boolean {
     const { name, args, file } = invocation;
@@ -300,13 +305,13 @@ export class CommandTrace implements Tracer {
     }
     const known =
       findKnownEffects(invocation) ?? findKnownEffects({ ...invocation, name: basename(file.path) });
-    // Decide whether to guess further programs from the arguments. That is done for an unknown binary, and for a script
-    // that is not a shell script and is named like a supervisor or a similar tool. A shell script is analyzed line by
-    // line instead, and any other script is handled together with its interpreter.
+    // For a program that the analysis does not know, guess from its arguments which programs it starts. Scripts need no
+    // guess, because they are analyzed through their interpreter. The exception is a non-shell script with the name of
+    // a tool that starts other programs, such as `supervisord`.
     const guesses =
       known === undefined && (script === undefined || (isOpenEnded(name) && !SHELL_SCRIPT.test(script)));
-    // An unknown interpreter has its script among its arguments. Remove the script, or it would be guessed to be
-    // another program that the interpreter starts.
+    // If this program is the interpreter of a script, the script's path is among its arguments. Remove that path, or
+    // the script would be mistaken for a further program that the interpreter starts.
     const own = args.findIndex((word) => !word.startsWith('-'));
     const rest = { ...invocation, args: args.filter((word, index) => index !== own || word !== call.script) };
     for (const effect of known ?? (guesses ? guessEffects(rest) : [])) this.#apply(effect, call);
@@ -338,8 +343,9 @@ export class CommandTrace implements Tracer {
     const [, interpreter, option = ''] = FIRST_LINE.exec(text) ?? [];
     const words = [...(option.trim() === '' ? [] : [option.trim()]), file.called, ...args];
     const inner = { ...call, place: `${file.path}:1`, script: file.called };
-    // The kernel refuses to execute a script without `#!`. dash and `execvp` then run it with `/bin/sh`, but a
-    // container runtime does not, so warn if this is the container's own command.
+    // The kernel cannot execute a script that has no `#!` line. A shell falls back to running the script with
+    // `/bin/sh`, but a container runtime just fails. So warn only if the runtime starts this script directly, at depth
+    // 1.
     if (interpreter === undefined && this.#counts.depth === 1)
       this.warn(file.path, 'this script has no "#!" line, so a container runtime cannot start it');
     for (const found of locate(this.#scopeOf(call), interpreter ?? '/bin/sh')) {

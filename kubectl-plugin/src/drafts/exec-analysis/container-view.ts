@@ -69,9 +69,9 @@ function readEnvironment({ container, configMaps }: ContainerSource) {
   const sources = listOf(container.envFrom);
   const hasUnknownNames = sources.some((from) => !configMaps.has(textOf(from.configMapRef?.name)));
   const environment = new Map<string, string>();
-  // If `envFrom` names a Secret, or a ConfigMap that is not among the manifests, `$(NAME)` may refer to one of its
-  // variables, and so gets an unknown value. A lower-case name, as in `$(hostname)`, is taken for a shell's command
-  // substitution instead, and is left as it is.
+  // `envFrom` can import variables that the plugin cannot see, from a Secret or from a ConfigMap outside the manifests.
+  // In that case, an undefined `$(NAME)` may be one of those variables, so its value is unknown. A lower-case name, as
+  // in `$(hostname)`, is more likely a shell's command substitution, and stays unchanged.
   const lookUp = (name: string) =>
     environment.get(name) ?? (hasUnknownNames && /^[A-Z_\d]+$/.test(name) ? UNKNOWN : undefined);
   const expand = (text: string) => expandReferences(text, lookUp);

@@ -14,18 +14,24 @@ export interface Invocation extends Scope {
 /** A command that a program is predicted to execute, such as `server` for `env FOO=1 server`. */
 export interface Launch {
   readonly words: readonly string[];
-  /** How sure the exec is. `guess` means that a program is named somewhere, but nothing shows that it is started. */
+  /**
+   * How likely the command is to run. `guess` means that the program's name appears somewhere, such as in an argument,
+   * but nothing shows that the program is started.
+   */
   readonly certainty: 'certain' | 'possible' | 'guess';
   /** Whether `words` is known to be exactly the argument list that the kernel will see. */
   readonly isExact?: boolean;
   /** The environment variables that the starting program sets for the command. */
   readonly variables?: readonly (readonly [name: string, value: Value])[];
-  /** Where the command was found, such as `FILE:LINE`. The default is where the starting program was called. */
+  /**
+   * Where this command is written, such as `/app/main.py:12`. If it is absent, the command is reported at the line that
+   * started the parent program.
+   */
   readonly place?: string;
 }
 
 /**
- * One result of analyzing a program: a command that it executes, or a warning that the analysis cannot follow it.
- * Without `place`, the warning refers to where the program was called.
+ * One result of analyzing a program. It is either a command that the program executes, or a warning that some of its
+ * commands could not be determined. A warning without a `place` is reported at the line that started the program.
  */
 export type Effect = Launch | (Omit<Gap, 'place'> & Partial<Pick<Gap, 'place'>>);

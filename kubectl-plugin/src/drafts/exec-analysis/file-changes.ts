@@ -38,16 +38,20 @@ export class Workspace {
   readonly #image: Directory;
   /** The directories that were already copied from the image's tree, and may therefore be modified. */
   readonly #own = new WeakSet<Directory>();
-  /** Maps each changed path to the location of the command that changed it. A final slash covers a whole directory. */
+  /**
+   * Maps each changed path to the location of the command that changed it, such as `/start.sh:2`. A path that ends in a
+   * slash stands for all files below that directory.
+   */
   readonly #changes = new Map<string, string>();
   /**
-   * Maps each path that a command may have created, such as an argument of an unknown program, to the location of that
-   * command. A final slash covers a whole directory.
+   * Maps each path that a command may have created to the location of that command, such as `/start.sh:2`. For example,
+   * an unknown program may create any file that its arguments name. A path that ends in a slash stands for all files
+   * below that directory.
    */
   readonly #mentions = new Map<string, string>();
   /**
-   * For each file that a command such as `cp` has overwritten, its earlier versions. They are kept because that command
-   * may be in a branch of the script that does not run.
+   * The earlier versions of each file that a command such as `cp` has overwritten. That command may be in a branch of
+   * the script that does not run, so the container may still execute an earlier version.
    */
   readonly #replaced = new Map<string, readonly RegularFile[]>();
   #copies = 0;
@@ -65,9 +69,9 @@ export class Workspace {
   }
 
   /**
-   * Finds an earlier command that may have created `path`, a file that is not in the image. By default, the command
-   * must have named the file, or have written into a directory above it, as `tar` does. With `near`, it is enough that
-   * the command had such a directory as an argument.
+   * Finds an earlier command that may have created `path`, a file that is not in the image. A command counts if it
+   * named the file, or if it wrote into a directory above the file, as `tar` does.
+   * @param reach `near` also counts a command that merely had a directory above the file as an argument
    */
   creationOf(path: string, reach: 'written' | 'near' = 'written'): Change | undefined {
     const parents = ancestorsOf(path);
@@ -99,7 +103,10 @@ export class Workspace {
     for (const { path } of locateAll(scope, words)) this.#mentions.set(`${path}/`, place);
   }
 
-  /** Records a write to a file, or a change of its metadata. Either makes overlayfs copy the file out of the image. */
+  /**
+   * Records that a command writes to a file, or changes its metadata, such as its owner. In both cases overlayfs copies
+   * the file out of the image, so the file counts as drift.
+   */
   write(scope: Scope, file: string, place: string): void {
     this.mention(scope, [file], place);
     for (const { path, node } of locate(scope, file))
@@ -125,7 +132,8 @@ export class Workspace {
       const isRecursive = has(/^-[a-zA-Z]*R|^--recursive$/);
       const addsExecuteBit =
         name === 'chmod' && /[+=][rwst]*x|^[0-7]*[1357][0-7]{0,2}$/.test(operands[0] ?? '');
-      // The first operand of `chown`, `chmod` or `setcap` is usually an owner, a mode or capabilities, not a file.
+      // Skip the first operand of `chown`, `chmod` and `setcap`. It is usually not a file, but a value such as `root`
+      // or `755`.
       const hasSetting = /^(?:ch|setcap)/.test(name) && operands.length > 1 && !has(/^--reference|^-[rwx]+$/);
       for (const word of operands.slice(hasSetting ? 1 : 0).filter(Boolean)) {
         this.write(invocation, word, place);
@@ -180,7 +188,10 @@ export class Workspace {
     }
   }
 
-  /** Returns whether a path is known to be a directory. A path inside a volume of unknown content is not. */
+  /**
+   * Returns whether a path is known to be a directory. Returns false for a path inside a volume whose files are not
+   * known.
+   */
   #isDirectory(path: string): boolean {
     const { node } = resolvePath(this.root, path);
     const { node: parent } = resolvePath(this.root, dirname(path));

@@ -57,8 +57,9 @@ function locateIn(scope: Scope, directories: string, name: string): FoundFile[] 
 }
 
 /**
- * Finds a program as `execvp` does, once for each possible value of `PATH`. A path on a volume of unknown content is
- * returned only if no known file matches.
+ * Searches `PATH` for a program, as `execvp` does. The analysis may know several possible values of `PATH`, and each
+ * value can give one result. A directory on a volume whose files are not known might contain the program too. Such a
+ * path is returned only if no other directory has the program.
  */
 export function searchPath(
   scope: Scope,

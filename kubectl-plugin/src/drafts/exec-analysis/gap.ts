@@ -7,8 +7,8 @@ export interface Gap {
   readonly place: string;
   readonly message: string;
   /**
-   * The policy setting that would allow every program that the analysis may have missed here. If a policy has that
-   * setting, the warning is unnecessary.
+   * The policy field, such as `imageFiles`, that can allow every program which the analysis may have missed here. If a
+   * policy allows those programs through that field, this warning is not shown.
    */
   readonly closedBy?: 'imageFiles' | 'initFiles' | 'foreignRoot' | 'otherMountNamespaces';
   /** The paths at which a program was searched, if the problem is that the image lacks this program. */

@@ -67,8 +67,9 @@ function withInput(
 }
 
 /**
- * Fills in the marker for file names, such as `{}`, in a command of `xargs` or `find -exec`. Only commands that modify
- * files, such as `chmod`, get the real names. For other commands, the names are treated as unknown.
+ * Replaces the marker for file names, such as `{}`, in a command of `xargs` or `find -exec`. If the command modifies
+ * files, as `chmod` does, the marker becomes the list `files`. In any other command, the marker becomes
+ * {@link UNKNOWN}.
  */
 function substitute(command: readonly string[], mark: string, files: readonly string[]): readonly string[] {
   const isChange = MODIFIERS.has(basename(command[0] ?? ''));
@@ -81,8 +82,8 @@ function findPossibleCommands(invocation: Invocation): readonly (readonly string
     return args
       .filter((word) => /^[^-]/.test(word))
       .flatMap((directory) => expandGlob(invocation, `${directory}/*`).map((path) => [path]));
-  // `tar` starts a compressor such as `gzip`. Busybox's `tar` decompresses by itself, so this does not apply if `tar`
-  // is a link to busybox.
+  // `tar` starts a compressor such as `gzip` as a separate program. Skip a `tar` that is a link to busybox, because
+  // busybox decompresses archives without starting another program.
   if (name === 'tar' && basename(file.path) === name) {
     const flags = args.filter((word, index) => (index === 0 ? /^-?\w+$/ : /^-\w+$/).test(word)).join('');
     // GNU tar starts its compressor through the shell when it creates an archive.

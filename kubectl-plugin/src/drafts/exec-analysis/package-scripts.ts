@@ -29,7 +29,8 @@ export function findPackageScripts(invocation: Invocation): readonly Effect[] {
 
   const manifests = invocation.name === 'npx' ? [] : readFiles(scope, 'package.json');
   const scripts = manifests.flatMap(({ text }) => findScripts(text, operands));
-  // npm appends further arguments to the script, so the shell command is exactly known only if there are none.
+  // In `npm run build -- --fast`, npm appends the extra arguments to the script's shell command. So the exact shell
+  // command is known only for a call without extra arguments, such as `npm run build`.
   const isPlain =
     invocation.name === 'npm' && own === words && /^(?:run(?:-script)? )?\S+$/.test(operands.join(' '));
   if (scripts.length > 0)

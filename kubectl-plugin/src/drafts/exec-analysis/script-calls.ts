@@ -18,10 +18,13 @@ interface Language {
   readonly interpreter: RegExp;
   /** Matches the interpreter's option whose value is code, such as `-c` for Python. */
   readonly inline: RegExp;
-  /** Matches the interpreter's other options that take the next argument as their value. */
+  /** Matches the interpreter's options that take the next argument as their value, apart from those in `inline`. */
   readonly valued: RegExp;
   readonly findCalls: (text: string) => Iterable<Call>;
-  /** Returns the files that source code may import, relative to its own directory or to that of the main script. */
+  /**
+   * Returns the paths of the files that a source file may import. Each path is relative to the directory of that source
+   * file, or to the directory of the main script.
+   */
   readonly findImports?: (text: string) => readonly string[];
 }
 
@@ -40,8 +43,8 @@ const PYTHON_CALLS = {
 const NODE_CALLS = {
   module: /child_process/,
   direct: /(?:^|\.)(?:spawn|execFile)(?:Sync)?$/,
-  // Regular expressions and database clients have a method `exec` too. So `exec` matches only on its own, or on the
-  // names under which `child_process` is usually imported.
+  // Match a plain `exec(...)`, and `exec` on the usual names for the module `child_process`. Other calls, such as
+  // `pattern.exec(...)` or `db.exec(...)`, do not start a program.
   inShell: /(?:^|\.)execSync$|^(?:(?:child_process|childProcess|cp)\.)?exec$/,
 };
 /** Matches a call that starts a program in Ruby, Perl or PHP. */
@@ -93,7 +96,8 @@ export function findScriptCalls(invocation: Invocation): readonly Effect[] | und
   if (at < 0) return [];
   const [operand = '', ...rest] = args.slice(at);
   if (language.inline.test(args[at - 1] ?? '')) return findEffects(language, { path: '', text: operand });
-  // Treat Python's arguments as module names too. A server such as gunicorn gets its application as `MODULE:NAME`.
+  // An argument of Python may name a module instead of a file, as `app` does in `gunicorn app:main`. So also look for
+  // the source files of modules with those names.
   const modules = invocation.name.startsWith('python')
     ? [operand, ...rest].flatMap((word) => pythonFiles(/^([\w.]+)(?::|$)/.exec(word)?.[1] ?? ''))
     : [];
@@ -118,8 +122,9 @@ function pythonFiles(module: string): readonly string[] {
 }
 
 /**
- * Returns the commands that one source file starts, and at most one warning about commands that are not literals. An
- * empty `path` stands for code that was given on the command line.
+ * Returns the commands that one source file starts. If the file builds a command at run time, so that the command
+ * cannot be read from the source, the result also has one warning. `path` is empty for code from the command line, as
+ * in `python -c CODE`.
  */
 function findEffects({ findCalls }: Language, { path, text }: TextFile): readonly Effect[] {
   const effects: Effect[] = [];

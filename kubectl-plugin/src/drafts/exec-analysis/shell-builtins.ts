@@ -22,7 +22,10 @@ export const PLAIN_BUILTINS = new Set(
 
 export interface BuiltinCall {
   readonly name: string;
-  /** The possible argument lists of the builtin. There are several if a variable in them can have several values. */
+  /**
+   * The argument lists that the shell builtin may receive. For example, `cd $DIR` has two lists if `DIR` can have two
+   * values.
+   */
   readonly operands: readonly (readonly string[])[];
   readonly input: Value;
   readonly isInLoop: boolean;

@@ -32,8 +32,8 @@ import { fromWords, toValue, toWords, UNKNOWN, type Value, valueOf } from './val
 const OUTPUT = '>';
 const MAX_CALLS = 64;
 /**
- * Matches the condition of `while [ -h "$FILE" ]`, the usual loop with which a script resolves symbolic links to
- * itself.
+ * Matches the condition in `while [ -h "$FILE" ]`. Scripts commonly use that loop to find their own real path when they
+ * were started through a symbolic link.
  */
 const LINK_LOOP = /^\[\[? -[hL] "?\$\{?(\w+)\}?"? \]/;
 
@@ -63,7 +63,7 @@ class Shell implements ExpansionScope {
   readonly #state: ShellState;
   readonly #tracer: Tracer;
   readonly #functions = new Map<string, { readonly body: SyntaxNode; readonly script: ShellScript }>();
-  /** The functions and scripts that are currently being followed. A recursive call to one of them is skipped. */
+  /** The shell functions and scripts whose analysis is in progress. A recursive call to one of them is skipped. */
   readonly #active = new Set<unknown>();
   /** The values to restore when the current function returns, for the variables that it declared `local`. */
   #shadowed = new Map<string, Value>();
@@ -139,7 +139,10 @@ class Shell implements ExpansionScope {
     this.nest(() => forEachChild(node, (child) => void this.#visit(child)));
   }
 
-  /** Follows syntax nodes in order. Returns whether the last one succeeds, or undefined if that is not predicted. */
+  /**
+   * Analyzes parts of a shell script in order. Returns true if the last part will succeed, false if it will fail, and
+   * undefined if that is not known.
+   */
   #visit(...nodes: readonly SyntaxNode[]): Outcome {
     let outcome: Outcome;
     for (const node of nodes)
@@ -237,8 +240,9 @@ class Shell implements ExpansionScope {
 
   #visitAndOr({ commands, operators }: AndOr): Outcome {
     let outcome: Outcome;
-    // In `cd /app && ./server`, assume that a command such as `cd` succeeds, so that `./server` counts as certain to
-    // run. Scripts rarely continue after such a command has failed.
+    // In `cd /app && ./server`, `./server` runs only if `cd` succeeds. Commands such as `cd` are assumed to succeed.
+    // `isLikely` stays true while the next command is reached under that assumption, and such a command is not treated
+    // as an optional branch.
     let isLikely = true;
     for (const [index, command] of commands.entries()) {
       const needed = operators[index - 1] !== '||';
@@ -272,8 +276,8 @@ class Shell implements ExpansionScope {
     this.#loops++;
     this.#decides = false;
     this.#oneOf([[body], []]);
-    // If the loop's body changed `$@`, the loop probably parses options with `shift`. Follow the body a second time, so
-    // that it also sees the options after the first.
+    // If the loop's body changed `$@`, the loop probably parses options with `shift`. Analyze the body a second time,
+    // so that the analysis also covers an option after the first one.
     if (this.variables.get('@') !== args) this.#oneOf([[body], []]);
     this.#decides = decides;
     this.#loops--;
@@ -376,8 +380,8 @@ class Shell implements ExpansionScope {
   }
 
   /**
-   * Follows the handler of a `trap`. Its conditions are not predicted, because it runs later with other variable
-   * values.
+   * Analyzes the handler of a shell `trap`. All branches of the handler are analyzed, because it runs later, when the
+   * variables in its conditions may have other values.
    */
   #followLater(handlers: Value): void {
     const [mayHaveEnded, decides] = [this.#state.mayHaveEnded, this.#decides];

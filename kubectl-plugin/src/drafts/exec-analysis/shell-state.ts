@@ -8,14 +8,18 @@ import { mergeVariables, type Value, type Variables } from './values.ts';
 export class ShellState {
   variables: Map<string, Value>;
   /**
-   * The variables as they were at the `return`, `break` and `continue` statements seen so far in the current function.
+   * A snapshot of the variables for each `return`, `break` and `continue` seen so far in the current shell function.
+   * The snapshots are merged into `variables` at the end of the function or loop, where the script continues.
    */
   jumps: Variables[] = [];
   /** Whether the current point is outside every branch and loop. */
   isUnconditional: boolean;
   /** Whether an earlier command, such as `exit 0` or `exec`, may have ended the script successfully. */
   mayHaveEnded = false;
-  /** Whether the script has certainly ended before this point. It is set only while conditions are being predicted. */
+  /**
+   * Whether the script has certainly ended before this point, for example through `exit`. It stays false while the
+   * analysis visits all branches regardless of their conditions.
+   */
   hasEnded = false;
 
   constructor(variables: Variables, { isUnconditional }: { readonly isUnconditional: boolean }) {

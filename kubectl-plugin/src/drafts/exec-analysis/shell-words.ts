@@ -24,7 +24,10 @@ export interface ExpansionScope extends Scope {
   nest<Result>(follow: () => Result): Result;
 }
 
-/** Expands the words of a command, with word splitting and globs. Read the result with `toWords`. */
+/**
+ * Expands the words of a command as a shell does, including word splitting and globs. Each string in the result is one
+ * possible argument list, which `toWords` splits into its arguments.
+ */
 export function expandWords(scope: ExpansionScope, words: readonly Word[]): Value {
   return concatenate(
     words.map((word) => expandWord(scope, word)),

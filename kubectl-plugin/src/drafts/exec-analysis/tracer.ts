@@ -27,13 +27,17 @@ export interface Tracer {
   /** Returns the text of a script. If the file may exist but its text is unavailable, records a warning instead. */
   readScript(file: FoundFile): string | undefined;
   warn(place: string, message: string): void;
-  /** Counts one step of the analysis. Returns false once the limit of steps is exceeded. */
+  /**
+   * Counts one unit of work, such as one syntax node of a script. Returns false if the analysis has exceeded its limit
+   * on work and must stop.
+   */
   takeStep(): boolean;
   /** Runs `follow` one nesting level deeper. Beyond the limit, throws a PluginError that names `file`. */
   nest<Result>(file: string, follow: () => Result): Result;
   /**
-   * Returns whether a function or script should be followed. After many steps, repeated calls are skipped, so that the
-   * analysis still reaches the last commands before its limit.
+   * Returns whether a call of the shell function or script `name` should be analyzed. The total work of the analysis is
+   * limited. After much work, a function that was already analyzed is skipped, so that the end of the script is still
+   * reached.
    */
   mayEnter(name: string): boolean;
 }

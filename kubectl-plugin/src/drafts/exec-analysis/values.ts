@@ -14,14 +14,17 @@ export type Value = readonly string[];
 /** The possible values of each variable. It includes `PWD`, and inside a shell also `0` for `$0` and `@` for `$@`. */
 export type Variables = ReadonlyMap<string, Value>;
 
-/** The name of a pseudo-variable whose value stands for every variable that is not in the map. */
+/** A special key in a map of {@link Variables}. Its value is used for every variable that the map does not contain. */
 export const OTHER_VARIABLES = '*';
 
 export function valueOf(variables: Variables, name: string): Value {
   return variables.get(name) ?? variables.get(OTHER_VARIABLES) ?? [''];
 }
 
-/** Builds a {@link Value} without duplicates. Alternatives beyond the limits are replaced by one {@link UNKNOWN}. */
+/**
+ * Collects the possible strings of a shell expression into a {@link Value}, without duplicates. If there are too many
+ * strings, or they are too long, the remaining strings are replaced by one {@link UNKNOWN}.
+ */
 export function toValue(texts: Iterable<string>): Value {
   const kept = new Set<string>();
   let characters = 0;
@@ -35,12 +38,13 @@ export function toValue(texts: Iterable<string>): Value {
 }
 
 /**
- * Joins values in all combinations of their alternatives. For example, `['a', 'b']` and `['x']` give `['ax', 'bx']`. If
- * there are too many combinations, the later values become {@link UNKNOWN}. The first values are kept because a command
- * starts with the name of its program.
+ * Concatenates shell values, each of which is a list of possible strings. The result has every combination, so
+ * `['a', 'b']` and `['x']` give `['ax', 'bx']`. If there would be too many combinations, the later values are replaced
+ * by {@link UNKNOWN}. The first values matter most, because a command begins with the name of its program.
  */
 export function concatenate(values: readonly Value[], separator = ''): Value {
-  // First join neighbouring values that have only one alternative, so that a command with many words takes linear time.
+  // First join neighbouring values that have only one possible string. That keeps the running time linear for a command
+  // with many words.
   const runs: (readonly string[])[] = [];
   for (const value of values) {
     const last = runs.at(-1);

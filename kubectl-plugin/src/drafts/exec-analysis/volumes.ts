@@ -41,8 +41,9 @@ export interface Mount {
   /** Whether the pod's spec shows that init containers fill this volume, so that `initFiles` can allow its files. */
   readonly hasInitFiles?: boolean;
   /**
-   * The warning to show if the container starts a program on this volume. It is set for an image volume that could not
-   * be read, and for a volume beyond the number of mounts that `initFiles` supports.
+   * A warning that explains why the plugin does not know the files of this volume. It is shown if the container starts
+   * a program there. It is set for an image volume that could not be read, and if the container has more volumes from
+   * init containers than the policy field `initFiles` can cover.
    */
   readonly whyUnknown?: string | undefined;
 }
@@ -130,7 +131,8 @@ export function mountVolumes(
 }
 
 /**
- * Converts a pod spec to the input of `findInitFilling`. Each field is checked, because a manifest can hold any value.
+ * Extracts the parts of a pod spec that show which volumes the init containers fill. The type of each field is checked,
+ * because the spec comes from a manifest that nothing has validated.
  */
 function toInitSpec({
   initContainers,
@@ -161,8 +163,8 @@ function toInitSpec({
 }
 
 /**
- * Returns whether a volume is an `emptyDir`. Kubernetes also treats a volume with no source, or only null ones, that
- * way.
+ * Returns whether a volume is an `emptyDir`. A volume that names no source at all counts too, because Kubernetes makes
+ * it an `emptyDir` by default.
  */
 function isEmptyDir({ name: _name, emptyDir: _own, ...sources }: Unchecked<V1Volume>): boolean {
   return !Object.values(sources).some(Boolean);

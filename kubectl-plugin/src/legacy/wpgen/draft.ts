@@ -35,7 +35,10 @@ export async function draftImage(
   });
 }
 
-/** Runs `wpgen workload FILE`, which prints a policy for each workload that allows every executable of its images. */
+/**
+ * Runs `wpgen workload FILE`, which prints one policy for each workload in the file. Each policy allows every
+ * executable in the workload's images.
+ */
 export async function draftWorkloads(
   terminal: Terminal,
   file: string,
