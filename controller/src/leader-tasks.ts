@@ -26,7 +26,10 @@ export interface LeaderTasksContext {
   readonly log: Logger;
   readonly metrics: ControllerMetrics;
   readonly reportsMissingDriver: boolean;
-  /** The key of the taint that is removed from a node once its agent is ready. Without a key, no taint is removed. */
+  /**
+   * The key of the taint that keeps pods off a new node. The controller removes the taint once the node's agent is
+   * ready. If this is undefined, no taint is removed.
+   */
   readonly startupTaint: string | undefined;
   readonly exemptNamespaces: readonly string[];
   readonly status: Omit<StatusLoopOptions, 'client' | 'events' | 'log'>;

@@ -221,13 +221,17 @@ export interface ControllerOptions {
     readonly shutdownDelayMs: number;
   };
   /**
-   * The ConfigMap in the controller's namespace that records who runs `kubectl exec`. Without it, no user is recorded.
+   * The name of the ConfigMap, in the controller's namespace, that records who runs `kubectl exec`. If this is
+   * undefined, those users are not recorded.
    */
   readonly sessionConfigMap?: string;
   readonly reportsMissingDriver: boolean;
-  /** The node selector and affinity of the agents. Without it, every node needs an agent. */
+  /** The node selector and affinity of the agents' DaemonSet. If undefined, an agent is expected on every node. */
   readonly agentPlacement?: AgentPlacement;
-  /** The key of the taint that is removed from a node once its agent is ready. Without a key, no taint is removed. */
+  /**
+   * The key of the taint that keeps pods off a new node. The controller removes the taint once the node's agent is
+   * ready. If this is undefined, no taint is removed.
+   */
   readonly startupTaint?: string;
   readonly exemptNamespaces: readonly string[];
   readonly status: {
@@ -236,11 +240,15 @@ export interface ControllerOptions {
     readonly agentSelector: string;
     /** The directory with the client certificate for calls to the agents. Without it, the agents are not called. */
     readonly agentCertificateDirectory?: string;
-    /** The DNS name that every agent's certificate must have. Without it, each certificate must name its own pod. */
+    /**
+     * The DNS name that the controller expects in every agent's certificate. If this is undefined, each agent's
+     * certificate must name that agent's pod.
+     */
     readonly agentServerName?: string;
   };
   /**
-   * The settings for certificates that the controller issues itself. Without them, something else must provide them.
+   * The options for the TLS certificates that the controller issues itself. If this is undefined, the controller issues
+   * none, and another tool such as cert-manager must provide them.
    */
   readonly generatedCertificates?: {
     readonly release: string;
@@ -248,7 +256,10 @@ export interface ControllerOptions {
     readonly authorityLifetimeMs: number;
     readonly lifetimeMs: number;
   };
-  /** The value of the label `app.kubernetes.io/managed-by` on OpenReports reports. Without it, none are written. */
+  /**
+   * The value of the label `app.kubernetes.io/managed-by` on the `Report` objects of the OpenReports API. If this is
+   * undefined, the controller writes no such objects.
+   */
   readonly reportsManagedBy?: string;
   readonly otlp?: OtlpOptions | InvalidOtlpOptions;
   /** The name of the controller's own pod. */

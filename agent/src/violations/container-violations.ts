@@ -30,15 +30,22 @@ const MAX_KEYS_PER_CONTAINER = 4 * MAX_VIOLATIONS_PER_CONTAINER;
  */
 const READINGS_WITHOUT_RECORD = 2;
 /**
- * The maximum number of kernel counters that are saved with one violation, so that the next agent can continue them.
+ * The kernel can count one violation in several counters, for example one for each caller. At most this many of them
+ * are saved with the violation, so that the agent can continue counting after a restart.
  */
 const MAX_STORED_KEYS = 8;
 
 /** The agent's view of one counter in the kernel's `seen` map. */
 interface Counter {
-  /** The violation that this counter belongs to. It is undefined until the kernel's event for the counter arrives. */
+  /**
+   * The violation whose repeats this counter counts. It is undefined until the agent has read the kernel's event about
+   * the first occurrence, because only that event contains the executable's path.
+   */
   entry: ViolationEntry | undefined;
-  /** The counter's value at the last read. If it is undefined, the next read only sets the starting point. */
+  /**
+   * The value that the counter had when the agent last read it. Any increase since then is added to the violation. If
+   * this field is undefined, the next read stores the value and adds nothing.
+   */
   count: bigint | undefined;
 }
 
@@ -46,7 +53,10 @@ interface Counter {
 export interface ViolationSource {
   /** Makes the kernel send an event again the next time this violation occurs. Must not throw. */
   readonly resend: (key: RecordKey) => void;
-  /** Returns the mode that a violation of this container would have now, or undefined if the policy is unknown. */
+  /**
+   * Returns the `action`, `monitor` or `protect`, that a new violation in this container would have. Returns undefined
+   * if the agent does not know the container's policy.
+   */
   readonly action: (container: ContainerFields) => ViolationAction | undefined;
 }
 
@@ -74,37 +84,47 @@ export class ContainerViolations {
   /** The kernel counters whose event has not arrived, each with the number of reads since the counter was found. */
   readonly #orphans = new Map<RecordKey, { latest: SeenEntry; readings: number }>();
   /**
-   * The violations that the previous agent counted, each with the time of its last counted occurrence. The key is
-   * {@link execOfKey}, which stays the same when the kernel starts a new counter for the same violation.
+   * The violations that were saved before the agent restarted. `untilMs` is the time of the last saved occurrence. The
+   * map's key comes from {@link execOfKey}, so a violation is found even if the kernel has since started a new counter
+   * for it.
    */
   readonly #inherited = new Map<string, { readonly entry: ViolationEntry; readonly untilMs: number }>();
 
   /** The number of all violations that the kernel has counted for this container and policy. */
   #total = 0n;
-  /** The number of violations that the previous agent had counted. It is reset at the first read of the counters. */
+  /**
+   * The number of violations that were saved before the agent restarted. It is compared once with the kernel's total,
+   * to find out whether the kernel has started again from zero, and is then set to 0.
+   */
   #inheritedTotal = 0n;
   /**
-   * The number of violations that the kernel counted under the container's earlier entries of the `containers` map. The
-   * kernel's total restarts from zero with each new entry, so this number is added to it.
+   * The kernel's total of violations starts again from zero when the container is bound again. This is the number of
+   * violations from before that, which is added to the kernel's total.
    */
   #totalOfEarlierSlots = 0n;
 
   /** The number of occurrences of those violations that were dropped to make room for more important ones. */
   #displacedCount = 0n;
   /**
-   * The final states of the violations that were dropped to make room. They are kept until {@link changed} returns
-   * them.
+   * The violations that the agent has stopped tracking because the container had too many different ones. They are kept
+   * here until {@link changed} has returned their final counts.
    */
   readonly #displaced: NodeViolation[] = [];
 
-  /** The number of violations that the kernel has counted, but whose executable is not known or not tracked. */
+  /**
+   * The number of violations that the kernel has counted but that the agent cannot attribute to an executable. They are
+   * reported together, as one violation without a path.
+   */
   #overflow = 0n;
   #reportedOverflow = 0n;
   /**
-   * The mode of the latest violation whose executable is not tracked. It is cleared once that count has been reported.
+   * Violations that the agent cannot attribute to an executable are reported together, as one violation without a path.
+   * This is the mode, `monitor` or `protect`, of the latest of them. It is cleared once they have been reported.
    */
   #overflowAction: ViolationAction | undefined;
-  /** The time of the latest occurrence that was counted without an entry, in milliseconds since 1970. */
+  /**
+   * The time of the latest violation that the agent could not attribute to an executable, in milliseconds since 1970.
+   */
   #overflowMs = 0;
   #isOverQuota = false;
   /**
@@ -119,8 +139,9 @@ export class ContainerViolations {
   }
 
   /**
-   * Adds a violation event from the kernel. Returns `over quota` if the container already has too many different
-   * violations, so that this one is only counted, without its path.
+   * Counts the violation that an event from the kernel describes. The agent tracks only a limited number of executables
+   * for each container. If there is no room for this one, the method returns `over quota`, and the violation is counted
+   * without its path.
    */
   event(event: ExecEvent): 'new' | 'repeat' | 'over quota' {
     const { key } = event;
@@ -139,12 +160,14 @@ export class ContainerViolations {
       addOccurrences(entry, occurrence, 1n);
       this.#trackCounter(key, { entry, count: 1n });
     } else if (counter.entry === undefined) {
-      // The counter was read before its event arrived, so add everything that it has counted so far.
+      // The agent found this kernel counter before it received the event that names the executable. The occurrences
+      // that the counter had by then belong to no violation yet, so they are all added now.
       counter.entry = entry;
       counter.count ??= 1n;
       addOccurrences(entry, occurrence, counter.count);
     } else {
-      // A second event for the same key means that the kernel evicted the counter, and has started again from 1.
+      // The kernel sends an event only when it creates a counter. So a second event for the same counter means that the
+      // kernel has evicted the counter from its map, and has created it again with a count of 1.
       addOccurrences(entry, occurrence, 1n);
       counter.count = 1n;
     }
@@ -160,7 +183,9 @@ export class ContainerViolations {
   }
 
   /**
-   * Applies one read of the kernel's counters. `total` counts all violations, and must have been read before `seen`.
+   * Updates the counts of the violations from the kernel's counters, which the agent reads periodically.
+   * @param seen the counters of the individual violations
+   * @param total the kernel's count of all violations of this policy in the container. Read it before `seen`.
    */
   counts(seen: readonly SeenEntry[], total: bigint): void {
     this.#updateTotal(total);
@@ -286,11 +311,11 @@ export class ContainerViolations {
   }
 
   /**
-   * Handles the kernel counters whose event never arrived, so that their executable is not known. That happens, for
-   * example, if the previous agent read the event and exited before saving it. If the previous agent saved the same
-   * violation under another counter, the count is added to that violation. Otherwise the counter is deleted, so that
-   * the kernel sends a new event at the next occurrence. That also gives a violation that was over the container's
-   * limit another chance to be tracked.
+   * Handles the kernel counters whose executable is unknown, because the event with its path never arrived. For
+   * example, the agent may have read the event and restarted before saving it.
+   * - If the same violation was saved under another counter before the restart, the count is added to that violation.
+   * - Otherwise the counter is deleted, so that the kernel sends a new event at the next occurrence. A violation for
+   *   which the agent had no room earlier then also gets another chance to be tracked.
    */
   #resolveOrphans(): void {
     for (const [key, orphan] of this.#orphans) {
@@ -299,8 +324,8 @@ export class ContainerViolations {
       this.#orphans.delete(key);
       const { latest } = orphan;
       const inherited = this.#inherited.get(execOfKey(key));
-      // Add the counter to the saved violation only if it began after that violation's last saved occurrence. An older
-      // counter is already included in the saved count.
+      // `inherited` is the same violation as it was saved before the agent restarted. Its count already includes any
+      // kernel counter that began before the last saved occurrence. So only a counter that began later is added.
       if (inherited !== undefined && latest.firstMs > inherited.untilMs) {
         this.#counters.set(key, { entry: inherited.entry, count: latest.count });
         addRepeats(inherited.entry, latest, latest.count);
@@ -312,9 +337,9 @@ export class ContainerViolations {
   }
 
   /**
-   * Recomputes how many occurrences the kernel has counted beyond those of the violations that the agent tracks. The
-   * number decreases at once. It increases only after a wait, because the event that explains the difference may still
-   * arrive.
+   * Updates `#overflow`, the number of violations that the kernel has counted but that the agent cannot attribute to an
+   * executable. A lower number is stored at once. A higher number is stored only after a wait, because the kernel's
+   * event that names the executable may still arrive.
    */
   #updateOverflow(): void {
     let explained = this.#displacedCount;
@@ -326,8 +351,9 @@ export class ContainerViolations {
   }
 
   /**
-   * Starts tracking a kernel counter. At the limit, it replaces the oldest counter that is not the most recently used
-   * counter of its violation. If there is no such counter, the new one is not tracked.
+   * Starts tracking a kernel counter. If too many counters are tracked already, the oldest spare one is forgotten. A
+   * counter is spare unless it is the one that its violation used most recently. If no counter is spare, the new
+   * counter is not tracked.
    */
   #trackCounter(key: RecordKey, counter: Counter): void {
     if (this.#counters.size >= MAX_KEYS_PER_CONTAINER) {

@@ -19,7 +19,8 @@ export interface NodeViolation extends Violation {
   readonly podUid?: string;
   readonly overflow?: true;
   /**
-   * The key of the kernel counter for this violation's repeats. Undefined for a program that was found already running.
+   * The key of the counter in which the kernel counts this violation's repeats. It is undefined if the agent found the
+   * program already running, because the kernel did not count that exec.
    */
   readonly recordKey?: RecordKey;
   /**
@@ -28,8 +29,9 @@ export interface NodeViolation extends Violation {
    */
   readonly recordCount?: number;
   /**
-   * The keys and included counts of this violation's other kernel counters. The kernel keeps a separate counter for
-   * each caller, and for each version of the allow-list.
+   * The kernel counters of this violation other than `recordKey`, each with the count that `occurrences` already
+   * includes. A violation can have several counters, because the kernel keeps one for each caller and for each version
+   * of the allow-list.
    */
   readonly otherRecords?: readonly (readonly [key: RecordKey, count: number])[];
   /**

@@ -78,9 +78,9 @@ export function withoutCaller(occurrence: Occurrence): Occurrence {
 }
 
 /**
- * Returns `occurrence` without the details that `latest` lacks, such as the arguments or the caller. `latest` is the
- * previous occurrence of the same violation. Those details are part of a violation's identity, so adding them would
- * turn it into a different violation.
+ * Prepares a new `occurrence` for being counted in an existing violation, whose previous occurrence is `latest`. If
+ * `latest` has no arguments or no caller, they are removed from `occurrence` too. Keeping them would turn the violation
+ * into a different one, because arguments and caller are part of its identity.
  */
 export function reduceTo(latest: Occurrence, occurrence: Occurrence): Occurrence {
   const wanted = JSON.stringify(violationVariant(latest));

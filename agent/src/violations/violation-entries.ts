@@ -22,21 +22,21 @@ export const MAX_VIOLATIONS_PER_CONTAINER = 100;
  */
 export const HOLD_MS = 60_000;
 /**
- * When a container has too many different violations and a new executable is rejected, further executables with the
- * same cause and mode are rejected at once for this long. That saves ranking all violations of the container again for
- * each of them.
+ * If the agent has found no room to track another executable of a container, it does not look again for this long. That
+ * applies only to executables with the same mode and the same cause of alert. It avoids ranking all violations of the
+ * container again for each exec.
  */
 const REFUSAL_MS = 1_000;
 /**
- * The limits on violations of one executable that differ only in their caller or arguments. `perContainer` applies to
- * the whole container, and the others to one executable. These limits are separate from the limit on executables, so
- * that changing arguments cannot displace other executables. Beyond a limit, occurrences are counted without their
- * arguments, and then without their caller.
+ * The limits on separate violations of the same executable that differ only in their caller or arguments.
+ * `perContainer` applies to the whole container, and the other limits to one executable. Beyond a limit, execs are
+ * counted without their arguments, and then without their caller. The number of executables has its own limit, so a
+ * program with ever new arguments cannot push other executables out.
  *
- * Shell commands have limits of their own, because users write exceptions from them. A sample of the commands is kept
- * for each caller and version of the rules. If a command in the sample already covers a new command, the new one is
- * counted without its arguments. If the sample is full, it is counted with `argumentsTruncated`, which shows that the
- * sample is incomplete.
+ * Shell commands have separate limits, because users write exceptions from the recorded commands. A sample of the
+ * commands is kept for each caller and each version of the policy's rules:
+ * - If a command in the sample already covers a new command, the new one is counted without its arguments.
+ * - If the sample is full, the new command is counted with `argumentsTruncated`, which shows that commands are missing.
  */
 export const MAX_VARIANTS = {
   withArguments: 8,
@@ -47,7 +47,10 @@ export const MAX_VARIANTS = {
   additions: 16,
   perContainer: 100,
 } as const;
-/** The limits for restoring the violations of the previous agent. There are none, because that agent applied them. */
+/**
+ * The limits that are used when saved violations are restored after a restart of the agent. They are all infinite,
+ * because the real limits were applied before the violations were saved.
+ */
 export const NO_LIMITS = {
   withArguments: Infinity,
   withCaller: Infinity,
@@ -66,27 +69,39 @@ export interface ViolationEntry {
   firstMs: number;
   lastMs: number;
   latest: Occurrence;
-  /** The keys of the kernel counters that count this violation, the most recently used first. */
+  /**
+   * The keys of the kernel's counters for this violation, starting with the most recently used counter. There can be
+   * several, for example one for each caller.
+   */
   keys: readonly RecordKey[];
   /** Whether the kernel counted these occurrences. It did not for a program that was found already running. */
   inTotal: boolean;
   changed: boolean;
 }
 
-/** How many entries one executable has: those with a shell command, and all others. */
+/**
+ * The numbers of separate violations that are tracked for one executable. `withShellText` counts the violations that
+ * record a shell command, and `others` counts the rest.
+ */
 interface Variants {
   withShellText: number;
   others: number;
-  /** The shell commands that were kept, for each combination of rules version and caller. */
+  /** The recorded shell commands. There is a separate sample for each caller and each version of the policy's rules. */
   readonly samples: Map<string, CommandSample>;
 }
 
 export class ViolationEntries {
-  /** The entries, keyed by the executable followed by the details that set the entry apart, such as the caller. */
+  /**
+   * The tracked violations of the container. The key is the executable, followed by the caller and the arguments if
+   * those make it a separate violation.
+   */
   readonly #entries = new Map<string, ViolationEntry>();
   /** The number of entries of each executable. */
   readonly #variants = new Map<string, Variants>();
-  /** The time at which an executable last found no room, for each combination of cause and mode. */
+  /**
+   * The time at which the agent last found no room to track a new executable. The key is the violation's cause of alert
+   * and its mode, such as `other/monitor`.
+   */
   readonly #refusedMs = new Map<string, number>();
 
   values(): IteratorObject<ViolationEntry, undefined> {
@@ -94,8 +109,9 @@ export class ViolationEntries {
   }
 
   /**
-   * Makes room for a new executable by removing the least important one, and returns the removed entries. Returns an
-   * empty array if the new executable is itself the least important.
+   * Makes room to track the executable of `occurrence` when the container has reached its limit. It removes all
+   * violations of the least important executable, and returns them. If the new executable is itself the least
+   * important, nothing is removed.
    */
   displaceFor(
     occurrence: Occurrence,
@@ -138,8 +154,8 @@ export class ViolationEntries {
   }
 
   /**
-   * Returns the entry that should count an occurrence, and creates it with a count of 0 if necessary. Returns undefined
-   * if the executable is new and the container already has too many executables.
+   * Returns the tracked violation to which an exec belongs, and creates it with a count of 0 if necessary. Returns
+   * undefined if the executable is new and the container has reached its limit of tracked executables.
    */
   entryFor(
     occurrence: Occurrence,
@@ -158,7 +174,8 @@ export class ViolationEntries {
       others: 0,
       samples: new Map<string, CommandSample>(),
     };
-    // The first entry of each executable does not count towards the container's limit of additional entries.
+    // `perContainer` limits only the additional violations that differ in caller or arguments. The first violation of
+    // each executable is therefore subtracted. `#variants.size` is the number of executables.
     const isContainerFull =
       isKnownExecutable && this.#entries.size - this.#variants.size >= limits.perContainer;
 

@@ -67,7 +67,10 @@ export function withLegacyAttributes(event: ExportedEvent): ExportedEvent {
 export class ViolationExporter {
   readonly #emit: (event: ExportedEvent) => void;
   #waiting: { readonly violation: NodeViolation; readonly occurrences: number }[] = [];
-  /** The denials since the last flush, keyed by container, path and how the file was used. */
+  /**
+   * The execs that were denied since the last `flush`. They show whether a violation in monitor mode was denied by
+   * another policy. The key is the container, the path, and how the file was used.
+   */
   readonly #denied = new Map<string, { readonly policyName: string; readonly occurrences: number }>();
   #timer: NodeJS.Timeout | undefined;
 
@@ -90,7 +93,10 @@ export class ViolationExporter {
       this.#denied.set(key, { policyName, occurrences: previous + occurrences });
   }
 
-  /** Exports the violations that were held back. Those of a trial are dropped if another policy denied the exec. */
+  /**
+   * Exports the violations in monitor mode, which have waited to see whether another policy denied the same exec. If
+   * so, the violation is exported as denied, or is not exported at all if it belongs to a trial.
+   */
   flush(): void {
     clearTimeout(this.#timer);
     this.#timer = undefined;

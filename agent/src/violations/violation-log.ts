@@ -26,8 +26,8 @@ export function createViolationLog(options: {
 }): ViolationLog {
   const { log, onChange } = options;
   /**
-   * For each violation, the key under which the log stores it, by container ID and {@link nodeViolationKey}. The log's
-   * key is not always that of `nodeViolationKey`, for example because earlier releases left out the policy's name.
+   * The key under which the log stores each violation, looked up by container ID and then by {@link nodeViolationKey}.
+   * The two keys can differ. For example, a log from an earlier release has keys without the policy's name.
    */
   const keysByContainer = new Map<string, Map<string, string>>();
 
@@ -56,9 +56,9 @@ export function createViolationLog(options: {
     log,
     write({ displaced, ...violation }) {
       const identity = nodeViolationKey(violation);
-      // A violation is `displaced` when the agent stops tracking it to make room for another. It stays in the log until
-      // the controller acknowledges it. If it recurs, its count starts again, so `displacedCount` is appended to give
-      // it a new key.
+      // The agent can stop tracking a violation to make room for another, which sets `displaced`. If that violation
+      // recurs, its count starts again from zero, while the log may still hold the old count. Appending
+      // `displacedCount` gives the new count a key of its own, so that it does not overwrite the old one.
       const key =
         keysByContainer.get(violation.containerId)?.get(identity) ??
         `${identity}${violation.displacedCount ?? ''}`;

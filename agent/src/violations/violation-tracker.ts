@@ -21,8 +21,8 @@ interface Tracked {
   slot: number;
   generation: number;
   /**
-   * The number of violations that the kernel counted before the container was last bound again. The kernel's own total,
-   * `slotTotal`, restarts from zero at each such binding.
+   * The kernel's total of violations, `slotTotal`, starts again from zero each time that the container is bound again.
+   * This is the sum of the totals from the earlier bindings.
    */
   previousTotal: bigint;
   slotTotal: bigint;
@@ -36,10 +36,10 @@ export interface ViolationTracker {
    */
   addRunning(container: BoundContainer, slot: number, occurrences: readonly Occurrence[]): void;
   /**
-   * Applies one read of the kernel's counters for one policy of a container.
-   * @param slot the index in the `containers` map that identifies the policy
-   * @param total the number of all violations at that index, which must have been read before `seen`
-   * @param seen the counters that have changed
+   * Updates the violations of one policy in one container from the counters that were just read from the kernel.
+   * @param slot the index in the BPF map `containers` that stands for this container and policy
+   * @param total the kernel's count of all violations at that index. Read it before `seen`.
+   * @param seen the counters of individual violations that have changed
    */
   addCounters(container: BoundContainer, slot: number, total: bigint, seen: readonly SeenEntry[]): void;
   /** Finishes one pass over the kernel's counters. Containers that are not in `presentIds` are treated as ended. */
@@ -123,9 +123,9 @@ export function createViolationTracker(options: {
     addCounters(container, slot, total, seen) {
       const { containerId } = container;
       const { key: policy = '', generation = 0 } = policyAt(container, slot) ?? {};
-      // A container without violations is normally not tracked. But if the previous agent saved violations for it, a
-      // total of 0 shows that the kernel's total has restarted since. Record that now, so that later totals are added
-      // to the saved counts.
+      // A container whose total is 0 is normally skipped. But if violations were saved for it before the agent
+      // restarted, a total of 0 shows that the kernel has started counting again. That must be recorded now, so that
+      // the kernel's later totals are added to the saved counts.
       const isInherited = container.state === 'enforced' && recovered.has(containerId);
       if (total === 0n && !isInherited && tracked.get(containerId)?.byPolicy.has(policy) !== true) return;
       const known = track(container, slot);

@@ -47,7 +47,8 @@ export function* reviewAllowLists({
   if (!isObject(written.rulesByContainer)) return ALLOWED;
   const parsed = yield* parseInSteps(allRules, written);
   if (!parsed.ok) {
-    // Only errors in patterns, commands and exceptions refuse the write. The policy's status reports any other error.
+    // The rules are invalid. This webhook rejects the object only if the error is in a pattern, a command or an
+    // exception. Any other error is let through, and is then reported in the policy's status.
     const checked = yield* parseInSteps(checkedFields, object);
     return toVerdict(checked.ok ? undefined : checked.errors[0]);
   }

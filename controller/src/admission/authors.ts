@@ -50,8 +50,8 @@ export function* recordAuthors(
   const granted = yield* grantedIn(object);
   const before = { exceptions: yield* grantedIn(oldObject), annotation: previous[GRANTED_BY_ANNOTATION] };
   annotations.set(GRANTED_BY_ANNOTATION, recordExceptionAuthors(before, granted, name));
-  // The time at which an exception was added is recorded only for temporary exceptions without the field `since`. That
-  // field already says when the exception began.
+  // A second annotation records when each temporary exception was added. An exception with the field `since` is left
+  // out, because that field already gives the time.
   const ending = granted.filter(({ since, until }) => until !== undefined && since === undefined);
   const times = { ...before, annotation: previous[GRANTED_AT_ANNOTATION] };
   annotations.set(GRANTED_AT_ANNOTATION, recordExceptionAuthors(times, ending, change.time));

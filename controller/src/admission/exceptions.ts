@@ -43,9 +43,9 @@ export function createExceptionAdmission(reviewSpec: Admit): Admit {
     const stored = storedExceptionsOf(object.metadata);
     const isChanged = !isDeepStrictEqual(stored, oldObject && storedExceptionsOf(oldObject.metadata));
     const { problem } = await runInSlices(readStoredInSteps(object.metadata));
-    // Temporary exceptions are stored in an annotation, and take effect only together with a label that holds their
-    // digest. If that label is missing, the digest is empty and the annotation has no effect, so an error in the
-    // annotation is not refused.
+    // A write with invalid temporary exceptions is rejected, unless they are switched off anyway. They are stored in an
+    // annotation, which takes effect only together with a label that holds its digest. An empty `digest` means that
+    // this label is missing.
     if (isChanged && problem !== undefined && stored?.digest !== '') return refused(422, problem);
     const isOnlyTemporary = isChanged && isDeepStrictEqual(object['spec'], oldObject?.['spec']);
     const verdict = isOnlyTemporary ? ALLOWED : await reviewSpec(request, signal);

@@ -30,7 +30,10 @@ const LOOKUP_MS = 1_000;
 interface ExclusionSources {
   readonly client: ApiClient;
   readonly policies: PolicySource;
-  /** The node selector and affinity of the agents. Without it, every node needs an agent, and no pod gets a warning. */
+  /**
+   * The node selector and affinity of the agents' DaemonSet. If this is undefined, every node is assumed to have an
+   * agent, so no pod gets a warning.
+   */
   readonly placement: AgentPlacement | undefined;
 }
 

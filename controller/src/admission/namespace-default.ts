@@ -17,9 +17,9 @@ export interface ImplicitPolicies {
 }
 
 /**
- * Returns the names of the policies that apply to a container of the pod although the pod's label does not name them,
- * such as the namespace's default policy. Cluster policies are left out, because they do not count where a namespace
- * requires that every pod has a policy.
+ * Returns the names of the policies that apply to a container of the pod even though the pod's label does not name
+ * them. An example is a policy with `binding.namespaceDefault`. A namespace can require that every pod has a policy.
+ * Cluster policies do not satisfy that requirement, so they are left out.
  */
 export function findCoveringPolicies(
   { metadata, spec }: KubeObject,

@@ -78,8 +78,8 @@ interface ClaimedOwner {
 }
 
 /**
- * Returns the workload that a proposal names as its owner, or a message that says why the reference is invalid. Without
- * a reference, the name decides: `deploy-web` belongs to the Deployment `web`.
+ * Returns the workload that a proposal's owner reference names, or an error message if the reference is invalid. If the
+ * proposal has no owner reference, the workload is derived from its name: `deploy-web` gives the Deployment `web`.
  */
 function claimedOwner({ metadata }: KubeObject, types: readonly WorkloadType[]): ClaimedOwner | string {
   const references = metadata['ownerReferences'];
@@ -109,8 +109,8 @@ function isSame(given: Readonly<Record<string, unknown>>, complete: Readonly<Rec
 }
 
 /**
- * Returns a warning if a proposal does not have the usual name for its workload, such as `deploy-web`. Learning and
- * automatic binding look only for that name.
+ * Returns a warning if a proposal's name does not match its workload. For example, the proposal of the Deployment `web`
+ * should be named `deploy-web`. The agents write learned programs only to the proposal with that name.
  */
 function nameWarning(
   { metadata }: KubeObject,

@@ -12,9 +12,10 @@ export interface PolicyCopyOptions {
 }
 
 /**
- * Creates the webhook that makes a cluster policy apply even to the first pod of a new namespace. The leader may not
- * have copied the cluster policy into the namespace yet, so the webhook does that before the pod is stored. It also
- * names the copy in an annotation of the pod, because the agent's watch may not have delivered the copy yet.
+ * Creates the webhook that makes a cluster policy apply even to the first pod of a new namespace. If the namespace has
+ * no copy of the cluster policy yet, the webhook creates the copy before the pod is stored. It also writes the copy's
+ * name into an annotation of the pod. The annotation tells the agent about the copy, in case the agent's watch has not
+ * delivered it yet.
  */
 export function createPolicyCopyAdmission(options: PolicyCopyOptions): Admit {
   const { client, policies, exemptNamespaces } = options;

@@ -25,8 +25,8 @@ const MAX_COUNTED = 1_000;
 /** The field selector that leaves out finished pods. They start no more containers, so they need no policy. */
 const NOT_FINISHED = 'status.phase!=Succeeded,status.phase!=Failed';
 /**
- * The advice that ends the error message when the deletion of a policy is refused. It is not sent as a warning, because
- * Argo CD shows no warnings.
+ * The last sentences of the error that a user gets for deleting a policy that pods still use. They are part of the
+ * error instead of a separate warning, because Argo CD shows no warnings.
  */
 const ORDER_REMEDY =
   'Without the policy, their containers could not restart, so delete or unbind the workload first. If one manifest contains the workload and the policy, put the policy last. With Argo CD, add the sync option PruneLast=true';

@@ -31,7 +31,10 @@ export function createPromoteLabelAdmission(client: ApiClient): Admit {
   };
 }
 
-/** Returns whether a write changes the policy that promotion would create, through the label or the spec. */
+/**
+ * Returns whether a request creates a proposal, or changes its promote label or its spec. Each of these affects the
+ * policy that a promotion would create.
+ */
 function asksForMore({ object, oldObject }: AdmissionRequest): boolean {
   if (oldObject === undefined) return true;
   const labelOf = (each: typeof object): string | undefined => each?.metadata.labels?.[PROMOTE_LABEL];

@@ -27,7 +27,7 @@ export function createWebhooks(options: {
   readonly ownNamespace: string;
   readonly unknownPolicy: UnknownPolicyAction;
   readonly types: readonly WorkloadType[];
-  /** The node selector and affinity of the agents. Without it, every node needs an agent. */
+  /** The node selector and affinity of the agents' DaemonSet. If undefined, an agent is expected on every node. */
   readonly agentPlacement: AgentPlacement | undefined;
 }): ReadonlyMap<string, Admit> {
   const { client, policies, ownNamespace, exemptNamespaces, unknownPolicy, types } = options;

@@ -13,8 +13,8 @@ const SUCCESSION = 1 / 4;
  */
 const MAX_ANNOUNCEMENT_MS = 3_600_000;
 /**
- * The wait between trusting a new CA and letting it sign, as a fraction of the CA's lifetime. It applies to a
- * short-lived CA, for which it is less than `MAX_ANNOUNCEMENT_MS`.
+ * A new CA is trusted for a while before it signs certificates. That wait is this fraction of the CA's lifetime, but at
+ * most `MAX_ANNOUNCEMENT_MS`.
  */
 const ANNOUNCEMENT = 1 / 16;
 

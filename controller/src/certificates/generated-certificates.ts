@@ -23,8 +23,8 @@ import { renewedCertificate } from './renewed-certificate.ts';
 /** The usual interval at which the certificates are checked for renewal. */
 const MAX_INTERVAL_MS = 30_000;
 /**
- * The interval between checks for renewal, as a fraction of a certificate's lifetime. It applies to short-lived
- * certificates, for which it is less than `MAX_INTERVAL_MS`.
+ * How often the controller checks whether a certificate must be renewed. The interval is this fraction of a
+ * certificate's lifetime, but at most `MAX_INTERVAL_MS`.
  */
 const INTERVAL = 1 / 20;
 const ATTEMPTS = 5;

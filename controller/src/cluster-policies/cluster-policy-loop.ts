@@ -222,8 +222,9 @@ export class ClusterPolicyLoop implements LeaderTask {
     if (winner === undefined && copy !== undefined && (await this.#isSelectedNow(name, call)))
       return STALE_CACHE_MS;
 
-    // The wanted copies are written before any copy is deleted. So when a user adopts a trial, the trial's copy stays
-    // in the namespace until the enforced copy has received the trial's rules.
+    // A namespace can have two copies of a cluster policy: one with the enforced rules, and one with the rules of a
+    // trial. Copies are written before any copy is deleted. So when a user adopts a trial, the trial's copy is deleted
+    // only after the enforced copy has received the trial's rules.
     const isCopyWanted =
       winner !== undefined && (await writeCopy(call, namespace, winner, copy, toPolicyCopy));
     const isTrialWanted =
@@ -332,8 +333,9 @@ export class ClusterPolicyLoop implements LeaderTask {
 }
 
 /**
- * Creates or updates a cluster policy's copy in one namespace. Returns false if `toWanted` says that no copy is needed,
- * which happens when the trial's copy is requested and the cluster policy has no trial.
+ * Creates or updates a cluster policy's copy in one namespace, and returns whether the namespace needs that copy.
+ * @param toWanted builds either the enforced copy or the trial's copy. For the trial's copy it returns undefined if the
+ *   cluster policy has no trial, and nothing is written then.
  */
 async function writeCopy(
   call: Call,
@@ -352,7 +354,8 @@ async function writeCopy(
 }
 
 /**
- * Returns the state of a cluster policy in one namespace, from its copies there. A missing copy is given as undefined.
+ * Returns whether a cluster policy is `Ready`, `Transitioning` or `Failed` in one namespace, judging by its copies in
+ * that namespace. An undefined item of `copies` stands for a copy that should exist but is missing.
  */
 function judgeCopies(
   copies: readonly (CachedCopy | undefined)[],

@@ -96,7 +96,8 @@ export interface CachedCopy {
   /** A hash of the copy's spec and temporary exceptions. It is empty if the spec is invalid. */
   readonly specHash: string;
   /**
-   * A hash of the temporary exceptions that have an effect. It is compared with `status.observedTemporaryExceptions`.
+   * A hash of the temporary exceptions that are in effect in this copy of a cluster policy. If it differs from
+   * `status.observedTemporaryExceptions`, the copy's status is out of date.
    */
   readonly temporaryDigest: string | undefined;
   readonly annotationKeys: readonly string[];
@@ -160,8 +161,8 @@ export function toCachedCopy(object: KubeObject, previous?: CachedCopy): CachedC
 type WantedHashes = Readonly<Record<'enforced' | 'trial', string | undefined>>;
 
 /**
- * For each cluster policy, the hash of the rules that its copy in each namespace should have. A hash is computed when
- * it is first needed. All namespaces that no exception names get the same rules, so they share one entry.
+ * For each cluster policy, the hash of the rules that its copy should have, by namespace. A hash is computed when it is
+ * first needed. Only a namespace that an exception names has rules of its own, so all other namespaces share one hash.
  */
 const wantedHashes = new WeakMap<ClusterWorkloadPolicy, Map<string, WantedHashes | undefined>>();
 
@@ -208,8 +209,8 @@ function hashPolicy({ metadata, spec }: WorkloadPolicy, temporary: StoredExcepti
 }
 
 /**
- * The limits that the chart's admission policy sets for the annotations of a cluster policy's copy. A copy from an
- * earlier release can exceed them.
+ * The most annotations, and bytes of annotations, that the chart's admission policy allows on a cluster policy's copy
+ * in a namespace. A copy that was created under an earlier release can have more.
  */
 const MAX_ANNOTATIONS = 400;
 const MAX_OTHER_ANNOTATION_BYTES = 120_000;

@@ -194,7 +194,10 @@ function toHolder({ metadata }: KubeObject): Holder {
   };
 }
 
-/** Returns whether `next` is the same exception as `previous`, apart from allowing more. */
+/**
+ * Returns whether `next` is a later version of the exception `previous`. It must have the same end time and mode, apply
+ * to the same containers, and allow at least the same programs.
+ */
 function continues(next: PolicyException, previous: PolicyException): boolean {
   if (next.until !== previous.until || next.mode !== previous.mode || !isSameScope(next, previous))
     return false;
@@ -202,8 +205,8 @@ function continues(next: PolicyException, previous: PolicyException): boolean {
 }
 
 /**
- * Returns the message of an Event about an exception. The reason and the settings come last, because a long message is
- * truncated.
+ * Returns the message of an Event about an exception. A long message is truncated, so the exception's `reason` and the
+ * programs that it allows come last.
  */
 function describeEvent(
   { until: _stated, since, reason, ...exception }: PolicyException,

@@ -17,9 +17,12 @@ export interface LeadershipOptions {
   readonly namespace: string;
   /** The name under which this process holds the lease. It must be unique for each process. */
   readonly identity: string;
-  /** The timings of the election. Without them there is no election, and this process always leads. */
+  /** The timings of the leader election. If this is undefined, no election is held, and this process always leads. */
   readonly timings: LeaseTimings | undefined;
-  /** Creates the tasks each time this process becomes the leader. `client` refuses to write once it no longer is. */
+  /**
+   * Creates the leader's tasks each time this process becomes the leader. Writes through `client` fail once the process
+   * has lost the leadership.
+   */
   readonly tasks: (client: ApiClient) => readonly LeaderTask[];
   readonly log: Logger;
 }

@@ -174,8 +174,8 @@ export function createPromotion(options: PromotionOptions): Promotion {
     start() {
       proposalWatch.start();
       policyWatch.start();
-      // The queue starts only when the caches of both proposals and policies are synced. Whether a proposal was already
-      // promoted can be seen only from a label on its policy.
+      // Promotion starts only when the policies are cached as well as the proposals. Only a label on the policy shows
+      // that a proposal was already promoted, so an earlier start could try to promote it again.
       void synced.then(() => {
         if (!isStopped) queue.start();
       });

@@ -59,7 +59,8 @@ export interface FailedPromotion {
   /** Whether the proposal's status did not show this failure yet, so that it still needs an Event. */
   readonly isNew: boolean;
   /**
-   * The delay before the next attempt. Without it, only a change of the proposal or of a policy causes another attempt.
+   * The delay before the promotion is tried again. If this is undefined, it is tried again only when the proposal or a
+   * policy changes.
    */
   readonly retryMs?: number;
 }

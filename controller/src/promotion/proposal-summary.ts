@@ -54,8 +54,8 @@ export function summarizePolicy({ metadata }: KubeObject): PolicySummary {
 }
 
 /**
- * Returns the `namespace/name` keys under which a proposal is indexed: its own name, and the name that its policy will
- * get. When a policy changes, its {@link policyKeys} are looked up in this index to find the affected proposals.
+ * Returns the `namespace/name` keys under which the cache indexes a proposal. There is one key for the proposal's name,
+ * and one for the name that its policy will get. When a policy changes, the index shows which proposals that affects.
  */
 export function proposalKeys({ namespace, name, policyName }: ProposalSummary): string[] {
   return policyKeys({ namespace, name: policyName, promotedFrom: shortName(name) });

@@ -45,14 +45,14 @@ export interface KnownPolicy {
   /** A hash of the spec, which is compared with the hash that each agent reports. It is empty for an invalid spec. */
   readonly digest: string;
   /**
-   * The spec before the last edit, if that edit changed only exceptions. A node that still has this spec enforces the
-   * current rules for every workload that the changed exceptions do not cover.
+   * The spec before the last edit. It is set only if that edit changed nothing but exceptions. A node that has not
+   * loaded the edit yet is then still up to date for all workloads to which the changed exceptions do not apply.
    */
   readonly previous: { readonly spec: WorkloadPolicySpec; readonly digest: string } | undefined;
   /**
-   * The entries for `status.lostEvidence` that say where and when edits made the rules stricter. They matter for
-   * readiness for protect mode, because an exec that only the stricter rules deny was not reported before the edit.
-   * Every write of the status includes all these entries, so a failed write loses none.
+   * The edits that made the policy stricter, as items for `status.lostEvidence`. Before such an edit, execs that only
+   * the stricter rules deny were not reported, so that time does not show that a workload is ready for protect mode.
+   * Every write of the status includes the whole list, so a failed write loses nothing.
    */
   readonly narrowings: readonly LostEvidence[];
   readonly requests: readonly AcknowledgementRequest[];
@@ -128,8 +128,9 @@ function* readSpec(object: KubeObject, previous: KnownPolicy | undefined): Steps
 }
 
 /**
- * Returns the entries for `status.lostEvidence` that record where edits made a policy stricter. Only a policy with
- * `binding.allPods` gets them, because only such a policy is checked for readiness for protect mode.
+ * Returns the edits that made a policy stricter, as items for `status.lostEvidence`. They are needed to decide whether
+ * a workload is ready for protect mode. That is decided only for policies with `binding.allPods`, so the result is
+ * empty for all others.
  */
 function* findNarrowings(
   object: KubeObject,
@@ -140,9 +141,9 @@ function* findNarrowings(
   const now = new Date().toISOString();
   if (previous !== undefined && previous.object.metadata.uid === object.metadata.uid)
     return addLosses(previous.narrowings, yield* findLossesOfEdit(previous.policy?.spec, policy.spec, now));
-  // The cache has no previous version of this policy to compare with. If the status describes an older spec, the policy
-  // was edited unseen, and the edit may have made it stricter. Only the two fields that show this are parsed, because
-  // the webhooks' cache runs this code after every write of a status.
+  // The cache has no previous version of this policy to compare with. If the status describes an older spec, there was
+  // an edit that this controller did not see, so that edit is assumed to have made the policy stricter. Only two fields
+  // of the status are parsed, to save time: the webhooks' cache runs this code after every write of a status.
   const { observedGeneration, observedTemporaryExceptions } = isJsonObject(object['status'])
     ? object['status']
     : {};

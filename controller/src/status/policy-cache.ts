@@ -1,6 +1,7 @@
-// The status loop's cache of WorkloadPolicies. For each namespace it also remembers which policies apply to pods
-// without being named in a pod's label, which the code calls the "selection". If several policies ask to be the
-// namespace's default, for example, only the oldest is selected. The agents select in the same way.
+// The cache of WorkloadPolicies from which the leader computes statuses. Some policies apply to pods whose label does
+// not name them, through `binding.namespaceDefault` or `binding.allPods`. The cache remembers which of those are in
+// effect in each namespace, and calls that the "selection". For example, if several policies set `namespaceDefault`,
+// only the oldest is in effect. The agents select in the same way.
 
 import {
   isImplicit,
@@ -33,7 +34,7 @@ export class PolicyCache {
     },
   });
 
-  /** The policies that apply to pods without being named in their label, by namespace. */
+  /** For each namespace, the policies that are in effect through `binding.namespaceDefault` or `binding.allPods`. */
   readonly #selections = new Map<string, NamespacePolicies>();
 
   /**
@@ -55,8 +56,9 @@ export class PolicyCache {
   }
 
   /**
-   * Returns the policies of a namespace that may have had `binding.allPods` before an edit. The states of the nodes are
-   * not considered, so the caller must still check whether a node enforces the version from before the edit.
+   * Returns the policies of a namespace from which an edit may have removed `binding.allPods`. A node that has not
+   * loaded the edit still applies such a policy to all pods. The caller must check whether that is the case on a given
+   * node.
    */
   formerIn(namespace: string): WorkloadPolicy[] {
     return this.store.byIndex('namespace', namespace).flatMap(({ policy, object }) => {
@@ -87,7 +89,9 @@ export class PolicyCache {
   }
 
   /**
-   * Returns the names of the older policies that apply instead of this one, as the namespace's default or to all pods.
+   * If several policies of a namespace set `binding.namespaceDefault` or `binding.allPods`, only the oldest takes
+   * effect. For each of the two fields, this returns the name of the policy that takes effect instead of the given one,
+   * if any.
    */
   supersedersOf({ policy }: KnownPolicy): Pick<StatusInput, 'supersededBy' | 'allPodsSupersededBy'> {
     if (policy === undefined || !isImplicit(policy)) return {};
@@ -120,9 +124,9 @@ export class PolicyCache {
   }
 
   /**
-   * Returns the policies in the namespace of `policy` that apply to pods without being named in their label. `policy`
-   * can be newer than the cache if it was read again after a write conflict. It is then used instead of its cached
-   * version.
+   * Returns the policies that are in effect in the namespace of `policy` through `binding.namespaceDefault` or
+   * `binding.allPods`. The given `policy` is used instead of its cached version, because it can be newer if it was read
+   * again after a write conflict.
    */
   #selectionWith(policy: WorkloadPolicy): NamespacePolicies {
     const { namespace, name } = policy.metadata;

@@ -34,7 +34,10 @@ import type { StatusContext, StatusSettings } from './writing/status-writer.ts';
 /** The longest time for which a new leader waits for the first reports of all agents, before it writes statuses. */
 const FIRST_REPORTS_MS = 30_000;
 const FIRST_REPORTS_POLL_MS = 50;
-/** Delays the reconciles after a change on a node, so that one write covers all nodes that report the same change. */
+/**
+ * After a node reports a change, the statuses are updated only when no further change has arrived for `quietMs`, or at
+ * the latest after `maxMs`. One write then covers all nodes that report the same change.
+ */
 const REPORT_DEBOUNCE = { quietMs: 300, maxMs: 5_000 };
 const MAX_ACKNOWLEDGE_INTERVAL_MS = 5_000;
 /** The log says at most once in this interval, for each node and reason, that an agent's reports were discarded. */
@@ -45,10 +48,13 @@ export interface StatusLoopOptions extends StatusSettings {
   /** The namespace in which the controller and the agents run. */
   readonly namespace: string;
   readonly agentSelector: string;
-  /** The node selector and affinity of the agents. Without it, every node needs an agent. */
+  /** The node selector and affinity of the agents' DaemonSet. If undefined, an agent is expected on every node. */
   readonly agentPlacement?: AgentPlacement | undefined;
   readonly agentPort: number;
-  /** The DNS name that every agent's certificate must have. Without it, each certificate must name its own pod. */
+  /**
+   * The DNS name that the controller expects in every agent's certificate. If this is undefined, each agent's
+   * certificate must name that agent's pod.
+   */
   readonly agentServerName?: string | undefined;
   /** The client certificates for calls to the agents. Without them no agent is read, and every node is `Missing`. */
   readonly certificates?: AgentClientOptions['certificates'] | undefined;
@@ -215,7 +221,8 @@ export class StatusLoop implements LeaderTask {
 
   async #startWriting(): Promise<void> {
     const { fleet, exclusions, policyReports, intervalMs } = this.#context;
-    // An agent reports one hash of all its policies, which the controller recognizes only when it knows every policy.
+    // The agents are connected only after all policies are cached. Each agent reports one hash over all its policies,
+    // and the controller cannot recognize that hash while a policy is missing from its cache.
     await this.#policies.writer.watch.synced;
     if (this.#state !== 'stopped') fleet.start();
     await Promise.all([...this.#watches(), fleet].map(({ synced }) => synced));

@@ -35,8 +35,8 @@ const SPOKEN_UNITS = [
 ];
 
 /**
- * Formats a time relative to now, as in `in 40 minutes` or `3 days ago`. A unit is used only from two of it upwards, so
- * an hour and a half is `90 minutes`.
+ * Formats a time relative to now, as in `in 40 minutes` or `3 days ago`. It uses the largest unit that fits at least
+ * twice, so an hour and a half is `90 minutes`.
  */
 export function formatRelative(time: string, nowMs: number): string {
   const ms = Date.parse(time) - nowMs;

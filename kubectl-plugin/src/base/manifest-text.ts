@@ -31,8 +31,8 @@ export function* splitDocuments(text: string): Generator<Part> {
 }
 
 /**
- * Splits a List, as kubectl prints it, into its items and the rest of the document, in which `items` is left empty.
- * Returns undefined if the document has no `items` in that form.
+ * Splits a Kubernetes `List` document without parsing it. Returns the text of each item, and as `rest` the document
+ * with its items removed. Returns undefined unless the document has `items` in the layout that kubectl prints.
  */
 export function splitItems(document: Part): { readonly rest: string; readonly items: Part[] } | undefined {
   const { text } = document;

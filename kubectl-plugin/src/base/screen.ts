@@ -16,19 +16,21 @@ const PATH = /(?:^|[^\w.-])\//;
 /** The names of the fields in our resources that hold shell commands or arguments. */
 const TEXT_FIELDS = new Set(['arguments', 'allowedShellCommands']);
 /**
- * Matches a text that wrapping cannot harm, because it has no space and cannot be taken for a quotation or a command.
+ * Matches a path or an argument that needs no protection from line wrapping, such as `/usr/bin/ls`. Such a text has no
+ * space to break at, and cannot be mistaken for a quotation or a command.
  */
 const PLAIN = /^[\w./-]*$/;
 /** Matches the paths in the JSON of the annotation that stores temporary exceptions. */
 const STORED_PATHS = /(?<=")\/[^"]*/g;
 /**
- * Matches the shell commands that `formatSettings` prints. They are not quoted, so the match runs to the line's end.
+ * Matches the allowed shell commands in a message, as `formatSettings` prints them. They are printed without quotes, so
+ * their end cannot be found, and the match includes the rest of the line.
  */
 const LISTED_TEXTS = /allowedShellCommands: .*/;
 /**
- * Matches quoted text: a JSON string, a shell word in single quotes, or text in backticks. The last two can contain
- * their own quote character, so they extend to its last occurrence. A quotation without an end extends to the line's
- * end.
+ * Matches text in double quotes, single quotes or backticks. Text in single quotes or backticks can contain its own
+ * quote character, so the match extends to the last such character. If the closing quote is missing, the match extends
+ * to the end of the line.
  */
 const QUOTATION = /"(?:[^"\\]|\\.)*"?|(?<!\w)'(?:.*'(?![\w\\])|.*)|`(?:.*`|.*)/g;
 /**
@@ -53,8 +55,8 @@ export interface Widths {
 export class Screen {
   readonly widths: Widths;
   /**
-   * The paths and shell commands that must not be broken, escaped as they are printed. A path is stored as separate
-   * components, each with its slash, because a printed pattern may repeat only some of them.
+   * The users' paths and shell commands inside which no line may break, escaped as they are printed. A path is stored
+   * as its separate components, so that they are also recognized in a pattern that contains only some of them.
    */
   readonly #userTexts = new Set<string>();
 
@@ -94,8 +96,8 @@ export class Screen {
   }
 
   /**
-   * Wraps one line of prose. A suggested command after a colon gets a line of its own, and ends at a semicolon or at
-   * the end of the text. A command in any other position stays in its sentence, and is not broken.
+   * Wraps one line of prose, and never breaks a suggested command in it. If the command follows a colon, it is put on a
+   * line of its own. The command ends at the next semicolon or at the end of the text.
    */
   #layOutProse(label: string, indented: string, width: number): string[] {
     const text = indented.slice(indentOf(indented).length);
@@ -106,9 +108,9 @@ export class Screen {
     const at = [...shape.matchAll(/(?<= )\S/g)].find(({ index }) => COMMAND.test(shape.slice(index)))?.index;
     if (at === undefined) return wrap(start, text, shape, width);
     const colon = at - 2;
-    // Part of the message looks like a suggested command, but could be part of a file name that a tenant chose. So it
-    // gets its own line only if it follows a colon and no path comes before it. A message that needs a real command
-    // after a path must pass that command in the `command` field of `Sentence`.
+    // The text at `at` looks like a suggested command, but it could be part of a file name that a tenant chose. On a
+    // line of its own, a user might paste it. So it gets its own line only if it follows a colon and no path comes
+    // before it. To print a real command after a path, use the `command` field of `Sentence`.
     if (shape[colon] !== ':' || hasPath(text.slice(0, colon)))
       return wrap(start, text, shape.slice(0, at).padEnd(text.length, QUOTED), width);
 

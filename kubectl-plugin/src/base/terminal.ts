@@ -25,13 +25,22 @@ export interface Terminal {
   readonly screen?: Screen | undefined;
   /** Writes data or a table to standard output, without escaping or wrapping. Prose goes through {@link printLine}. */
   readonly write: (text: string) => void;
-  /** If this is set, {@link printLine} passes its lines here, unwrapped, instead of to `write`. */
+  /**
+   * An optional handler for the lines of {@link printLine}. If it is set, it receives each line unwrapped, and `write`
+   * is not called.
+   */
   readonly print?: ((line: Line) => void) | undefined;
-  /** If this is set, it receives the progress line for each finished task of a batch, instead of stdout. */
+  /**
+   * An optional handler for the progress line that is printed when one task of a batch finishes. If it is not set,
+   * those lines go to stdout.
+   */
   readonly progress?: ((line: Line) => void) | undefined;
   /** Writes a line to standard error. */
   readonly note: (line: Line) => void;
-  /** If this is set, {@link writeNote} passes warnings here instead of to `note`, so they can be shown separately. */
+  /**
+   * An optional handler for the warnings of {@link writeNote}, so that they can be shown apart from other notes. If it
+   * is not set, warnings go to `note`.
+   */
   readonly warn?: ((warning: Warning) => void) | undefined;
   /**
    * Reads a line from stdin, or returns undefined at its end. The question is printed only if `interactive` is true.

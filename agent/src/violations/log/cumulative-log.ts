@@ -1,28 +1,39 @@
-// Implements the log in memory from which the controller reads violations and the observations of learning. See
-// {@link CumulativeLog} for the protocol by which the controller counts each occurrence exactly once.
+// The in-memory log in which the agent keeps violations, or learned programs, until the controller has read and stored
+// them. {@link CumulativeLog} explains how the controller counts each occurrence exactly once.
 
 /**
- * When a key changes after its entry was read, the old entry is kept until the reader acknowledges it. The log may keep
- * this many such entries, plus one for each key.
+ * The limit on outdated log entries. An entry is outdated if the controller has read it and its count has changed
+ * since. The log must keep such an entry until the controller confirms that it has stored the entry. The limit is this
+ * number plus the number of keys in the log.
  */
 const MAX_SUPERSEDED = 10_000;
-/** How many removed keys may wait for the reader's acknowledgement. Beyond that, the oldest ones are deleted. */
+/**
+ * A key that is removed from the log, such as a violation of an ended container, is kept until the controller has
+ * stored its last value. If more keys than this are waiting for that, the oldest ones are deleted anyway.
+ */
 const MAX_ENDED = 10_000;
 /**
- * The number of removed keys may exceed `MAX_ENDED` by this factor before any is deleted, so that the oldest keys are
- * deleted in batches.
+ * The log deletes unacknowledged removed keys only when their number exceeds `MAX_ENDED` times this factor. It can then
+ * delete many at once, which is faster than deleting them one by one.
  */
 const EVICTION_SLACK = 1.125;
-/** The minimum number of dropped entries for which the array of entries is compacted. */
+/**
+ * Entries that are dropped from the log stay in its array at first. The array is rebuilt without them only when there
+ * are at least this many.
+ */
 const MIN_STALE = 64;
 
-/** The value that one key had at one position in the log. An entry never changes after a reader has received it. */
+/**
+ * One entry of the log: the value that a key had at one time, such as the count of one violation. An entry never
+ * changes after the controller has read it.
+ */
 export interface LogEntry<T> {
   readonly key: string;
   readonly sequence: number;
   readonly value: T;
   /**
-   * The last entry of this key that a reader received before this one. The reader counts the difference between them.
+   * The previous entry with the same key that the controller has read. Values are running totals, so the controller
+   * subtracts this value to get the number of new occurrences.
    */
   readonly previous: { readonly sequence: number; readonly value: T } | undefined;
 }
@@ -36,8 +47,8 @@ export interface LogEntry<T> {
  */
 export interface CumulativeLog<T> {
   /**
-   * A random ID of this log, which shows a reader whether its cursor is still valid. A log on disk keeps its ID across
-   * restarts.
+   * A random ID of this log. If the controller sees a new ID, it knows that the sequence numbers have started again,
+   * and that its position in the log is no longer valid. A log on disk keeps its ID when the agent restarts.
    */
   readonly incarnation: string;
   /** The sequence number of the latest change, or 0 before the first change. */
@@ -45,19 +56,25 @@ export interface CumulativeLog<T> {
   /** Sets the new state of a key. `value` is a total, not a difference. */
   put(key: string, value: T): void;
   /**
-   * Marks a key as ended. The key is deleted once its last entry is acknowledged, unless `put` is called for it first.
+   * Marks a key as ended, for example because the container of a violation has exited. The key stays in the log until
+   * the controller has acknowledged its last value. A later `put` of the key cancels the removal.
    */
   remove(key: string): void;
   /**
-   * Returns up to `limit` entries after `cursor` in order, the cursor for the next call, and whether more are waiting.
-   * The log must keep what was read until it is acknowledged. If the reader has left too much unacknowledged, it gets
-   * no new entries until it catches up.
+   * Returns up to `limit` entries whose sequence number is greater than `cursor`, and the cursor for the next call.
+   * `more` says whether further entries are waiting.
+   *
+   * The log keeps the returned entries until `acknowledge` is called. If too many entries are unacknowledged, this
+   * method returns no new ones, so that the log cannot grow without limit.
    */
   changedSince(
     cursor: number,
     limit: number,
   ): { readonly entries: readonly LogEntry<T>[]; readonly cursor: number; readonly more: boolean };
-  /** Yields the entries after `cursor` that no reader has received yet, without marking them as read. */
+  /**
+   * Yields the entries after the sequence number `cursor` that `changedSince` has not returned yet. Unlike
+   * `changedSince`, it does not mark them as read.
+   */
   unreadSince(cursor: number): Iterable<LogEntry<T>>;
   /** Confirms that the reader has stored everything up to `cursor`. */
   acknowledge(cursor: number): void;
@@ -66,7 +83,8 @@ export interface CumulativeLog<T> {
 }
 
 /**
- * A log entry as it is stored. `ended` is true if its key was removed, and only waits for the reader's acknowledgement.
+ * A log entry as it is saved on disk. `ended` is true if `remove` was called for its key. The entry is then kept only
+ * until the controller confirms that it has stored the entry.
  */
 export interface KeptEntry<T> extends LogEntry<T> {
   readonly ended: boolean;
@@ -85,7 +103,10 @@ export interface RecoveredLog<T> {
 /** A {@link CumulativeLog} with the additional methods that are needed to store it on disk. */
 export interface KeptLog<T> extends CumulativeLog<T> {
   readonly acknowledged: number;
-  /** The number of keys, and the number of entries, which includes outdated entries that wait for acknowledgement. */
+  /**
+   * The number of keys and the number of entries in the log. One key can have several entries, because its earlier
+   * values are kept until the controller has acknowledged them.
+   */
   readonly size: { readonly keys: number; readonly entries: number };
   /** Returns the latest value of a key. */
   get(key: string): T | undefined;
@@ -93,24 +114,37 @@ export interface KeptLog<T> extends CumulativeLog<T> {
   values(): IterableIterator<[key: string, value: T]>;
   /** Returns all entries, in the order of their sequence numbers. */
   entries(): KeptEntry<T>[];
-  /** Makes the entries up to `sequence` visible to readers. Only a log that was created with `held` needs this. */
+  /**
+   * Lets the controller read the entries up to this sequence number. If the log was created with the option `held`, new
+   * entries stay hidden until this method is called.
+   */
   release(sequence: number): void;
-  /** Deletes up to `count` of the oldest ended keys, even if they are unacknowledged. Returns how many it deleted. */
+  /**
+   * Deletes up to `count` keys for which `remove` was called, oldest first, even if the controller has not stored their
+   * last values yet. Returns the number of deleted keys.
+   */
   forgetEnded(count: number): number;
 }
 
 export interface LogOptions<T> {
   readonly incarnation: string;
   readonly recovered?: RecoveredLog<T> | undefined;
-  /** If true, readers see an entry only after {@link KeptLog.release}, for example once the entry is safely on disk. */
+  /**
+   * If true, a new entry is hidden from the controller until {@link KeptLog.release} is called. That allows the entry
+   * to be written to disk first.
+   */
   readonly held?: boolean;
   /**
-   * Called with each new entry, and with the unread entry that it replaces, if any. It must not call the log's methods.
+   * Called with each new log entry. If the previous entry with the same key was never read, the new entry replaces it,
+   * and `replaced` is that previous entry. The callback must not call the log's methods.
    */
   readonly onEntry?: (entry: LogEntry<T>, replaced: LogEntry<T> | undefined) => void;
   readonly onEnded?: (key: string) => void;
   readonly onAcknowledged?: (cursor: number) => void;
-  /** Called with the number of ended entries that were deleted without an acknowledgement. */
+  /**
+   * Called when too many removed keys were waiting for the controller to store their last values, so that the log
+   * deleted `count` of them.
+   */
   readonly onForgotten?: (count: number) => void;
   /** Called when a key is deleted. */
   readonly onDeleted?: () => void;
@@ -120,11 +154,11 @@ export interface LogOptions<T> {
 
 interface Entry<T> extends LogEntry<T> {
   ended: boolean;
-  /** False once the entry has been dropped from the log, and only waits to be removed from the array. */
+  /** Whether the entry is still part of the log. A dropped entry stays in the array `#order` until that is rebuilt. */
   kept: boolean;
 }
 
-/** Creates a log. The time of a change does not depend on the number of entries. */
+/** Creates a log in memory. Updating a key does not get slower as the log grows. */
 export function createCumulativeLog<T>(options: LogOptions<T>): KeptLog<T> {
   return new MemoryLog(options);
 }
@@ -133,18 +167,21 @@ class MemoryLog<T> implements KeptLog<T> {
   readonly incarnation: string;
 
   readonly #options: LogOptions<T>;
-  /** All entries, in the order of their sequence numbers. Dropped entries stay here until the array is compacted. */
+  /**
+   * All log entries, sorted by sequence number. It also contains dropped entries, whose `kept` is false, until the
+   * array is rebuilt.
+   */
   #order: Entry<T>[] = [];
   #droppedInOrder = 0;
   /** The latest entry of each key. */
   readonly #newest = new Map<string, Entry<T>>();
-  /** The keys that have ended but are not yet deleted, the oldest first. */
+  /** The keys for which `remove` was called, oldest first. They are deleted once the controller has stored them. */
   readonly #endedKeys = new Set<string>();
-  /** The number of outdated entries, which are kept only until the reader acknowledges them. */
+  /** The number of entries whose key has a newer entry. They are kept until the controller has acknowledged them. */
   #superseded = 0;
 
-  // These four fields are sequence numbers: of the latest change, and of the last entry that readers may read, have
-  // read, and have acknowledged.
+  // The next four fields are sequence numbers. `#sequence` is that of the latest change. The controller may read the
+  // entries up to `#released`, has read them up to `#lastRead`, and has stored them up to `#acknowledged`.
   #sequence: number;
   #released: number;
   #lastRead: number;
@@ -159,7 +196,8 @@ class MemoryLog<T> implements KeptLog<T> {
     this.incarnation = (recovered ?? options).incarnation;
     this.#sequence = recovered?.sequence ?? 0;
     this.#released = this.#sequence;
-    // Treat all recovered entries as read, because the previous agent may have sent any of them to a reader.
+    // Before the restart, the agent may have sent any of the entries on disk to the controller. An entry that was sent
+    // must be kept until it is acknowledged, so all of them are treated as read.
     this.#lastRead = this.#sequence;
     this.#acknowledged = recovered?.acknowledged ?? 0;
     for (const { key, value, previous, sequence, ended } of recovered?.entries ?? []) {
@@ -205,7 +243,8 @@ class MemoryLog<T> implements KeptLog<T> {
     if (entry.sequence <= this.#acknowledged) {
       this.#forget(entry);
     } else if (this.#endedKeys.size > maxEnded * EVICTION_SLACK) {
-      // Several entries are deleted at once, because finding the oldest one takes time.
+      // Too many removed keys are waiting for the controller. Many are deleted at once, because finding the oldest key
+      // is too slow to do for each removal.
       const forgotten = this.forgetEnded(this.#endedKeys.size - maxEnded);
       onForgotten?.(forgotten);
     }
@@ -213,8 +252,9 @@ class MemoryLog<T> implements KeptLog<T> {
 
   changedSince(cursor: number, limit: number): ReturnType<KeptLog<T>['changedSince']> {
     const { maxSuperseded = MAX_SUPERSEDED } = this.#options;
-    // An entry that was read must be kept until it is acknowledged. If too many are kept already, return no unread
-    // entries, so that a reader which never acknowledges cannot make the log grow without limit.
+    // Each entry that the controller has read must be kept until the controller acknowledges it. If too many are kept
+    // already, no unread entries are returned. Otherwise a controller that never acknowledges would make the log grow
+    // without limit.
     const hasRoom = this.#superseded < maxSuperseded + this.#newest.size;
     const end = hasRoom ? Math.max(this.#released, this.#lastRead) : this.#lastRead;
     const entries: LogEntry<T>[] = [];
@@ -260,7 +300,8 @@ class MemoryLog<T> implements KeptLog<T> {
       }
     }
     this.#options.onAcknowledged?.(upTo);
-    // The acknowledgement may have made room for `changedSince` to return new entries, so wake the readers.
+    // `changedSince` returns no new entries while too many are unacknowledged. That may no longer be the case, so the
+    // listeners are told to read again.
     this.#notify();
   }
 

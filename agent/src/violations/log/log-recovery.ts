@@ -25,14 +25,15 @@ export interface Recovery<T> {
   readonly lines: number;
   /** The number of invalid lines, including an incomplete last line. */
   readonly broken: number;
-  /** Whether the files still contain lines for keys that have been deleted from the log. */
+  /** Whether the files still contain violations, or other values, that have already been deleted from the log. */
   readonly hasDeleted: boolean;
 }
 
 /**
- * Reads a log from the files in a directory, and deletes files that were never finished. Invalid lines are counted and
- * skipped. If the previous value of an entry is missing, the entry counts as unchanged, so that nothing is counted
- * twice. Rejects with the file system's error.
+ * Rebuilds a log from its files in `directory`, and deletes temporary files that were never finished. Invalid lines are
+ * counted and skipped. If such a line held the previous count of a violation, the next count is treated as no increase,
+ * so that no occurrence is counted twice.
+ * @throws the file system's error if the directory or a file cannot be read
  */
 export async function recoverLog<T>(options: {
   directory: string;
@@ -117,7 +118,8 @@ async function eachLine(file: string, onLine: (text: string | undefined) => void
 }
 
 /**
- * The entries of one key, oldest first. These are the entries that a reader may have received, and the latest entry.
+ * The log entries with the same key, such as the successive counts of one violation, oldest first. The list has the
+ * latest entry, and the earlier entries that the controller may have read.
  */
 type Chain<T> = KeptEntry<T>[];
 
@@ -128,8 +130,8 @@ class Replay<T> {
   #sequence = 0;
   #acknowledged = 0;
   /**
-   * The number of keys that were read from older files and then discarded, because a later file holds a copy of the
-   * whole log.
+   * The number of log keys that were read from older files and then discarded, because a later file replaces the whole
+   * log.
    */
   #replacedKeys = 0;
 
@@ -149,7 +151,10 @@ class Replay<T> {
     this.#acknowledged = Math.max(this.#acknowledged, header.acknowledged);
   }
 
-  /** Applies one line. Returns false if the line contradicts the earlier lines. */
+  /**
+   * Applies one line of a log file to the log that is being rebuilt. Returns false if the line contradicts the earlier
+   * lines, for example because it refers to an entry that is missing.
+   */
   take(line: SegmentLine<T>): boolean {
     if ('a' in line) {
       this.#acknowledged = Math.max(this.#acknowledged, line.a);
@@ -192,18 +197,20 @@ class Replay<T> {
   }
 
   /**
-   * Adds an entry to the entries of its key. The reader counts the difference to the entry `previousSequence`. If that
-   * entry is missing, the new entry is added with a difference of zero, and the method returns false.
+   * Adds an entry to the log that is being rebuilt. Values are running totals, and the controller counts the increase
+   * since the entry with the number `previousSequence`. If that earlier entry is missing, the increase is set to zero
+   * so that nothing is counted twice, and the method returns false.
    */
   #addEntry(entry: KeptEntry<T>, previousSequence: number | undefined): boolean {
     const chain = this.#chains.get(entry.key) ?? [];
     this.#chains.set(entry.key, chain);
-    // This entry names the last entry that a reader had received. Any entries of the key after that one were replaced
-    // before they were read, so drop them.
+    // `chain` has the earlier entries with the same key, and `previousSequence` is the last of them that the controller
+    // had read. The entries after that one were replaced before they were read, so they are dropped.
     while ((chain.at(-1)?.sequence ?? 0) > (previousSequence ?? 0)) chain.pop();
     const last = chain.at(-1);
     const previous = last?.sequence === previousSequence ? last : undefined;
-    // Drop the acknowledged entries, except for the one that this entry needs as its previous value.
+    // The entries that the controller has acknowledged are no longer needed. Only `previous` is kept, because the new
+    // entry's increase is counted from it.
     while (chain[0] !== undefined && chain[0] !== previous && chain[0].sequence <= this.#acknowledged)
       chain.shift();
     if (previousSequence === undefined) {

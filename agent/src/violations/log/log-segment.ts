@@ -20,11 +20,13 @@ export interface SegmentHeader {
 }
 
 /**
- * A line of a log file. One of these fields gives its kind:
- * - `s`: an entry with this sequence number, key `k` and value `v`. `p` is the number of the key's previous entry.
- * - `b`: the earlier value that the next entry refers to as previous, in a snapshot.
- * - `e`: this key has ended.
- * - `a`: the reader has acknowledged everything up to this sequence number.
+ * One line of a log file, as JSON. There are four kinds of line:
+ * - `{s, k, v, p}`: the key `k` got the value `v` at the sequence number `s`. `p` is the sequence number of the key's
+ *   previous entry.
+ * - `{b, k, v}`: the key `k` had the value `v` at the sequence number `b`. In a file that holds the whole log, this
+ *   line supplies the previous value for the next line.
+ * - `{e}`: the key `e` was removed.
+ * - `{a}`: the controller has acknowledged all entries up to the sequence number `a`.
  */
 export type SegmentLine<T> =
   | { readonly s: number; readonly k: string; readonly v: T; readonly p?: number }
@@ -97,12 +99,12 @@ export function parseLine<T>(
   return isCount(p) && p < s ? { s, k, v: state, p } : undefined;
 }
 
-/** The approximate length of the pieces in which a copy of the whole log is written. */
+/** When the whole log is rewritten into a new file, the text is written in pieces of about this many characters. */
 const CHUNK_CHARACTERS = 256 * 1024;
 
 /**
- * Yields the text of a file that holds the whole log, in pieces. Keys that do not fit into `maxBytes` are left out.
- * Active keys are written before ended keys, and recently changed keys first.
+ * Yields the text of a file that holds the whole log, in pieces. If the log is larger than `maxBytes`, some keys are
+ * left out. Keys that are still in use have priority over removed keys, and recently changed keys over older ones.
  * @param entries all entries, in the order of their sequence numbers
  * @param header the first line of the file
  * @param onOmitted called with the number of keys that were left out, if there are any
@@ -143,7 +145,10 @@ export function* snapshotTexts<T>(
   if (omitted > 0) onOmitted(omitted);
 }
 
-/** Returns the lines that store one key. `chain` has the key's entries in the order of their sequence numbers. */
+/**
+ * Returns the lines of a log file that store all entries with the same key, such as the successive counts of one
+ * violation. `chain` must be sorted by sequence number.
+ */
 function chainLines<T>(chain: readonly KeptEntry<T>[]): string {
   const [first] = chain;
   const last = chain.at(-1);

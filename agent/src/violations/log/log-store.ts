@@ -36,16 +36,18 @@ const MAX_LOG_BYTES = 128 * 1024 * 1024;
 const SYNC_MS = 1_000;
 const RETRY_MS = 1_000;
 /**
- * How long the lines of a deleted key may stay on disk. Removing them is delayed, because it rewrites the whole log.
+ * How long a violation may stay in the files after it was deleted from the log. It is not removed from the files at
+ * once, because that requires rewriting the whole log.
  */
 const PURGE_MS = 6 * 3_600_000;
 /** The maximum number of changes that are written in one call. */
 const CHUNK_LINES = 512;
-/** The number of files above which they are merged into one. Every start of the agent adds a file. */
+/** If the log has more files than this, they are merged into one. Every start of the agent adds a file. */
 const MAX_SEGMENTS = 64;
 /**
- * The number of unwritten changes may exceed the number of entries in the log by this much, for example while writing
- * fails. Beyond that, the changes are discarded, and the whole log is written anew instead.
+ * Limits the changes that wait in memory to be appended to the log file, for example while the disk is full. The limit
+ * is this number plus the number of entries in the log. Beyond it, the waiting changes are discarded, and the next
+ * write rewrites the whole log instead.
  */
 const MAX_PENDING = 20_000;
 /**
@@ -73,7 +75,7 @@ export interface LogStoreOptions<T> {
   readonly openFile?: (path: string) => Promise<SegmentFile>;
 }
 
-/** A change that is not yet on disk: either a new entry, or the end of a key. */
+/** A change of the log that is not yet on disk: either a new entry, or the removal of the key `endedKey`. */
 type Change<T> = LogEntry<T> | { readonly endedKey: string };
 
 interface Segment {
@@ -176,7 +178,10 @@ export class LogStore<T> {
     return this.#drainInTurn(0);
   }
 
-  /** Writes pending changes for at most `timeoutMs`. The log continues in memory. */
+  /**
+   * Writes the remaining changes to disk and closes the file, but waits at most `timeoutMs` for that. The log in memory
+   * can still be used afterwards.
+   */
   async stop(timeoutMs: number): Promise<void> {
     clearTimeout(this.#purgeTimer);
     void this.#queue.stop();
@@ -325,7 +330,8 @@ export class LogStore<T> {
     if (segment.bytes === 0) text = this.#header({ snapshot: false }) + text;
     await this.#append(segment, text);
     this.#hasUnsyncedLines = true;
-    // If another acknowledgement arrived during the write, leave the flag set so that it is written too.
+    // `#isAckPending` says that the controller's latest acknowledgement is not in the file yet. If another
+    // acknowledgement arrived during the write, the flag stays set, so that the next write saves it.
     if (acknowledgedWas === this.log.acknowledged) this.#isAckPending = false;
     for (const change of batch) {
       this.#pending.delete(change);
@@ -342,13 +348,17 @@ export class LogStore<T> {
     this.log.release(upTo);
   }
 
-  /** Writes until nothing is pending, and syncs once `syncIntervalMs` have passed since the last sync. */
+  /**
+   * Writes all waiting changes to the log file. The file is then synced to disk, but no sooner than `syncIntervalMs`
+   * after the previous sync.
+   */
   async #drain(syncIntervalMs: number): Promise<void> {
     const { directory, name, log, counters } = this.#options;
     try {
       while (this.#hasWork()) {
         await this.#writeBatch();
-        // Sync inside the loop, because it never ends while changes keep arriving, and readers get only synced entries.
+        // The controller can read an entry only after the entry is synced to disk. This loop never ends while changes
+        // keep arriving, so syncing only after the loop could hold the entries back indefinitely.
         if (performance.now() - this.#lastSyncMs >= SYNC_MS) await this.#sync();
       }
       const due = this.#lastSyncMs + syncIntervalMs - performance.now();
@@ -367,8 +377,8 @@ export class LogStore<T> {
         );
       }
       this.#lastProblem = problem;
-      // Let readers have the entries although they are not on disk. After a crash they may be sent twice, which is
-      // better than not sending them now.
+      // The write has failed, but the controller may read the entries anyway. If the agent crashes now, it may send the
+      // same violations again. That is better than sending none until the disk works.
       this.log.release(this.log.sequence);
       this.#queue.addAfter(name, RETRY_MS);
     }

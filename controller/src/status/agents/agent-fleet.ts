@@ -28,8 +28,8 @@ const FIRST_REPORT_MS = 2_000;
  */
 const MAX_ACKNOWLEDGING = 64;
 /**
- * The time for which a node may lack a ready agent until statuses list it as `Missing`. That is normal while the node
- * joins or leaves the cluster, and while its agent restarts.
+ * How long a node may be without a ready agent before the status of a policy lists the node as `Missing`. A short time
+ * without an agent is normal while a node joins or leaves the cluster, and while its agent restarts.
  */
 export const AGENT_GRACE_MS = 300_000;
 
@@ -42,13 +42,15 @@ export interface AgentFleet {
   /** Returns a message that says why a node has no ready agent. `stored` is the node's current message in a status. */
   notReadyReason(nodeName: string, stored?: string): string;
   /**
-   * Returns whether a node has lacked a ready agent for too long, or for a reason that a restart cannot explain. The
-   * first call for a node starts its grace period, and `onChange` is called when that period ends.
+   * Returns whether a node without a ready agent should be reported as `Missing`. That is the case after
+   * `AGENT_GRACE_MS`, or at once for a problem that a restart cannot explain, such as a rejected certificate. The first
+   * call for a node starts that wait, and `onChange` is called when the wait ends.
    */
   isOverdue(nodeName: string): boolean;
   /**
-   * Forgets for how long a node has been without a ready agent, if the node has no pods at all and so has probably left
-   * the cluster. `selectWithPods` must return those of the given nodes that still have pods.
+   * Removes the nodes that have no pods at all from the record of nodes without a ready agent. Such nodes have probably
+   * left the cluster.
+   * @param selectWithPods is given names of nodes, and returns the ones that still have pods
    */
   forgetDeparted(selectWithPods: (nodeNames: ReadonlySet<string>) => readonly string[]): void;
   /** Returns whether the node's agent pod is new or is being deleted, as on a node that joins or leaves the cluster. */
@@ -61,11 +63,14 @@ export interface AgentFleet {
    */
   allSupport(feature: string): boolean;
   /**
-   * Returns whether the controller is holding back the violations or observations of some agent, because too many
-   * earlier ones are still waiting to be stored.
+   * Returns whether the controller has stopped accepting violations and learned programs from some agent, because too
+   * many earlier ones are still waiting to be written to a status.
    */
   hasHeldBack(): boolean;
-  /** Reports to every agent which of its violations and observations are stored, and allows it to send further ones. */
+  /**
+   * Tells every agent which of its violations and learned programs are now stored in a status, and allows it to send
+   * further ones.
+   */
   acknowledge(): void;
   counts(): Readonly<Record<'reporting' | 'silent', number>>;
 }
@@ -132,8 +137,9 @@ export function createAgentFleet(options: AgentFleetOptions): AgentFleet {
       const isReplaced = 'previous' in change && change.previous.address !== value.address;
       if (type === 'deleted' || isReplaced) end(value.uid);
       if (type !== 'deleted') begin(value);
-      // A node may lack a ready agent for `AGENT_GRACE_MS` before statuses list it as `Missing`. That time starts anew
-      // when an agent's pod is added or deleted, because a new node can reuse the name of an old node.
+      // A node is reported as `Missing` after it has had no ready agent for `AGENT_GRACE_MS`. That time starts again
+      // when an agent's pod is added or deleted. Otherwise a new node that reuses the name of an old node would inherit
+      // the old node's time.
       if (type !== 'updated') unreadySinceMs.delete(value.nodeName);
       changed('all');
     },

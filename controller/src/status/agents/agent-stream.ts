@@ -33,17 +33,17 @@ const HOLD_MS = 5_000;
 const CATCH_UP_MS = 500;
 const PAUSE_POLL_MS = 200;
 /**
- * The controller pauses reading from an agent while too many of its reports wait to be stored. If a pause lasts this
- * long, the node's last report is no longer treated as valid.
+ * The controller stops reading from an agent while too many of its reports wait to be written to a status. If such a
+ * pause lasts this long, the controller treats the agent as unreachable, because it no longer knows the node's state.
  */
 const MAX_PAUSE_MS = 120_000;
 
-/** Receives the violations and observations that are read from agents. */
+/** Receives the violations and learned programs that are read from agents. */
 export interface EntryIntake {
   readonly violation: (entry: PendingEntry<ReportedViolation>) => void;
   readonly observation: (entry: PendingEntry<NodeObservation>) => void;
   readonly rejected: ReportRejection;
-  /** Returns how many violations and observations of all agents are waiting to be stored in a status. */
+  /** Returns how many reported violations and learned programs, from all agents, wait to be written to a status. */
   pending(): number;
 }
 
@@ -54,13 +54,15 @@ export interface AgentStreamOptions {
   /** Returns the number of agents, among which the controller divides its capacity for reports. */
   readonly agents: () => number;
   /**
-   * Called when the agent has more to send, has used at least half of the reports that it was allowed, and the
-   * controller has room for more. The handler must call `acknowledge`, which allows the agent to send further reports.
+   * Called when the agent should be allowed to send more reports. That is when the agent has more to send, has used at
+   * least half of its allowance, and the controller has room. The handler must call `acknowledge`, which renews the
+   * allowance.
    */
   readonly onCreditDue: () => void;
   /**
-   * Called with `all` if the state of the node changed, which can affect every policy. Called with `policies` if only
-   * some policies changed, which `reports.takeChanged()` then names.
+   * Called when the agent has reported a change. `all` means that the state of the node itself has changed, which can
+   * affect every policy. `policies` means that only some policies have changed, and `reports.takeChanged()` returns
+   * them.
    */
   readonly onChange: (what: 'policies' | 'all') => void;
   /** Stores the state that the agent reports for each policy. */
@@ -78,8 +80,9 @@ const PROBLEMS: Readonly<Record<AgentCallProblem, string>> = {
 };
 
 /**
- * How far the controller has stored one of the agent's two logs, of violations or of observations, and how far it has
- * confirmed that to the agent. The progress is reset when the agent starts a new log.
+ * An agent has one log of violations and one of learned programs. For one such log, this holds how far the controller
+ * has written it to statuses, and how far the controller has confirmed that to the agent. Both positions are reset when
+ * the agent starts a new log.
  */
 interface LogProgress {
   readonly stored: ReturnType<typeof createStoredCursor>;
@@ -111,13 +114,14 @@ export class AgentStream {
     observations: createLogProgress(''),
   };
   /**
-   * The number of this agent's violations and observations that are not stored yet. The count is kept when the agent
-   * starts a new log, so that a faulty agent cannot escape the limit on this number by starting new logs.
+   * The number of violations and learned programs from this agent that are not yet written to a status. The controller
+   * limits this number. It is not reset when the agent starts a new log, because a faulty agent could then evade the
+   * limit.
    */
   #pendingEntries = 0;
   /**
-   * The number of reports with violations or observations that the agent has sent since the controller last allowed it
-   * to send more reports.
+   * An agent may send only a limited number of reports with violations or learned programs, until the controller renews
+   * that allowance. This is the number that the agent has sent since the last renewal.
    */
   #spentCredit = 0;
   #isAcknowledging = false;
@@ -188,16 +192,19 @@ export class AgentStream {
     return this.#isPaused;
   }
 
-  /** Returns whether the agent may have violations or observations that the controller is not accepting at present. */
+  /**
+   * Returns whether the controller currently keeps this agent from sending more violations and learned programs,
+   * because too many earlier ones wait to be written to a status.
+   */
   isHeldBack(): boolean {
     return this.isPaused() || (this.#spentCredit > 0 && !hasRoomForCredit(this.#load()));
   }
 
   /**
-   * Returns a message that says why the agent is not ready. The message stays the same as long as the cause does,
-   * because every change would rewrite statuses.
-   * @param stored the node's message in a status. A new leader keeps it until its own first attempt to read the agent
-   * has ended.
+   * Returns the message for a policy's status that says why the agent is not ready. The message stays the same while
+   * the cause lasts, because each new wording would cause a write of the statuses.
+   * @param stored the message that the status has now. After a change of leader, it is returned until the new leader
+   *   has tried to read the agent itself.
    */
   notReadyReason(stored?: string): string {
     const agent = `the agent ${this.pod.name}`;
@@ -213,8 +220,8 @@ export class AgentStream {
   }
 
   /**
-   * Reports to the agent which violations and observations are stored, and allows it to send more if the controller has
-   * room. A failed call is only logged, and the next call repeats the acknowledgement.
+   * Tells the agent which of its violations and learned programs are now stored in a status, and allows it to send more
+   * if the controller has room. A failed call is only logged, because the next call repeats the information.
    */
   async acknowledge(): Promise<void> {
     if (this.#isLost || this.#isAcknowledging) return;
@@ -266,8 +273,8 @@ export class AgentStream {
   }
 
   /**
-   * Applies the hash with which the agent summarizes its policies. Returns false if the controller does not recognize
-   * the hash, in which case the agent must list its policies one by one.
+   * Updates the states of the node's policies from a summary, which is one hash over the agent's policies. Returns
+   * false if the controller does not recognize the hash. The agent must then list its policies one by one.
    */
   async #acceptSummary(summary: PolicySummary): Promise<boolean> {
     const { reports, onChange, log } = this.#options;
@@ -315,13 +322,17 @@ export class AgentStream {
       const release = this.#countPending(stored.read(sequence));
       add({ nodeName, incarnation, sequence, value, previousCount, readAtMs, release });
     }
-    // The agent's page of entries can end at a higher sequence number than its last valid entry, for example if
-    // malformed entries were dropped. Nothing has to be stored for those numbers, so they count as stored at once.
+    // `pageEnd` can be higher than the sequence number of the last valid entry, for example if malformed entries were
+    // dropped. Those numbers are marked as stored at once, so that the controller can acknowledge the whole page to the
+    // agent.
     const markEndStored = stored.read(pageEnd);
     markEndStored();
   }
 
-  /** Counts a violation or an observation as pending, until the returned function is called for the first time. */
+  /**
+   * Adds one to the number of this agent's violations and learned programs that wait to be written to a status. The
+   * returned function subtracts it again, at most once, and calls `markStored`.
+   */
   #countPending(markStored: () => void): () => void {
     this.#pendingEntries++;
     let isPending = true;
@@ -338,8 +349,9 @@ export class AgentStream {
   }
 
   /**
-   * Returns whether the agent has used at least half of the reports that it may send, and the controller has room for
-   * more. Allowing more is then worth a call, even if there is nothing to acknowledge.
+   * Returns whether the controller should call the agent to allow it more reports, even if there is nothing to
+   * acknowledge. It should if the agent has sent at least half of the reports that it was allowed, and the controller
+   * has room for more.
    */
   #isCreditDue(): boolean {
     return 2 * this.#spentCredit >= creditOfEach(this.#options.agents()) && hasRoomForCredit(this.#load());
@@ -366,8 +378,9 @@ export class AgentStream {
       log.warn({ err: error, node: this.pod.nodeName, pod: this.pod.name }, 'the agent does not report');
     const isNewProblem = this.#lastError?.problem !== error.problem;
     this.#lastError = error;
-    // After a lost connection, the agent's last report normally stays valid for `HOLD_MS`. An agent that has not yet
-    // reported all its policies has no such report, so it counts as lost at once.
+    // After a lost connection, the controller normally trusts the agent's last report for another `HOLD_MS`. If the
+    // agent has not yet reported all its policies, there is no complete report to trust, so the agent counts as lost at
+    // once.
     if (!this.policies.isComplete) this.#isLost = true;
     if (!this.#isLost) this.#lostTimer ??= setTimeout(() => this.#markLost(), HOLD_MS).unref();
     else if (isNewProblem) onChange('all');

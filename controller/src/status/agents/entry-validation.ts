@@ -1,5 +1,5 @@
-// Validates the violations and observations that an agent reports, so that a compromised node cannot report on the pods
-// of other nodes. If the controller's cache may not know a pod yet, the result is `undecided`, and the report is
+// Validates the violations and learned programs that an agent reports, so that a compromised node cannot report on the
+// pods of other nodes. If a pod may be too new for the controller's cache, the result is `undecided`, and the report is
 // validated again later.
 
 import type { NodeObservation } from '@runtime-enforcer/api/resources/node-observation';
@@ -26,7 +26,7 @@ export interface ViolationContext {
   readonly mayBeImplicit?: boolean;
   /** The nodes from which the policy's status has already stored violations in the past. */
   readonly knownNodes: Pick<ReadonlySet<string>, 'has'>;
-  /** The `performance.now()` time up to which the cache of pods is known to have received every change. */
+  /** The cache of pods has received every change up to this `performance.now()` time. Later changes may be missing. */
   readonly completeUntilMs: number;
 }
 
@@ -44,9 +44,9 @@ export function validateViolation(
   if (value.nodeName !== nodeName) return 'OtherNode';
   const pod = `${value.namespace}/${value.podName}`;
   const isEarlier = Date.parse(value.lastObservedTimestamp) < policyCreatedAt - CLOCK_SKEW_MS;
-  // A violation that is older than the policy belongs to a deleted policy with the same name, and is rejected. But a
-  // pod that was created after this policy never had the deleted policy. For such a pod, the early time only means that
-  // its node's clock is behind.
+  // A violation that is older than the policy normally belongs to a deleted policy with the same name, so it is
+  // rejected. It is not rejected if its pod was created after this policy. That pod never ran under the deleted policy,
+  // so the early timestamp only means that the node's clock is behind.
   if (isEarlier && (pods.createdAt(pod) ?? 0) < policyCreatedAt) return 'UnknownObject';
   const answer = pods.wasOn(pod, nodeName, value.lastObservedTimestamp, mayBeImplicit ? undefined : policy);
   if (answer === 'yes') return 'accepted';
@@ -66,9 +66,10 @@ interface ObservationContext extends Pick<ViolationContext, 'pods' | 'knownNodes
 }
 
 /**
- * Decides whether a node may report that a learned program ran. One of the reported pods must have run on that node,
- * unless the status has counted reports of the node before, or the pods may have been deleted before this controller
- * became the leader.
+ * Decides whether to accept a node's report that a learned program ran. It is accepted in these cases:
+ * - One of the pods that the report names ran on that node.
+ * - The proposal's status has counted reports from that node before.
+ * - The pods may have been deleted before this controller became the leader.
  */
 export function validateObservation(
   { value, readAtMs, nodeName }: PendingEntry<NodeObservation>,
@@ -103,7 +104,7 @@ export function toStatusEntry(entry: PendingEntry<ReportedViolation>, now: strin
 
 const POLICY_FIELDS: ReadonlySet<string> = new Set(['namespace', 'policyName', 'overflow']);
 
-/** Removes the fields that a record in the status does not have, such as the name of the policy itself. */
+/** Removes the fields of a reported violation that a policy's status does not store, such as the policy's name. */
 function withoutPolicy(value: ReportedViolation): ViolationLogEntry['violation'] {
   const kept = Object.entries(value).filter(([field]) => !POLICY_FIELDS.has(field));
   return Object.fromEntries(kept) as unknown as ViolationLogEntry['violation'];
@@ -113,8 +114,8 @@ function withoutPolicy(value: ReportedViolation): ViolationLogEntry['violation']
 const ATTEMPT_MS = REFLECTOR_TIMINGS.silenceMs + 10_000;
 
 /**
- * Tracks up to which time a cache has received every change. If an object is missing from the cache, that proves only
- * that the object did not exist at that time.
+ * Tracks the time up to which a cache has received every change from the API server. An object that is missing from the
+ * cache may still exist, if it was created after that time.
  */
 export interface CacheCompleteness {
   /** Notes that a watch has failed, and will try again after `retryMs`. */

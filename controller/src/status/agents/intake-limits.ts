@@ -1,49 +1,60 @@
-// Limits how many violations and observations, called entries here, are pending: read by the controller, but not yet
-// stored in a status. Each agent gets credit, which is the number of reports with entries that it may send, and keeps
-// further entries in its own log. If an agent sends more, as older agents do, the controller pauses reading from it.
+// Limits how many violations and learned programs the controller has read from agents but not yet written to a status.
+// The code calls these pending entries. Each agent is allowed a number of reports with such entries, called its credit,
+// and keeps further entries in its own log. If an agent sends more, as older agents do, the controller pauses reading
+// from it.
 
 /**
- * The number of reports that the agents may send before they need the controller's permission for more. `ofAll` is
- * divided among the agents, and each agent gets at least one and at most `mostOfOne`. A report has at most 64
- * violations and 64 observations.
+ * The number of reports that the agents may send until the controller allows more. `ofAll` is divided among all agents,
+ * but each agent gets at least one report and at most `mostOfOne`. One report holds up to 64 violations and 64 learned
+ * programs.
  */
 const CREDIT = { ofAll: 160, mostOfOne: 32 };
 /**
- * The controller allows an agent no further reports once this many violations and observations wait to be stored,
- * either from that agent (`ofOne`) or from all agents (`ofAll`). An agent with nothing waiting is always allowed more.
+ * The limits on violations and learned programs that wait to be written to a status: `ofOne` for one agent, and `ofAll`
+ * for all agents together. Once a limit is reached, the controller allows the agent no further reports. An agent that
+ * has nothing waiting is exempt.
  */
 const CREDIT_LIMIT = { ofOne: 2_500, ofAll: 20_000 };
 const PAUSE_LIMIT_OF_ONE = 5_000;
 /**
- * The controller never stops reading from an agent that has fewer violations and observations than this waiting to be
- * stored, however many are waiting from other agents.
+ * The controller pauses reading from agents when too many violations and learned programs wait to be written to a
+ * status. An agent with fewer than this many waiting is never paused, so that busy agents cannot block it.
  */
 const FAIR_SHARE = 16;
 /**
- * By how many the violations and observations that wait to be stored may exceed `CREDIT_LIMIT.ofAll`, before the
- * controller also stops reading from agents that send only what they were allowed. The margin leaves room for reports
- * that were already allowed, and for urgent violations, which an agent may send without permission.
+ * When more than `CREDIT_LIMIT.ofAll` violations and learned programs wait to be written to a status, the controller
+ * pauses reading from agents. This margin raises that limit for agents that send only as many reports as they were
+ * allowed. It leaves room for reports that were already allowed, and for urgent violations, which need no permission.
  */
 const OVERDRAFT = { ofAll: 20_000, perAgent: 128 };
 /**
- * Makes the agents of a large cluster delay their reports, so that about a thousand arrive each second. Node.js reads
- * all ready sockets before it runs timers, and no timer runs at all while 1,024 sockets stay ready.
+ * In a cluster with more than `fromAgents` agents, the agents delay their reports so that about a thousand arrive each
+ * second. Otherwise the controller's timers could stop, because Node.js runs no timer while 1,024 sockets stay ready to
+ * be read.
  */
 const SPREAD = { fromAgents: 1_000, msPerAgent: 1.25 };
 
-/** The numbers of pending violations and observations of one agent and of all agents, and the number of agents. */
+/**
+ * The load on the controller. `own` is the number of violations and learned programs from one agent that wait to be
+ * written to a status. `all` is that number for all agents together, and `agents` is the number of agents.
+ */
 export interface IntakeLoad {
   readonly own: number;
   readonly all: number;
   readonly agents: number;
 }
 
-/** Returns how many reports with violations or observations each agent may send before it needs new permission. */
+/**
+ * Returns how many reports with violations or learned programs each agent may send until the controller allows more.
+ */
 export function creditOfEach(agents: number): number {
   return Math.max(1, Math.min(CREDIT.mostOfOne, Math.floor(CREDIT.ofAll / agents)));
 }
 
-/** Returns the longest time by which an agent should delay a report. It is 0 for clusters of up to 1,000 agents. */
+/**
+ * Returns the longest time by which an agent should delay a report, so that the reports of a large cluster do not all
+ * arrive at once. It is 0 for up to 1,000 agents.
+ */
 export function spreadMsOf(agents: number): number {
   return Math.round(Math.max(0, agents - SPREAD.fromAgents) * SPREAD.msPerAgent);
 }
@@ -53,9 +64,9 @@ export function hasRoomForCredit({ own, all }: IntakeLoad): boolean {
 }
 
 /**
- * Returns whether the controller must stop reading from an agent, because too many violations and observations wait to
- * be stored. The limit is higher for an agent with `takesCredit`, which sends only as many reports as it was allowed,
- * so that the states of its policies and its urgent violations keep arriving.
+ * Returns whether the controller must stop reading from an agent, because too many violations and learned programs wait
+ * to be written to a status. `takesCredit` is true for an agent that sends only as many reports as it was allowed. Such
+ * an agent is paused later, because a pause also blocks the states of its policies and its urgent violations.
  */
 export function needsPause(
   { own, all, agents }: IntakeLoad,

@@ -16,7 +16,10 @@ import type { Logger } from '@runtime-enforcer/telemetry/logger';
 
 interface NodeExclusionsOptions {
   readonly client: ApiClient;
-  /** The node selector and affinity of the agents. Without it, nodes are not watched, and every node needs an agent. */
+  /**
+   * The node selector and affinity of the agents' DaemonSet. If this is undefined, an agent is expected on every node,
+   * and the nodes are not watched.
+   */
   readonly placement: AgentPlacement | undefined;
   readonly hasAgentPod: (nodeName: string) => boolean;
   /** Called when a node becomes unable to have an agent, becomes able again, or is unable for another reason. */

@@ -112,8 +112,9 @@ export function judgeNodes(
     if (reason === undefined) verdicts.push(verdictOn(nodeName, undefined));
     else excluded.set(nodeName, reason);
   }
-  // `passing` has the nodes that are joining or leaving the cluster and run no pod of the policy. They are listed only
-  // if there is no other node. Otherwise every step of a cluster autoscaler would change the policy's phase.
+  // `passing` has the nodes that are joining or leaving the cluster and run no pod of the policy. They are left out of
+  // the status, because the policy's phase would otherwise change each time that an autoscaler adds or removes a node.
+  // They are used only if there is no other node.
   return {
     verdicts: verdicts.length + readyNodes > 0 ? verdicts : passing,
     readyNodes,
@@ -153,8 +154,9 @@ class NodeJudge {
   /** The mode and the hash that an agent must report for the policy to be `Ready` on its node. */
   readonly #wanted: WantedPolicy;
   /**
-   * The mode and the hash that an older agent must report. Such an agent's hash does not cover whether the policy is
-   * the namespace's default or applies to all pods.
+   * The mode and the hash that an agent of an earlier release reports when it has loaded the current policy. The hash
+   * differs from that in `#wanted`, because such an agent does not hash whether the policy is the namespace's default
+   * or applies to all pods.
    */
   readonly #wantedWithoutRoles: WantedPolicy;
   /** Whether the policy, or any of its rules for containers, is in protect mode. */
@@ -190,7 +192,9 @@ class NodeJudge {
   verdictOn(nodeName: string, agent: AgentStream | undefined): NodeVerdict {
     const node = agent?.isReporting() === true ? agent.node : undefined;
     if (agent === undefined || node === undefined) return this.#unconfirmed(nodeName);
-    // If the node is known not to enforce the policy, the status must say that, even though the agent is not ready.
+    // A node whose agent is not ready is normally reported as not confirmed. But the agent may have reported that the
+    // node does not enforce the policy, for example because the eBPF program is not attached. The status must show that
+    // instead.
     if (!agent.isReady() && !this.#isNotEnforcing(node)) return this.#unconfirmed(nodeName);
 
     const policy = this.#stateOn(agent.policies);
@@ -205,8 +209,9 @@ class NodeJudge {
     }
     const verdict = nodeVerdict(this.#wantedWithoutRoles, facts);
     this.#rolesChangedMs ??= findRolesChange(this.#storedStatus(), this.#roles);
-    // An older agent does not report whether it treats the policy as the namespace's default or as a policy for all
-    // pods. So it confirms the policy only if it started after the policy last gained or lost one of these roles.
+    // An agent of an earlier release does not report whether it applies the policy as the namespace's default or to all
+    // pods. If that has changed since the agent started, the controller cannot know that the agent follows the change.
+    // The node is then shown as not confirmed.
     const isBehind = Date.parse(node.startedAt) < this.#rolesChangedMs;
     return isBehind && verdict.code !== 'Failed' ? ROLES_UNCONFIRMED : verdict;
   }
@@ -232,10 +237,11 @@ function confirmsRoles(node: NodeState | undefined): boolean {
 }
 
 /**
- * Returns when the policy last became, or ceased to be, the namespace's default or a policy for all pods, in
- * milliseconds since 1970. An older agent confirms the policy only if it started after that time. The time is read from
- * the stored status, so that a new leader gets the same result.
- * @returns `Infinity` if the status does not show the change yet, and `-Infinity` if it lists no node that has yet to
+ * Returns the time, in milliseconds since 1970, at which the policy last started or stopped being the namespace's
+ * default or applying to all pods. Agents of earlier releases do not report such a change, so they count as up to date
+ * only if they started after this time. The time is read from the stored status, so that a new leader gets the same
+ * result.
+ * @returns `Infinity` if the status does not show the change yet, and `-Infinity` if no node in the status has yet to
  *   confirm the change
  */
 function findRolesChange(stored: WorkloadPolicyStatus, roles: readonly ImplicitRole[]): number {

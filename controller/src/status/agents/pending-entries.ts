@@ -1,5 +1,5 @@
-// Holds the violations and observations that were read from agents, called entries here, until a status has stored them
-// or they are rejected. Only then may an entry be acknowledged to its agent, which can then delete it.
+// Holds the violations and learned programs that were read from agents, called entries here, until they are written to
+// a status or rejected. Only then does the controller acknowledge an entry to its agent, which can then delete it.
 //
 // An agent numbers the entries of a log in sequence. A log has a random ID, its incarnation, which changes whenever the
 // numbering starts again. A node and an incarnation together are called a source.
@@ -8,15 +8,18 @@ import { MAX_INCARNATIONS } from '@runtime-enforcer/api/resources/merge-position
 import type { Cursor, ReportedEntry } from '@runtime-enforcer/rpc/reported';
 
 /**
- * Once a status update contains this many violations or observations, those of further nodes are left for the next
- * update, because merging them into the status blocks the event loop.
+ * Limits the work of one status update, because merging reports into a status blocks the event loop. Once an update has
+ * this many violations or learned programs, the reports of the remaining nodes wait for the next update.
  */
 const ENTRIES_PER_WRITE = 2_000;
 
-/** Why a reported violation or observation is discarded. The values appear in the `reason` label of a metric. */
+/**
+ * Why the controller discards a violation or a learned program that an agent has reported. The values appear in the
+ * `reason` label of a metric.
+ */
 export type Rejection =
   | 'OtherNode'
-  /** The pod runs on another node than the one that reports it, or names another policy. */
+  /** The reported pod runs on a different node than the reporting agent, or its label names a different policy. */
   | 'OtherPod'
   /** The pod does not exist and is not known to have existed. */
   | 'UnknownPod'
@@ -27,25 +30,35 @@ export type Rejection =
   /** The API server keeps refusing the status in which the report would be stored. */
   | 'NotStored';
 
-/** The result of validating a report. `undecided` means that the controller's cache may be behind, so it must wait. */
+/**
+ * The result of validating an agent's report. `undecided` means that the controller's cache may be out of date, so the
+ * report is validated again later.
+ */
 export type Validation = 'accepted' | 'undecided' | Rejection;
 
-/** Identifies one log of an agent: the node, and an ID that changes whenever the log's numbering starts again. */
+/**
+ * Identifies the agent's log from which a report was read. `incarnation` is the log's random ID, which changes whenever
+ * the agent starts numbering its reports again.
+ */
 export interface EntrySource {
   readonly nodeName: string;
   readonly incarnation: string;
 }
 
-/** A violation or an observation that was read from an agent, and is not stored in a status yet. */
+/** A violation or a learned program that an agent has reported, and that is not yet written to a status. */
 export interface PendingEntry<T> extends ReportedEntry<T>, EntrySource {
   /** The `performance.now()` time at which the controller read the entry. */
   readonly readAtMs: number;
-  /** Must be called when the entry is stored or rejected, so that it can be acknowledged to the agent. */
+  /**
+   * Call this when the report has been written to a status, or discarded. The controller then tells the agent that it
+   * may delete the report from its log.
+   */
   readonly release: () => void;
 }
 
 /**
- * The violations or observations from one agent's log that go into one write, split into accepted and rejected ones.
+ * The violations or learned programs from one agent that one status update handles. `entries` were accepted and go into
+ * the status, and `rejected` are discarded.
  */
 export interface ValidatedBatch<T> extends EntrySource {
   readonly entries: PendingEntry<T>[];
@@ -53,8 +66,8 @@ export interface ValidatedBatch<T> extends EntrySource {
 }
 
 /**
- * Returns whether a status update has as many violations or observations as it may take. Those of other nodes may then
- * have been left for the next update.
+ * Returns whether a status update has reached its limit of violations or learned programs. If so, the reports of some
+ * nodes may still be waiting for the next update.
  */
 export function isFullWrite(batches: readonly ValidatedBatch<unknown>[]): boolean {
   return batches.reduce((sum, batch) => sum + sizeOf(batch), 0) >= ENTRIES_PER_WRITE;
@@ -64,7 +77,10 @@ function sizeOf({ entries, rejected }: ValidatedBatch<unknown>): number {
   return entries.length + rejected.size;
 }
 
-/** Counts and logs violations or observations that were discarded. `fields` are added to the log line. */
+/**
+ * Counts and logs the violations or learned programs that the controller has discarded from an agent's reports.
+ * `fields` are added to the log line.
+ */
 export type ReportRejection = (
   nodeName: string,
   rejection: Rejection,
@@ -73,51 +89,63 @@ export type ReportRejection = (
 ) => void;
 
 /**
- * The violations or observations that wait to be stored. Each `key` is the `namespace/name` of a policy or a proposal.
+ * The reported violations or learned programs that wait to be written to a status. In each method, `key` is the
+ * `namespace/name` of the policy or proposal to which they belong.
  */
 export interface PendingEntries<T> {
   /**
-   * Adds an entry. If it is read again after a reconnect, it is kept once, but the `release` of both reads is called.
+   * Adds a reported violation or learned program. After a reconnect, the agent can send the same report again. The
+   * duplicate is not added, but its `release` is called together with that of the original.
    */
   add(key: string, entry: PendingEntry<T>): void;
-  /**
-   * Moves the entries from one agent's log to the front, so that the next status update of the object includes them.
-   */
+  /** Gives priority to one agent's reports, so that the next status update of this policy or proposal includes them. */
   prefer(key: string, source: EntrySource): void;
   has(key: string): boolean;
   values(key: string): T[];
   /**
-   * Selects and validates the entries for the next status update. Each agent's log is validated in order, and only up
-   * to the first entry whose result is `undecided`. The status remembers only the highest sequence number that it has
-   * counted, so an entry that was skipped would be lost.
+   * Selects and validates the reports for the next status update. Each agent's reports are validated in order, up to
+   * the first whose result is `undecided`. Later reports must wait for that one. The status remembers only the highest
+   * sequence number that it has counted, so a skipped report would never be counted.
    */
   validate(key: string, validateEntry: (entry: PendingEntry<T>) => Validation): ValidatedBatch<T>[];
-  /** Removes the entries of `batches` after a successful write, and reports the rejected ones. */
+  /** Removes the reports in `batches` after the status was written. The rejected ones are counted and logged. */
   remove(key: string, batches: readonly ValidatedBatch<T>[]): void;
-  /** Discards the entries of an object that were read before `readBeforeMs`, or all of them if no time is given. */
+  /**
+   * Discards the waiting reports for one policy or proposal. If `readBeforeMs` is given, only the reports that were
+   * read before that time are discarded.
+   */
   rejectAll(key: string, rejection: Rejection, readBeforeMs?: number): void;
   size(): number;
-  /** Returns when the oldest entry of one object, or of all objects, was read. Returns `Infinity` if there is none. */
+  /**
+   * Returns the `performance.now()` time at which the oldest waiting report was read, or `Infinity` if none is waiting.
+   * If `key` is given, only the reports for that policy or proposal are considered.
+   */
   oldestMs(key?: string): number;
 }
 
 interface SourceQueue<T> extends EntrySource {
-  /** The pending entries by their sequence number, in the order in which they arrived. */
+  /** The reports that wait to be written to the status, by sequence number and in the order of their arrival. */
   readonly entries: Map<number, PendingEntry<T>>;
-  /** The priority of this log in the next write, where the highest goes first. It is 0 unless `prefer` was called. */
+  /**
+   * The priority of this agent's reports in the next status update. The highest rank goes first. The rank is 0 until
+   * `prefer` is called.
+   */
   rank: number;
   /**
-   * Whether entries of this log were part of a status update that is not known to have succeeded. The status may have
-   * counted them nevertheless, for example if only the response was lost.
+   * Whether some of these reports were sent in a status update that is not known to have succeeded. The status may
+   * already include them, for example if only the API server's response was lost.
    */
   isUnconfirmed: boolean;
 }
 
 /**
- * Returns the agents' logs whose entries may go into the next status update. To avoid counting an entry twice, a status
- * remembers the last sequence number that it has counted, but only for the two latest logs of each node. If the
- * response to an update were lost and the retry added a third log, the oldest log would be counted again. So an update
- * takes at most two logs of a node, and no further log of that node until it is known to have succeeded.
+ * Returns the queues of reports that may go into the next status update. There is one queue for each log of an agent,
+ * and a node has several logs if its agent has started a new one.
+ *
+ * To count no report twice, a status remembers the last counted sequence number, but only for the two latest logs of
+ * each node. If the response to an update were lost and the retry added a third log, the oldest log would be counted
+ * again. So an update takes at most two logs of a node, and further logs wait until the update is known to have
+ * succeeded.
  */
 function selectWritable<T>(queues: readonly SourceQueue<T>[]): SourceQueue<T>[] {
   const writable = new Set<SourceQueue<T>>();
@@ -131,7 +159,10 @@ function selectWritable<T>(queues: readonly SourceQueue<T>[]): SourceQueue<T>[] 
 
 export function createPendingEntries<T>(onRejected: ReportRejection): PendingEntries<T> {
   const byKey = new Map<string, Map<string, SourceQueue<T>>>();
-  /** The `release` functions of entries that were read again after a reconnect, by the entry that was read first. */
+  /**
+   * After a reconnect, an agent can send a waiting report again. This map has the `release` functions of such
+   * duplicates, which are called when the original report is released.
+   */
   const duplicates = new Map<PendingEntry<T>, (() => void)[]>();
   let size = 0;
   let lastRank = 0;

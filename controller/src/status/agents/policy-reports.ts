@@ -14,14 +14,14 @@ import { policyHash } from '@runtime-enforcer/rpc/policy-version';
 import type { PolicySummary, ReportedPolicies, ReportedPolicy } from '@runtime-enforcer/rpc/reported';
 
 /**
- * The number of policy states that are kept for one agent, beyond which policies that the controller does not know are
- * ignored. It keeps a faulty agent from using up the controller's memory.
+ * Once this many policy states are stored for one agent, the controller ignores the agent's reports about policies that
+ * it does not know. A faulty agent could otherwise use up the controller's memory.
  */
 export const MAX_POLICIES_OF_AGENT = 50_000;
 /**
- * The number of recent policy changes that are always kept. They let the controller recognize the hash over all
- * policies from an agent that has not yet loaded the latest changes. The history is trimmed to this length when it has
- * grown to twice as much.
+ * The number of recent policy changes that the controller remembers. An agent reports one hash over all its policies.
+ * With these changes, the controller can recognize that hash even if the agent has not loaded the latest edits. The
+ * history is cut back to this length when it has grown twice as long.
  */
 const HISTORY = 4_096;
 /**
@@ -41,30 +41,39 @@ export interface PolicyReports {
   /** Starts tracking a node. The node counts as having no policy until its agent has reported all of them. */
   addNode(): NodeReports;
   removeNode(node: NodeReports): void;
-  /** Applies one page of the policy states that an agent reports. Returns true if the page completes a full list. */
+  /**
+   * Stores the states of policies that a node's agent has reported. An agent can send its full list of policies in
+   * several pages. Returns true if this page is the last of such a list.
+   */
   applyPage(node: NodeReports, page: ReportedPolicies): boolean;
   /**
-   * Sets the states of all policies on a node from a summary, in which the agent reports one hash over all its ready
-   * policies. Returns false, and changes nothing, if the hash matches no recent state of the cluster's policies.
+   * Updates the states of all policies on a node from a summary, in which the agent reports one hash over its ready
+   * policies. The hash must match the cluster's policies as they are now or were recently. Otherwise the method changes
+   * nothing and returns false.
    */
   applySummary(node: NodeReports, summary: PolicySummary): boolean;
   /**
-   * Returns a function that looks up the state of one policy on a node. It is valid until the next `setWanted`. A node
-   * that has not loaded the policy, because no pod there needs it, counts as ready if it knows the current revision.
+   * Returns a function that looks up the state of `policy` on a node. Do not use that function after the next call of
+   * `setWanted`. An agent loads only the policies that its pods need. An unneeded policy counts as ready if the agent
+   * has seen its current revision.
    */
   of(policy: string): (node: NodeReports) => PolicyFacts | undefined;
   /** Returns the policies whose state may have changed on some node since the previous call. */
   takeChanged(): ReadonlySet<string>;
-  /** Forgets the policy changes that are more than an hour old, and with them the policies that were deleted. */
+  /**
+   * Removes the changes that are more than an hour old from the history of policy changes. A deleted policy is
+   * forgotten when its deletion leaves the history.
+   */
   expire(): void;
 }
 
 type WantedVersion = Pick<WantedPolicy, 'mode' | 'digest'> & { readonly revision?: string };
 
 /**
- * How an agent reports the policies that are up to date on its node. With `loaded`, it reports the hash of the rules
- * that are in the kernel. With `listed`, it reports only the revision of the object that it has seen, because it loads
- * a policy only when a pod on the node needs it.
+ * How an agent identifies the version of each policy that it has:
+ * - `loaded`: by the hash of the rules that it has loaded into the kernel.
+ * - `listed`: by the revision of the policy object that it has seen. Such an agent loads a policy only when a pod on
+ *   its node needs it.
  */
 type Basis = (typeof BASES)[number];
 const BASES = ['loaded', 'listed'] as const;
@@ -74,11 +83,12 @@ export interface NodeReports {
   position: number;
   basis: Basis;
   /**
-   * The policies whose state on the node differs from what the cluster's policies were at `position` in the history of
-   * changes. The value is undefined if the node does not have the policy at all.
+   * To save memory, a node is assumed to have the cluster's policies as they were at `position` in the history of
+   * policy changes. This map holds the policies for which the node has reported something else. A value is undefined if
+   * the node lacks the policy.
    */
   readonly differences: Map<string, PolicyFacts | undefined>;
-  /** The policies received so far, while the agent is sending a full list in several pages. */
+  /** An agent can send its full list of policies in several pages. This set has the policies of the pages so far. */
   listed: Set<string> | undefined;
   isComplete: boolean;
 }
@@ -90,7 +100,8 @@ interface Change {
   readonly policy: string;
   readonly facts: Readonly<Record<Basis, PolicyFacts>> | undefined;
   /**
-   * What this version of the policy contributes, by XOR, to the hash over all policies. It is 0 for a deleted policy.
+   * The hash over all policies is the XOR of one number for each policy. This is the number for this version of the
+   * policy, or 0 if the policy was deleted.
    */
   readonly terms: Readonly<Record<Basis, bigint>>;
   /** The previous change of the same policy. It is cleared when this change leaves the history, to free the memory. */
@@ -112,11 +123,17 @@ class ReportHistory implements PolicyReports {
   readonly #history: Change[] = [];
   /** The number of the latest change. */
   #position = 0;
-  /** The hash that an agent reports if it has the current version of every policy, for each {@link Basis}. */
+  /**
+   * The hash over all policies that an up-to-date agent reports. There are two values, because agents hash either the
+   * rules that they have loaded or the revisions that they have seen.
+   */
   readonly #versions = { loaded: 0n, listed: 0n };
   /** The policies that the next call of `takeChanged` returns. */
   #changed = new Set<string>();
-  /** A position in the history. `takeChanged` also returns every policy that was changed after this position. */
+  /**
+   * A position in the history of policy changes. The next call of `takeChanged` returns every policy that was changed
+   * after this position, in addition to those in `#changed`.
+   */
   #changedAfter = Infinity;
 
   constructor(historyLength: number) {
@@ -168,12 +185,14 @@ class ReportHistory implements PolicyReports {
   applyPage(node: NodeReports, { resync, policies, removed, more }: ReportedPolicies): boolean {
     if (resync) {
       node.listed = new Set();
-      // An agent that reports revisions loads only the policies that its pods need, which is the basis `listed`. The
-      // basis can still be switched here, because nothing reads a node's state until its first list is complete.
+      // An agent that reports revisions loads only the policies that its pods need, and `basis = 'listed'` records
+      // that. Changing `basis` is safe here, because nothing reads the node's state until its first list of policies is
+      // complete.
       if (!node.isComplete && policies.values().some(({ revision }) => revision !== undefined))
         node.basis = 'listed';
-      // The agent does not list its policies in the order in which they were changed. So the node is moved to the end
-      // of the history of changes, and the list is compared with the current version of every policy.
+      // A node's state is stored as its differences from one position in the history of policy changes. A full list
+      // does not show which position fits the node. So the latest position is used, and each listed policy is compared
+      // with its current version.
       this.#advance(node, this.#position);
     }
     const { listed } = node;
@@ -198,8 +217,8 @@ class ReportHistory implements PolicyReports {
     const previous: NodeReports = { ...node, differences: new Map(node.differences) };
     node.differences.clear();
     for (const [policy, reported] of summary.exceptions) {
-      // Most nodes report the current version of these policies. The policy's name and state object are then taken from
-      // the history of changes, so that the nodes share them instead of each keeping a copy.
+      // Most nodes report the current version of the policies that their summary lists separately. In that case the
+      // name and the state object of the latest change are reused, so that the nodes share them in memory.
       const change = this.#latest.get(policy);
       const facts = toFacts(reported);
       const wanted = change?.facts?.loaded;
@@ -239,8 +258,9 @@ class ReportHistory implements PolicyReports {
   }
 
   /**
-   * Moves a node to a later position in the history of policy changes. The node's `differences` are adjusted to the new
-   * position, so that every policy keeps the state that the node has reported.
+   * Moves a node to the later position `end` in the history of policy changes. A node's state is stored as its
+   * `differences` from the policies at its position. Those differences are recomputed, so that the state of each policy
+   * on the node stays the same.
    */
   #advance(node: NodeReports, end: number): void {
     for (const { policy, facts, previous } of this.#changesAfter(node.position, end)) {
@@ -259,8 +279,9 @@ class ReportHistory implements PolicyReports {
       !isSame(asLoaded(stateOn(node, policy, change), change), asLoaded(actual, change))
     )
       this.#changed.add(policy);
-    // A node that has loaded this change has usually loaded the earlier changes too. Moving the node to this position
-    // in the history therefore leaves few differences to store.
+    // Only a node's differences from one position in the history of policy changes are stored. A node that has loaded
+    // this change has usually loaded the earlier changes too. Moving the node to the position of this change therefore
+    // leaves few differences to store.
     if (
       change !== undefined &&
       change.position > node.position &&
@@ -282,8 +303,8 @@ class ReportHistory implements PolicyReports {
   }
 
   /**
-   * Returns the latest position in the history at which the policies had the hash that an agent reports. The policies
-   * that the agent lists separately, in `exceptions`, are not part of that hash.
+   * Finds the latest position in the history of policy changes at which the hash over all policies was the one that an
+   * agent reports. `exceptions` are the policies that the agent lists one by one, and they are left out of the hash.
    */
   #findPosition({ version: reported, exceptions }: PolicySummary, basis: Basis): number | undefined {
     let candidate = this.#versions[basis];
@@ -297,7 +318,8 @@ class ReportHistory implements PolicyReports {
   }
 
   /**
-   * Compares a node before and after its agent reported a new hash, and notes the changed policies for `takeChanged`.
+   * Compares the state of each policy on a node before and after a report of the node's agent. The policies whose state
+   * differs are returned by the next call of `takeChanged`.
    */
   #markChanged(previous: NodeReports, node: NodeReports): void {
     const isOtherBasis = previous.isComplete && previous.basis !== node.basis;
@@ -337,9 +359,9 @@ function toFacts(policy: ReportedPolicy): PolicyFacts {
 }
 
 /**
- * Returns the state of a policy on a node for use in the status. A node that knows the policy's current revision, but
- * has not loaded it because none of its pods needs it, is treated as if it had loaded the policy. Any other state is
- * returned unchanged.
+ * Returns the state that a policy's status should show for one node. An agent does not load a policy that none of its
+ * pods needs. If the agent has seen the current revision of such a policy, the policy is shown as loaded. Any other
+ * state is returned unchanged.
  */
 function asLoaded(facts: PolicyFacts | undefined, latest: Change | undefined): PolicyFacts | undefined {
   const wanted = latest?.facts;
@@ -347,8 +369,8 @@ function asLoaded(facts: PolicyFacts | undefined, latest: Change | undefined): P
 }
 
 /**
- * Stores the `actual` state of a policy on a node if it differs from the `wanted` state. Once the node has
- * `MAX_POLICIES_OF_AGENT` differences, policies that the controller does not know are no longer stored.
+ * Stores the `actual` state of a policy on a node, but only if it differs from the `wanted` state. To limit memory, a
+ * policy that the controller does not know is ignored once the node has `MAX_POLICIES_OF_AGENT` stored states.
  */
 function storeDifference(
   { differences }: NodeReports,

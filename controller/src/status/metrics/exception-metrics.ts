@@ -17,7 +17,8 @@ import { Gauge, type Registry } from '@prometheus-io/client';
 
 const MS_PER_SECOND = 1_000;
 /**
- * The number of exceptions for which an end time is exported, per policy and namespace. The earliest ends are chosen.
+ * The most temporary exceptions whose end time is exported as a metric, for each policy and namespace. If there are
+ * more, the ones that end first are exported.
  */
 const MAX_ENDS = 20;
 
@@ -70,8 +71,8 @@ export function observeExceptions(registry: Registry, sources: ExceptionSources)
           .toSorted((one, other) => endSeconds(one) - endSeconds(other))
           .slice(0, MAX_ENDS)
           .filter((exception) => changesRulesAtEnd(exception, spec));
-        // Several exceptions can have the same labels. The earliest end is set last, so that it is the value that
-        // remains.
+        // Several exceptions can have the same metric labels, and each one then overwrites the value of the previous
+        // one. The loop runs from the latest end time to the earliest, so that the metric shows the earliest.
         for (const exception of next.toReversed()) {
           const labels = {
             k8s_namespace_name: namespace ?? '',
@@ -88,9 +89,8 @@ export function observeExceptions(registry: Registry, sources: ExceptionSources)
 }
 
 /**
- * Yields the exceptions that are in force, grouped by the policy or cluster policy in which users wrote them. A cluster
- * policy's copy in a namespace is skipped, because it only repeats the cluster policy's exceptions, and has some of
- * them merged into its rules.
+ * Yields the exceptions that are in force, in one group for each policy or cluster policy. The copies of cluster
+ * policies in namespaces are skipped, because they would count the same exceptions again.
  */
 function* writtenGroups(
   { policies, clusterPolicies }: ExceptionSources,
@@ -136,7 +136,8 @@ function* endingGroups(
     const { metadata, spec } = policy;
     const manager = managerOf(policy);
     const shared = manager === undefined ? new Set<string>() : sharedKeys.get(manager);
-    // `shared` is undefined if a new leader has read a cluster policy's copy before the cluster policy itself.
+    // A trial's copy is skipped. So is the copy of a cluster policy that is not in the cache, for which `shared` is
+    // undefined. That happens if a new leader reads the copy before the cluster policy itself.
     if (isTrial(policy) || shared === undefined) continue;
     const exceptions = endingIn(spec).filter((each) => shared.size === 0 || !shared.has(exceptionKey(each)));
     const grants = clusterGrants.get(manager ?? '') ?? new Authorships(policy);

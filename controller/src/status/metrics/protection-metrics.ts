@@ -14,16 +14,22 @@ import type { Protection } from '@runtime-enforcer/api/status/workloads/workload
 import { Gauge, type Registry } from '@prometheus-io/client';
 
 const MAX_WORKLOADS_WITH_SERIES = 100;
-/** Limits the memory for a namespace in which many pods with new names come and go. */
+/**
+ * The most workloads of one namespace whose past protection is remembered. The limit saves memory in a namespace where
+ * many pods with new names come and go.
+ */
 const MAX_REMEMBERED_WORKLOADS = 10_000;
 /**
- * A workload counts as having lost a protection, such as a policy that denies programs, if it last had that protection
- * between five minutes and an hour ago. The chart's rule `runtime_enforcer:workload_lost_protection:bool` uses the same
- * two durations.
+ * A workload counts as having lost its protection if it was last protected more than `MISSING_FOR_MS` ago, but less
+ * than `REMEMBERED_FOR_MS` ago. The chart's Prometheus rule `runtime_enforcer:workload_lost_protection:bool` uses the
+ * same two durations.
  */
 const MISSING_FOR_MS = 300_000;
 const REMEMBERED_FOR_MS = 3_600_000;
-/** The value that is used instead of a policy's name to say that the workload as a whole has the state `protected`. */
+/**
+ * The metrics record each policy that protects a workload, and also whether the workload as a whole has the state
+ * `protected`. For the latter, this value takes the place of the policy's name.
+ */
 const WHOLE_WORKLOAD = '';
 
 export interface WorkloadProtection extends Protection {
@@ -83,8 +89,9 @@ export function observeProtection(
 }
 
 /**
- * Returns the workloads that get series of their own. They are sorted, so that every controller selects the same ones.
- * One-off workloads are left out, because each of them would add new series to Prometheus.
+ * Returns the workloads that get their own Prometheus series, up to a limit. They are sorted, so that a new leader
+ * selects the same ones. Workloads that get a new name for each run, such as Jobs, are left out, because every run
+ * would add new series.
  */
 function selectForSeries(workloads: readonly WorkloadProtection[]): WorkloadProtection[] {
   const lasting = workloads.filter(({ kind }) => !isPerRunKind(kind));

@@ -19,14 +19,14 @@ export interface StateCounts {
   readonly shell: ReadonlyMap<PodShell, number>;
   /** The numbers of pods that have a policy in protect mode but run on a node that cannot have an agent, by reason. */
   readonly excludedPods: ReadonlyMap<ExclusionReason, number>;
-  /** How each workload is protected. A workload is left out if the state of none of its pods is known. */
+  /** How each workload is protected. It includes only workloads with at least one pod whose state is known. */
   readonly protections: readonly WorkloadProtection[];
 }
 
 const MS_PER_SECOND = 1_000;
 const SECONDS = [0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10];
 
-/** The values that the gauges read from the status loop when Prometheus scrapes them. */
+/** The current values for the controller's gauges, which are read each time that Prometheus scrapes the metrics. */
 export interface StatusGauges {
   readonly agents: Readonly<Record<string, number>>;
   /** Returns the nodes that have an agent's pod, but whose agent does not report. */

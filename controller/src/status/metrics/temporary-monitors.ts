@@ -10,8 +10,9 @@ import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-po
 import type { ViolationAlert } from '@runtime-enforcer/api/status/violations/violation-alerts';
 
 /**
- * The longest time that is assumed between two scrapes. If a user ends temporary monitor mode early, the exact time is
- * unknown, so execs up to this long after the last scrape that saw the exception are still attributed to it.
+ * The longest time that is assumed to pass between two scrapes by Prometheus. If a user ends a temporary exception for
+ * monitor mode early, the controller does not know exactly when. It assumes that the exception lasted this long after
+ * the last scrape at which it existed.
  */
 const SCRAPE_MS = 120_000;
 
@@ -32,7 +33,8 @@ export class TemporaryMonitors {
   readonly #readClusterPolicies: () => readonly ClusterWorkloadPolicy[];
   readonly #grants = new WeakMap<object, Authorships>();
   /**
-   * The temporary monitor mode that the previous scrape found for each alert, by the namespace and key of the alert.
+   * For each alert of the previous scrape, the temporary exception for monitor mode under which its program ran. The
+   * key is the namespace and the alert's key.
    */
   #previous = new Map<string, KnownMonitor>();
   #current = new Map<string, KnownMonitor>();
@@ -42,8 +44,8 @@ export class TemporaryMonitors {
   }
 
   /**
-   * Must be called at the start of each scrape. It forgets every alert that was not passed to `find` during the
-   * previous scrape.
+   * Call this at the start of each Prometheus scrape. It forgets what was remembered for alerts that have ended, which
+   * are those that were not passed to `find` during the previous scrape.
    */
   beginScrape(): void {
     this.#previous = this.#current;

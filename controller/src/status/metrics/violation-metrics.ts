@@ -125,9 +125,9 @@ class ViolationReader {
         if (violations === undefined) continue;
         finder.add(violations);
         violated.set(policy, violations);
-        // When a status is full, it only counts the violations that it drops, and does not record whether they were
-        // denied. A policy in monitor mode can still have single containers in protect mode. So the dropped violations
-        // get the mode `monitor` only if the policy and all records in the status have that mode.
+        // A full status drops violations and only counts them, so their mode is unknown. Even a policy in monitor mode
+        // can have some containers in protect mode. The dropped violations are therefore labelled `monitor` only if the
+        // policy and all remaining violations are in monitor mode.
         const isMonitored =
           policy.policy?.spec.mode === 'monitor' &&
           violations.violations.every((record) => modeOf(record, violations) === 'monitor');

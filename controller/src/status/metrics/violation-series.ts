@@ -17,8 +17,9 @@ import { type Candidate, selectKept } from '@runtime-enforcer/api/status/violati
  */
 export const SERIES_LIMITS = { workload: 10, namespace: 50, cluster: 1_000 } as const;
 /**
- * The number of new series that a workload may start within an hour for each value of the label `cause`, even when
- * `SERIES_LIMITS` is used up for that hour. These extra series are refused too once twice the limit is reached.
+ * The number of new Prometheus series within an hour is limited by `SERIES_LIMITS`. When that limit is reached, a
+ * workload may still start this many series for each value of the label `cause`. At twice the limit, no further series
+ * is started at all.
  */
 const FIRST_SERIES = 3;
 const MAX_LABEL_CHARACTERS = 200;
@@ -70,8 +71,8 @@ export interface SeriesSelection {
 }
 
 /**
- * The keys under which one Prometheus series is counted against the limits: those of its workload, its namespace, the
- * cluster, and the cause of its alert.
+ * The keys of the counters to which one Prometheus series is added, in order to limit the number of series. There is a
+ * counter for its workload, its namespace, the whole cluster, and its workload's value of the label `cause`.
  */
 type Scopes = Readonly<Record<keyof typeof SERIES_LIMITS | 'cause', string>>;
 
@@ -85,15 +86,15 @@ export class ViolationSeries {
   /** The series of the previous scrape. A series keeps its labels, because new labels would fire a new alert. */
   #previous = new Map<string, Series>();
   /**
-   * The Prometheus series that were first exported within the last hour, even if they have ended since. They count
-   * against the limit on new series per hour. An alert that has such a series keeps it when a newer alert of equal
-   * importance appears.
+   * The Prometheus series that were first exported within the last hour, including those whose alert has ended. They
+   * count against the limit on new series per hour. A newer alert of equal importance does not displace any of them.
    */
   readonly #reservations = new Map<string, Reservation>();
 
   /**
-   * Splits the alerts of one policy into those that may get a series and those that exceed the limit of their workload.
-   * {@link select} blocks the event loop, so this step keeps its input small.
+   * Splits the alerts of one policy in two: `kept` may get a Prometheus series, and `displaced` exceed their workload's
+   * limit on series. Only `kept` is passed on to {@link select}, which would block the event loop for too long with all
+   * alerts.
    */
   preselect(
     alerts: readonly NamespacedAlert[],
@@ -104,8 +105,9 @@ export class ViolationSeries {
     const take = (each: NamespacedAlert): boolean => {
       const scopes = scopesOf(each);
       counts.add(scopes);
-      // An alert that already has a series is kept even if its workload is over the limit. The alerts that rank higher
-      // may be refused by the limit on new series per hour, and the workload would then have no series at all.
+      // An alert that already has a Prometheus series is kept even if its workload is over the limit. More important
+      // alerts might get no series in its place, because new series are also limited per hour. The workload would then
+      // have no series at all.
       const hasBegun = this.#reservations.has(reservationKeyOf(each)) || this.#previous.has(keyOf(each));
       return hasBegun || counts.of(scopes.workload) <= SERIES_LIMITS.workload;
     };
@@ -162,7 +164,10 @@ class SeriesCounts {
     for (const scope of Object.values(scopes)) this.#counts.set(scope, this.of(scope) + 1);
   }
 
-  /** Returns whether one more series stays within `factor` times the limits of the workload, namespace and cluster. */
+  /**
+   * Returns whether the workload, its namespace and the cluster are all below their limits on Prometheus series. Each
+   * limit is multiplied by `factor`.
+   */
   hasRoom({ workload, namespace, cluster }: Scopes, factor = 1): boolean {
     return (
       this.of(workload) < factor * SERIES_LIMITS.workload &&
@@ -173,17 +178,17 @@ class SeriesCounts {
 }
 
 /**
- * Returns the key of an alert's series. The same alert during another period of temporary monitor mode has other
- * labels, so it is another series and counts against the limits.
+ * Returns the key that identifies an alert's Prometheus series. `opening` is the temporary exception for monitor mode
+ * under which the program ran, if any. It is part of the key, because it appears in the labels of the series.
  */
 function keyOf({ namespace, alert, opening }: NamespacedAlert): string {
   return `${namespace}/${alert.key}${opening === undefined ? '' : JSON.stringify(opening)}`;
 }
 
 /**
- * Returns the key under which a series and its labels are remembered for an hour. Programs with generated names share
- * one alert, so the key includes the exact path. Otherwise an alert that ends and fires again for another such program
- * would show the path of the earlier program.
+ * Returns the key under which the labels of an alert's Prometheus series are remembered for an hour. Programs with
+ * generated names share one alert, so the key adds the exact path. Otherwise, if the alert ended and fired again for
+ * another of these programs, it would show the path of the first program.
  */
 function reservationKeyOf(each: NamespacedAlert): string {
   return keyOf(each) + each.alert.record.executablePath;

@@ -13,13 +13,17 @@ const MAX_PER_NAME = 4;
 interface DeletedPod<Pod> {
   readonly pod: Pod;
   /**
-   * The `performance.now()` time from which `LATE_REPORT_MS` is counted. It is the time of the pod's deletion, and is
-   * moved forward for as long as the controller cannot read the reports of the node's agent.
+   * The `performance.now()` time from which the deleted pod is remembered for `LATE_REPORT_MS`. At first it is the time
+   * of the deletion. While the controller cannot read from the node's agent, the time keeps moving forward, because the
+   * agent may still have reports about the pod.
    */
   dueSinceMs: number;
 }
 
-/** Describes the reports of agents that the controller has not validated yet, and that may mention deleted pods. */
+/**
+ * Says which reports of agents are still unread or unvalidated. A deleted pod must be remembered while such a report
+ * could be about it.
+ */
 export interface OutstandingReports {
   /** The `performance.now()` time at which the oldest pending report was read, or `Infinity` if there is none. */
   readonly oldestPendingMs: number;
@@ -47,8 +51,8 @@ export class DeletedPods<Pod extends { readonly nodeName: string }> {
   }
 
   /**
-   * Forgets a deleted pod once its node's agent has had `LATE_REPORT_MS` to report the pod's last execs, and no report
-   * from that period still waits to be validated.
+   * Forgets the deleted pods about which no more reports are expected. A pod is kept until its node's agent has had
+   * `LATE_REPORT_MS` to report the pod's last execs, and the controller has validated all reports from that time.
    */
   expire({ oldestPendingMs, isUnread }: OutstandingReports): void {
     const nowMs = performance.now();

@@ -7,7 +7,8 @@ import { createWorkQueue, type WorkQueue } from '@runtime-enforcer/kube/work-que
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
 
 /**
- * The rate of these writes for all policies together. It is low because each write sends a watch event to every agent.
+ * The rate limit for status writes that only update a policy's number of pods, or their nodes. All policies share it.
+ * It is low because each write sends a watch event to every agent.
  */
 const RATE = { burst: 60, refillMs: 1_000 };
 

@@ -31,9 +31,9 @@ import { PodOwners, type WantedOwner } from './pod-owners.ts';
 const MAX_SHARED_TRAITS = 4_096;
 
 /**
- * A node that has had no pod for this long, not even an agent's, is assumed to have left the cluster for good. A status
- * remembers which of a node's violations it has counted, in case the node sends them again. For such a node, the status
- * may forget that.
+ * A node that has had no pod for this long, not even an agent, is assumed to have left the cluster for good. A policy's
+ * status records how far it has counted each node's violations, in case the node sends them again. That record may be
+ * removed for a node that has left.
  */
 export const DEPARTED_AFTER_MS = 86_400_000;
 
@@ -42,7 +42,10 @@ interface PodTraits {
   /** The pod's policy label and mode label. All other labels are dropped. */
   readonly labels: ReadonlyMap<string, string>;
   readonly isProductPod: boolean;
-  /** The workload as far as the pod's own metadata shows it. {@link PodIndex.workloadOf} also considers the owners. */
+  /**
+   * The pod's workload, derived from the pod's metadata alone. {@link PodIndex.workloadOf} is more exact, because it
+   * also reads the owner of the pod's ReplicaSet or Job.
+   */
   readonly workload: PodWorkload;
   readonly containers: PodContainers;
 }
@@ -72,15 +75,17 @@ export interface PodIndex extends Pick<Reflector, 'quietMs'> {
   stop(): Promise<void>;
   readonly synced: Promise<void>;
   /**
-   * Returns whether a pod ran on a node. The answer is `unknown` if no pod of that name is known to have existed at
-   * that time. For example, an earlier pod of a StatefulSet with the same name can have run on any node.
-   * @param key the pod's `namespace/name`|@param seenAt a time at which the pod ran, in RFC 3339 format
-   * @param policy the `namespace/name` of the policy that the pod's label must name, if that matters
+   * Returns whether a pod ran on a node at a given time. Returns `unknown` if the cache knows no pod of that name that
+   * existed then. For example, the report may be about an earlier pod of a StatefulSet, which had the same name.
+   * @param key the pod's `namespace/name`
+   * @param seenAt a time at which the pod ran, in RFC 3339 format
+   * @param policy if given, the pod's label must also name the policy with this `namespace/name`
    */
   wasOn(key: string, nodeName: string, seenAt: string, policy?: string): 'yes' | 'no' | 'unknown';
   /**
-   * Returns whether a report can be about a pod that was deleted before this cache was first filled. That is assumed
-   * only for reports that arrive within ten minutes after the cache was filled.
+   * Returns whether an agent's report may be about a pod that this cache never saw, because the pod was deleted before
+   * the cache was first filled. The result is false for a report that arrives more than ten minutes after the cache was
+   * filled.
    * @param seenAt a time at which the pod ran, in RFC 3339 format
    * @param readAtMs the `performance.now()` time at which the report was read
    */
@@ -106,7 +111,10 @@ export interface PodIndex extends Pick<Reflector, 'quietMs'> {
   namespaces(): ReadonlySet<string>;
   /** Returns the nodes that have had a pod within the last day, or undefined if this cache is not yet a day old. */
   recentNodes(): RecentNodes | undefined;
-  /** Forgets the deleted pods about which no report can arrive any more, and their owners. It goes through all pods. */
+  /**
+   * Forgets the deleted pods about which the agents can send no more reports, and the ReplicaSets and Jobs that owned
+   * only those pods. It is slow, because it goes through all pods.
+   */
   expire(reports: OutstandingReports): void;
 }
 

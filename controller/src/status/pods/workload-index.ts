@@ -46,7 +46,8 @@ const EVENT_WATCH_SECONDS = 60;
 
 interface CountedWorkload extends JudgedWorkload, Pick<PodVerdict, 'shell'> {
   /**
-   * For each pod that has a policy in protect mode but runs on a node that cannot have an agent, why the node cannot.
+   * One item for each pod that should be in protect mode, but runs on a node that cannot have an agent. The item says
+   * why the node cannot have one, for example because it runs Windows.
    */
   readonly excludedPods: ExclusionReason[];
   readonly protection: Protection | undefined;
@@ -87,9 +88,9 @@ export function createWorkloadIndex(
     resource: EVENTS,
     fieldSelector: `source=${AGENT_COMPONENT}`,
     store: events,
-    // A watch of Events gets no bookmarks, so a quiet one would look stalled. A short timeout makes the API server end
-    // the watch first. The resource version can expire meanwhile, which is why that error is logged only at debug
-    // level.
+    // The API server sends no bookmarks on a watch of Events, so a quiet watch would be mistaken for a stalled one. A
+    // short timeout makes the API server end the watch before that happens. The resource version of a quiet watch can
+    // expire, so `410 Gone` is normal here and is logged only at debug level.
     timings: { watchSeconds: EVENT_WATCH_SECONDS, ...timings },
     onChange: ({ value }) => onEvent(value.involvedObject.namespace ?? ''),
     onError: (err, waitMs) =>

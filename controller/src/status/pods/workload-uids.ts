@@ -15,7 +15,9 @@ export interface WorkloadUids {
    * Returns the UID of a report's workload, or undefined if the workload was deleted or the controller may not read it.
    */
   readonly read: ReadWorkloadUid;
-  /** Forgets the UIDs of the namespace's workloads that none of `reports` is about. */
+  /**
+   * Keeps the cached UIDs of the workloads that have one of these `reports`, and forgets the namespace's other UIDs.
+   */
   retain(namespace: string, reports: readonly WorkloadReport[]): void;
 }
 

@@ -1,13 +1,13 @@
-// Writes the status of a policy before the regular interval has passed, for changes that a user is waiting to see.
-// There are two kinds of such early writes.
+// The status of a policy is normally written at most once per update interval. This file writes it earlier for changes
+// that a user is waiting to see. There are two kinds of such early writes.
 //
-// A requested write, such as the one for a new violation, is limited by write-budget.ts. A workload with a burst of
-// violations uses up only its own share of that budget.
+// A "requested" write is made for a new violation, for example. write-budget.ts limits these writes, and a workload
+// with a burst of violations uses up only its own share.
 //
-// A reserved write follows a change of the spec, because the plugin's commands wait until the status confirms their
-// change. The write is made when the rollout has ended, which means that all ready agents have loaded the change. A
-// change of exceptions alone reserves a second write during the rollout, which shows that the other workloads stay
-// confirmed. Violations can neither reserve these writes nor use them up.
+// A "reserved" write follows a change of the spec, because the plugin's commands wait until the status confirms their
+// change. It is made when all ready agents have loaded the change. If only exceptions have changed, one more write is
+// made while the agents are still loading, which shows that the other workloads stay confirmed. Violations can neither
+// reserve these writes nor use them up.
 
 import {
   executableKey,
@@ -39,16 +39,20 @@ interface EarlyWriteOptions {
 interface Reservation {
   /** Whether the status is still to be written when all ready agents have loaded the change. */
   finalWrite: boolean;
-  /** Whether the status is still to be written once while agents are loading the change. */
+  /**
+   * Whether one more status write is due while the agents are still loading the edit. It is set if the edit changed
+   * only exceptions.
+   */
   interimWrite: boolean;
   /**
-   * Whether a violation that recurs, but has no record in the status, may still cause a status write before the regular
-   * interval. See {@link EarlyWrites.requestForRepeat}.
+   * Whether the repeat of a violation that the status does not list, such as an acknowledged one, may still cause the
+   * status to be written ahead of its update interval. That is allowed once after each edit of the spec. See
+   * {@link EarlyWrites.requestForRepeat}.
    */
   repeatRequest: boolean;
   /**
-   * Whether one status write may still exceed the rate limit of a workload or a namespace, so that the first violation
-   * under the new rules appears at once.
+   * Whether the status may still be written once even though the workload or the namespace has reached its rate limit.
+   * That is allowed once after each edit of the spec, so that the first violation under the new rules appears at once.
    */
   extraWrite: boolean;
 }
@@ -89,11 +93,11 @@ export class EarlyWrites {
   }
 
   /**
-   * Asks to write a policy's status before the regular interval has passed. Such writes are rate-limited, and beyond
-   * the limit the change waits for the regular write.
-   * @param workload the workload whose violation causes the request. Each workload has its own limit, and the requests
+   * Asks to write a policy's status soon, instead of at the end of its update interval. Such writes are rate-limited.
+   * If the limit is reached, the status is written at the usual time.
+   * @param workload the workload whose violation causes the request. Each workload has its own limit. All requests
    *   without a workload share one limit per policy.
-   * @returns whether the status will be written early and the workload is within its limit
+   * @returns true if the status will be written soon and the workload has not reached its limit
    */
   request(policy: string, workload = ''): boolean {
     if (this.#options.intervalMs <= BATCH_MS) return false;
@@ -110,10 +114,9 @@ export class EarlyWrites {
   }
 
   /**
-   * Asks to write a policy's status before the regular interval, because a violation has occurred again and the status
-   * has no record of it. Usually the record is missing because a user has acknowledged the violation, and the request
-   * is ignored. Only the first request after a change of the spec is followed, so that the user sees the effect of the
-   * change.
+   * Handles the repeat of a violation that the policy's status does not list, usually because a user has acknowledged
+   * it. Such a repeat normally waits for the next regular update of the status. Only the first repeat after an edit of
+   * the spec is written early, so that the user sees the effect of the edit.
    */
   requestForRepeat(policy: string, workload: string): void {
     const reserved = this.#reservations.get(policy);
@@ -162,8 +165,8 @@ const storedKeys = new WeakMap<KnownPolicy, ReadonlySet<string>>();
 type WorkloadViolation = ViolationIdentity & Pick<ViolationRecord, 'workloadKind' | 'workloadName'>;
 
 /**
- * Returns whether the policy's status already shows this violation for any pod of the same workload. Where the status
- * keeps separate records for different callers or shell commands, those must be equal too.
+ * Returns whether the policy's status already lists this violation for some pod of the same workload. If arguments are
+ * recorded, or a rule on callers or arguments was violated, the caller and the arguments must match too.
  */
 export function isStored(policy: KnownPolicy, violation: WorkloadViolation): boolean {
   const keys =

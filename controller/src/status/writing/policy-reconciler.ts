@@ -54,7 +54,8 @@ const NEW_POLICY_MS = 10_000;
 type StoredStatus = ReturnType<typeof readStoredStatus>;
 
 /**
- * The input that one reconcile adds to a status. It is reused if a conflict makes the reconcile read the policy again.
+ * The new data that one reconcile merges into a policy's status, such as the reported violations. If the write has a
+ * conflict, the same data is merged into the newer status.
  */
 interface StatusChange {
   readonly key: string;
@@ -147,9 +148,9 @@ export class PolicyReconciler {
     { namespace, policy, nodeName }: Pick<IndexedPod, 'namespace' | 'policy' | 'nodeName'>,
     phase: 'starting' | 'running' | 'stopped',
   ): void {
-    // If the pod's node has a ready agent, the pod affects only the number of pods in the status, and updates of that
-    // number are rate-limited. A node without a ready agent may be listed in the status only because of this pod, so
-    // the whole status must be reconciled.
+    // If the pod's node has a ready agent, the pod affects only the count of pods in the status, which `podCountQueue`
+    // updates at a limited rate. Otherwise the whole status is reconciled, because this pod may decide whether the
+    // status lists its node as lacking an agent.
     const hasAgent = this.#context.fleet.nodes().byName.get(nodeName)?.isReady() === true;
     for (const key of [...this.cache.implicitKeys(namespace), policy]) {
       const known = this.cache.store.get(key);
@@ -191,8 +192,9 @@ export class PolicyReconciler {
     const { namespace } = parsePolicyKey(key);
     this.#updateSelection(namespace);
     this.#updateWanted(key);
-    // The stored count of pods may be outdated, because pods can change during a write. The count of the namespace's
-    // default policy can change too, because the default covers the containers that this policy leaves out.
+    // The count of pods in this policy's status is checked again, because pods may have changed while the status was
+    // written. So are the counts of the policies that need no label. For example, the namespace's default policy
+    // applies to the containers that this policy leaves out, so its count depends on this policy.
     for (const each of [key, ...this.cache.implicitKeys(namespace)]) this.podCountQueue.add(each);
     this.#onNamespaceChange(namespace);
   }
@@ -262,8 +264,9 @@ export class PolicyReconciler {
   }
 
   /**
-   * Updates the status of one policy. For a newly created policy, returns the milliseconds after which it must be
-   * reconciled again, because a node that has not loaded it by then is no longer `Transitioning`.
+   * Updates the status of one policy. Nodes have a short time to load a new policy, during which they are shown as
+   * `Transitioning`. For a new policy, the method returns the milliseconds that are left of that time, so that the
+   * status is updated again when it ends.
    */
   async #reconcile(key: string, policy: KnownPolicy, signal: AbortSignal): Promise<number | undefined> {
     const { object } = policy;
@@ -290,8 +293,8 @@ export class PolicyReconciler {
     this.#onNamespaceChange(namespace);
     this.#report(object, result);
     await removeRequests(this.#context.client, policy, signal);
-    // Node.js timers can fire a millisecond early. Without the 10 ms, the policy could then still count as new, and the
-    // reconcile after that would have to wait for a whole interval.
+    // The 10 ms are added because Node.js timers can fire a millisecond early. If the next reconcile ran too early, the
+    // policy would still count as new, and its status would stay outdated for a whole update interval.
     return isNew ? newForMs + 10 : undefined;
   }
 
@@ -340,8 +343,9 @@ export class PolicyReconciler {
     const podNodes = new Set(using.map(({ nodeName }) => nodeName));
     const judged: JudgedPolicy = { key, known, roles: this.cache.rolesOf(known), isNew };
     const nodes = judgeNodes(this.#context, judged, { pods: using, podNodes, before });
-    // The controller of release 0.2.0 discards a status that has an unknown field. So `podNodes` is written only where
-    // it is needed, which is in a cluster that has had a node that cannot have an agent.
+    // After a rollback, the controller of release 0.2.0 would discard a status with the field `podNodes`, which it does
+    // not know. So the field is written only where it is needed: if some node cannot have an agent, or if the status
+    // already has the field.
     const namesPodNodes = exclusions.hasAny() || before.podNodes !== undefined;
     const outcome = policyStatus({
       reading: known.reading,

@@ -24,8 +24,8 @@ import { createStatusWriter, type StatusContext, type StatusWriter } from './sta
 type ProposalWriter = StatusWriter<{ readonly object: KubeObject }, NodeObservation>;
 
 /**
- * Creates the writer of proposals' statuses. It adds the agents' observations, which say how often and where each
- * learned program ran. It also sets `foreignRoot: Allow` in the spec for containers that ran files of the host.
+ * Creates the writer of proposals' statuses. It stores the agents' reports of how often and where each learned program
+ * ran. It also sets `foreignRoot: Allow` in the spec for containers that ran files of the host.
  */
 export function createProposalReconciler(context: StatusContext): ProposalWriter {
   const { pods, completeness } = context;
@@ -36,8 +36,8 @@ export function createProposalReconciler(context: StatusContext): ProposalWriter
     keyOf: ({ namespace, proposal }) => `${namespace}/${proposal}`,
     isIncomplete: (key) => hasHostFiles(writer.store.get(key)?.object),
     async reconcile(key, { object }, signal) {
-      // `allowHostFiles` patches the proposal's spec on condition that it still has the cached resource version. The
-      // status update below changes that version, so the patch must come first.
+      // `allowHostFiles` must run before the status is updated. Its patch of the spec requires the cached resource
+      // version, and would fail after the status update has changed that version.
       const isWaiting = await allowHostFiles(context, object, signal);
       const replacedUids = await findReplacedUids(context, object, writer.pending.values(key), signal);
       const now = new Date().toISOString();
@@ -52,9 +52,10 @@ export function createProposalReconciler(context: StatusContext): ProposalWriter
           replacedUids,
         }),
       );
-      // The status remembers how far it has counted each node's observations, and the update forgets that for nodes
-      // without an agent. The agents are therefore looked up now, together with the observations, and not again for a
-      // retry after a conflict. By then an agent could have delivered further observations and ended.
+      // The status records how far it has counted each node's reports, and the update below removes that record for
+      // nodes without an agent. So the list of agents must be from the same moment as `batches`, and is not read again
+      // for a retry. By then an agent could have sent further reports and ended, and its record would be removed too
+      // early.
       const { byName: agents } = context.fleet.nodes();
       const batches = validated.map((batch) => ({
         ...batch,
@@ -76,9 +77,9 @@ export function createProposalReconciler(context: StatusContext): ProposalWriter
 }
 
 /**
- * Returns the UIDs that pending observations name and that belong to deleted proposals with this name. A UID that
- * differs from the cached proposal's can also belong to a newer proposal that the cache has not seen yet, so the API
- * server is asked for the current UID.
+ * Finds the pending reports that were meant for an earlier, deleted proposal with the same name, and returns the UIDs
+ * of those proposals. A report with an unknown UID could also be meant for a newer proposal that the cache has not seen
+ * yet. To tell the two apart, the current UID is read from the API server.
  */
 async function findReplacedUids(
   { client }: StatusContext,
@@ -106,9 +107,9 @@ function hasHostFiles(proposal: KubeObject | undefined): boolean {
 }
 
 /**
- * Sets `foreignRoot: Allow` in a proposal for the containers that ran files of the host. Returns true if that must be
- * tried again later, because the proposal has changed or because some agent is too old for the field. Such an agent
- * would stop learning the workload.
+ * Sets `foreignRoot: Allow` in a proposal's spec for the containers that ran files of the host. Returns true if the
+ * patch must be tried again later. That is the case if the proposal has changed meanwhile, or if some agent is too old
+ * to know the field, because the field would make that agent stop learning the workload.
  */
 async function allowHostFiles(
   { client, fleet }: StatusContext,
@@ -141,8 +142,8 @@ async function allowHostFiles(
 }
 
 /**
- * Converts an observation for the proposal's status. An agent may report only on its own node, so the node's name is
- * taken from the connection, and pods that are known to have run elsewhere are removed.
+ * Converts an agent's report of a learned program for the proposal's status. An agent may report only on its own node.
+ * So the node's name is taken from the connection, and pods that are known to have run elsewhere are removed.
  */
 function toObservationEntry(entry: PendingEntry<NodeObservation>, index: PodIndex): ObservationEntry {
   const { sequence, value, previousCount, nodeName } = entry;

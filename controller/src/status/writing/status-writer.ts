@@ -1,9 +1,9 @@
-// Watches one resource, policies or proposals, and writes its statuses. The violations or observations that agents have
-// reported for an object are called entries here, and stay pending in memory until a write has stored them.
+// Watches either the policies or the proposals, and writes their statuses. The violations or learned programs that
+// agents have reported for an object are called entries here. They stay in memory until they are written to its status.
 //
-// Each object is normally reconciled at most once per interval. One write takes the entries of one node after another
-// until it has 2,000, and begins with the nodes whose violations asked for an early write. If entries are left over,
-// further writes follow at once.
+// Each object is normally reconciled at most once per update interval. One write takes the entries of one node after
+// another until it has 2,000, and begins with the nodes whose violations should be shown early. If entries are left
+// over, further writes follow at once.
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
@@ -37,12 +37,12 @@ import type { StatusMetrics } from '../metrics/status-metrics.ts';
 const CONCURRENCY = 16;
 /** The longest time for which a reconcile is delayed, so that one write can also cover the changes that follow. */
 const MAX_BATCH_MS = 1_000;
-/** If the writes of one status keep failing for this long, the violations or observations for it are discarded. */
+/** If a status cannot be written for this long, the violations or learned programs that wait for it are discarded. */
 const PERMANENT_AFTER_MS = 300_000;
 /**
- * After this many failed writes of one status, the violations or observations for it are discarded without waiting for
- * `PERMANENT_AFTER_MS`. This applies only while the controller accepts no further reports from some agent, because too
- * many are waiting to be stored.
+ * The reports that wait for a status are normally discarded after its writes have failed for `PERMANENT_AFTER_MS`. But
+ * if so many reports are waiting that the controller accepts no more from some agent, they are discarded after this
+ * number of failed writes.
  */
 const MAX_FAILURES_WHILE_HELD_BACK = 3;
 /** Matches the error for an object that exceeds etcd's size limit. The API server returns that error with code 500. */
@@ -83,17 +83,21 @@ export interface StatusWriter<Cached, Value> {
   readonly pending: PendingEntries<Value>;
   enqueue(key: string): void;
   /**
-   * Reconciles a queued object without waiting for the regular interval, and writes all violations or observations that
-   * are waiting for it into its status.
+   * Reconciles a queued policy or proposal now, instead of at the end of its update interval. All violations or learned
+   * programs that are waiting for the object are written to its status.
    */
   readonly flush: WorkQueue['flush'];
-  /** Keeps a reported violation or observation until it is stored, and schedules a reconcile of its object. */
+  /**
+   * Keeps a reported violation or learned program in memory, and schedules an update of the status of its policy or
+   * proposal.
+   */
   readonly add: (entry: PendingEntry<Value>) => void;
   /**
-   * Writes the `status` that `compute` returns, if there is one, and then removes `batches` from the pending entries.
-   * After a conflict, `compute` runs again with the current object.
+   * Calls `compute` with the object, and writes the `status` that it returns, unless that is undefined. After a write
+   * conflict, `compute` is called again with the current object. Finally, the agents' reports in `batches` are removed
+   * from `pending`.
    * @returns the last result of `compute`, or undefined if the object was deleted
-   * @throws ApiError, ConnectionError or ContendedError, in which case the entries stay pending
+   * @throws ApiError, ConnectionError or ContendedError, in which case the reports stay in `pending`
    */
   update<Result extends { readonly status: object | undefined }>(
     cached: KubeObject,
@@ -105,8 +109,8 @@ export interface StatusWriter<Cached, Value> {
 
 interface StatusWriterOptions<Cached, Value> {
   /**
-   * Decides when objects are reconciled. A policy is reconciled whenever it changes. A proposal is reconciled only if
-   * observations are pending for it, or if `isIncomplete` returns true.
+   * The kind of object whose statuses are written. A policy is reconciled whenever it changes. A proposal is reconciled
+   * only if learned programs are waiting to be written to its status, or if `isIncomplete` returns true.
    */
   readonly kind: 'policy' | 'proposal';
   readonly resource: Resource;
@@ -114,7 +118,7 @@ interface StatusWriterOptions<Cached, Value> {
   readonly keyOf: (value: Value) => string;
   readonly store: ObjectStore<Cached>;
   readonly beforeStore?: (object: KubeObject) => Promise<void>;
-  /** Updates the status of one object. Returns the milliseconds after which it must run again, if it must. */
+  /** Updates the status of one object. If the object needs another update later, returns the delay in milliseconds. */
   readonly reconcile: (key: string, cached: Cached, signal: AbortSignal) => Promise<number | undefined>;
   readonly onChange?: (type: 'added' | 'updated' | 'deleted', key: string) => void;
   readonly onPermanentFailure?: (cached: Cached, error: unknown, rejected: readonly Value[]) => void;
@@ -142,20 +146,20 @@ export function createStatusWriter<Cached extends { readonly object: KubeObject 
   const needsReconcile = (key: string): boolean => kind === 'policy' || pending.has(key) || isIncomplete(key);
   let roundStartMs: number | undefined;
   /**
-   * For each object whose status is being written, the time at which the first write began. One write takes a limited
-   * number of violations or observations. Those that were read before this time get further writes at once, and later
-   * ones wait for the next interval.
+   * One status write takes only a limited number of reports, so an object can need several writes in a row. This map
+   * has the time at which each such series of writes began. The series continues until all reports from before that
+   * time are written. Newer reports wait for the next update interval.
    */
   const dueUntilMs = new Map<string, number>();
   /**
-   * The objects whose current status write took the maximum number of violations or observations, so that more may be
-   * waiting.
+   * The objects whose current status write has reached the limit on violations or learned programs. They may need
+   * another write for the rest.
    */
   const fullWrites = new Set<string>();
   let lastTurn = Promise.resolve();
   /**
-   * Lets only one reconcile begin in each iteration of the event loop. A webhook request then has to wait for one
-   * reconcile at most, instead of all that are due.
+   * Resolves in a later iteration of the event loop than the previous call did. Each reconcile awaits this first, so a
+   * webhook request waits for at most one reconcile, even if many are due.
    */
   const takeTurn = (): Promise<void> => (lastTurn = lastTurn.then(() => nextTurn()));
 
@@ -228,9 +232,8 @@ export function createStatusWriter<Cached extends { readonly object: KubeObject 
     onChange({ type, key, value }) {
       onChange?.(type, key);
       if (type === 'added') {
-        // Violations or observations that were read well before this object was created belong to a deleted object of
-        // the same name, and are discarded. Those that were read later are validated one by one when the status is
-        // written.
+        // Reports that were read well before this object was created must be about a deleted object with the same name,
+        // so they are discarded. Later reports are validated one by one when the status is written.
         pending.rejectAll(key, 'UnknownObject', createdAtMs(value.object) - CACHE_DELAY_MS);
         enqueue(key);
       } else if (type === 'updated') selfWrites.observe(key, value.object.metadata.resourceVersion);
@@ -283,10 +286,13 @@ export function createStatusWriter<Cached extends { readonly object: KubeObject 
 
 /**
  * Tracks failed writes to find objects whose status cannot be written at all, for example because it is too large. The
- * violations or observations for such an object would otherwise stay in memory for ever.
+ * agents' reports for such an object must be discarded, or they would stay in memory for ever.
  */
 export interface StatusWriteFailures {
-  /** Records a failed write, and returns whether the violations or observations for the object must be discarded. */
+  /**
+   * Records that a write of the object's status has failed. Returns true if the writes have kept failing, so that the
+   * agents' reports for this object must be discarded.
+   */
   add(key: string, error: unknown, isAgentHeldBack: boolean): boolean;
   /** Forgets the failures of an object, because its status was written or the object was deleted. */
   end(key: string): void;
@@ -343,13 +349,17 @@ export interface SelfWriteFilter {
 export function createSelfWriteFilter(onForeign: (key: string) => void): SelfWriteFilter {
   /** For each object, the resource version that this controller wrote and that the watch has not delivered yet. */
   const awaited = new Map<string, string>();
-  /** The objects that are being reconciled, each with the last resource version that the watch delivered meanwhile. */
+  /**
+   * The objects that are being reconciled. Each value is the last resource version of the object that the watch has
+   * delivered during the reconcile, if any.
+   */
   const reconciling = new Map<string, string | undefined>();
 
   return {
     begin(key) {
-      // If the watch has not delivered our previous write yet, this reconcile starts from an outdated status. The watch
-      // event for that write must then trigger another reconcile, so the filter stops ignoring that event.
+      // The watch event for the controller's own status write is normally ignored. But if that event has not arrived
+      // yet, this reconcile starts from an outdated status and must be repeated. Removing the key from `awaited` lets
+      // the event trigger that second reconcile.
       awaited.delete(key);
       reconciling.set(key, undefined);
     },

@@ -1,14 +1,15 @@
-// Limits how many statuses are written before their regular interval. Any tenant can cause such writes with violations,
-// so each workload, each namespace and the cluster have a budget. The cluster also keeps a reserve for namespaces that
-// have caused few writes, so that noisy namespaces cannot delay their violations.
+// Limits how often statuses are written ahead of their regular update interval. Any tenant can cause such writes by
+// causing violations, so each workload, each namespace and the whole cluster have a budget of writes. The cluster also
+// keeps a reserve for namespaces that have caused few writes, so that noisy namespaces cannot delay the violations of
+// quiet ones.
 
 import { deleteExpired, setNewest } from '@runtime-enforcer/api/base/bounded-map';
 import { createTokenBucket } from '@runtime-enforcer/api/base/token-bucket';
 import { parsePolicyKey } from '@runtime-enforcer/api/resources/policy-key';
 
 /**
- * The number of times that one workload's violations can have a policy's status written before the regular interval.
- * The count is reset when the workload has made no request for a whole interval.
+ * A new violation is normally written to the policy's status at once, ahead of the regular update interval. One
+ * workload may cause this many such writes. Its count is reset when it has asked for none during a whole interval.
  */
 export const MAX_EARLY_WRITES = 25;
 const MAX_NAMESPACE_WRITES = 50;
@@ -18,21 +19,22 @@ const MAX_NAMESPACE_WRITES = 50;
  */
 const MAX_RESERVE_WRITES = 10;
 /**
- * The rates at which statuses may be written before their regular interval, in the whole cluster. Every namespace can
- * use `SHARED_RATE`, and only those with few requests can use `RESERVE_RATE`. Together they allow 60 writes at once,
- * and then one each second. They are low because each write sends a watch event to every agent.
+ * The rate limits of the whole cluster for writing statuses ahead of their regular update interval. Every namespace can
+ * use `SHARED_RATE`, but only namespaces that have caused few such writes can use `RESERVE_RATE`. Together they allow
+ * 60 writes at once, and then one each second. They are low because each write sends a watch event to every agent.
  */
 const SHARED_RATE = { burst: 40, refillMs: 1_500 };
 const RESERVE_RATE = { burst: 20, refillMs: 3_000 };
 /**
- * The number of workloads, and of namespaces, whose early status writes are counted. Beyond that number, the least
- * recently seen one is forgotten, and so gets a full budget again.
+ * The most workloads, and the most namespaces, for which the used part of the budget of status writes is remembered. If
+ * there are more, the one with the oldest request is forgotten, and so has its full budget again.
  */
 const MAX_USAGES = 10_000;
 
 /**
- * Counts the status writes before the regular interval that one workload or namespace has asked for. The count is reset
- * only after a whole interval without a request, so a continuous burst of violations never gets a new budget.
+ * How often one workload or namespace has asked for a status to be written ahead of the regular update interval. The
+ * count is reset only after a whole interval without a request, so a continuous burst of violations never gets a new
+ * budget.
  */
 interface Usage {
   writes: number;
@@ -52,31 +54,38 @@ export class WriteBudget {
   }
 
   /**
-   * Takes one write from the budgets of the workload, its namespace and the cluster. Returns false if one is used up.
+   * Returns whether a workload may have a policy's status written ahead of the regular update interval. The write is
+   * charged to three budgets: the workload's, its namespace's and the cluster's. Returns false if any of them is used
+   * up.
    */
   take(policy: string, workload: string, nowMs: number): boolean {
     const own = this.#usageOf(this.#workloads, `${policy} ${workload}`, nowMs);
-    // A workload that is over its budget is refused before the request is noted for its namespace. A namespace's budget
-    // is reset only after an interval without requests, which one noisy workload could otherwise prevent for ever.
+    // If the workload has used up its own budget, return before `#usageOf` records a request for its namespace. The
+    // namespace's budget is reset only after an interval without requests. One noisy workload could otherwise prevent
+    // that reset for ever.
     if (own.writes >= MAX_EARLY_WRITES) return false;
     const tenant = this.#usageOf(this.#namespaces, parsePolicyKey(policy).namespace, nowMs);
     if (tenant.writes >= MAX_NAMESPACE_WRITES) return false;
-    // The request is counted even if the cluster's budget turns out to be used up. Only namespaces with a low count may
-    // use the cluster's reserve, and a noisy namespace would otherwise keep a low count.
+    // The request is counted even if the cluster's budget then turns out to be used up. Otherwise a noisy namespace
+    // would keep a low count, and could use the reserve that is meant for quiet namespaces.
     own.writes++;
     tenant.writes++;
     if (this.takeShared(nowMs)) return true;
     return tenant.writes <= MAX_RESERVE_WRITES && this.#reserve.take(nowMs);
   }
 
-  /** Takes one write from the cluster's budget alone, without charging a workload or a namespace. */
+  /**
+   * Charges one status write to the cluster's budget, but to no workload or namespace. Returns false if that budget is
+   * used up.
+   */
   takeShared(nowMs: number): boolean {
     return this.#shared.take(nowMs);
   }
 
   /**
-   * Notes that a workload asks for an early status write while one is already scheduled for the policy. The request
-   * uses no budget, but it postpones the reset of the workload's budget. Returns whether the workload has budget left.
+   * Records a workload's request for a status write that is already scheduled. The request costs nothing from the
+   * workload's budget of writes, but it postpones the reset of that budget. Returns whether the workload has budget
+   * left.
    */
   noteRequest(policy: string, workload: string, nowMs: number): boolean {
     return this.#usageOf(this.#workloads, `${policy} ${workload}`, nowMs).writes < MAX_EARLY_WRITES;
